@@ -265,12 +265,16 @@ impl Client {
     ) -> Result<T, CallError> {
         let mut body = Vec::new();
         to_call(method, params, &mut body)?;
+        Ok(decode(&self.post_while(body, &mut goes_on)?)??)
+    }
+
+    fn post_while(&self, body: Vec<u8>, goes_on: &mut dyn FnMut() -> bool) -> Result<Vec<u8>, CallError> {
         let (client, (tell, answer)) = (self.clone(), channel());
         let sending = thread::Builder::new().spawn(move || _ = tell.send(client.post(&body, false)));
         sending.map_err(|error| CallError::Unreachable(Error::Io(error)))?;
         loop {
             match answer.recv_timeout(Duration::from_millis(50)) {
-                Ok(answer) => return Ok(decode(&answer?)??),
+                Ok(answer) => return answer,
                 Err(RecvTimeoutError::Timeout) if goes_on() => {}
                 Err(_) => return Err(CallError::NoAnswer(Error::Io(io::ErrorKind::Interrupted.into()))),
             }

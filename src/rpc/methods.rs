@@ -314,8 +314,13 @@ impl Method {
         format!("{}{}", self.help, if self.lab { " Lab nodes only." } else { "" })
     }
 
+    /// Reads the arguments from untyped values.
+    pub(super) fn read_values(&'static self, params: Vec<xmlrpc::Value>) -> Result<Request, DecodeError> {
+        xmlrpc::from_params(params, Arguments(self))
+    }
+
     /// Reads the arguments.
-    pub(super) fn read<'de, D: Deserializer<'de>>(&self, params: D) -> Result<Request, D::Error> {
+    fn read<'de, D: Deserializer<'de>>(&self, params: D) -> Result<Request, D::Error> {
         match self.what {
             What::Defined(list, number) => Call::read(list, number, params).map(Request::Call),
             What::Message => read_message(self.name, params),

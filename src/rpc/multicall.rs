@@ -47,7 +47,7 @@ pub(super) fn read(
 
 /// Reads the calls of a multicall from its parameters.
 pub(super) fn from_values(params: Vec<Value>, max_calls: usize) -> Result<Vec<Result<OneCall, Fault>>, Fault> {
-    let (calls,): (Vec<Value>,) = Deserialize::deserialize(xmlrpc::param_list(params)).map_err(Fault::from)?;
+    let (calls,): (Vec<Value>,) = xmlrpc::from_params(params, PhantomData)?;
     at_most(max_calls, calls.into_iter().map(one_of_many).collect())
 }
 
@@ -142,7 +142,7 @@ fn one_of_many(mut call: Value) -> Result<OneCall, Fault> {
     if method.is_multicall() {
         return Err(Fault { code: -32603, string: "a multicall cannot hold a multicall".to_owned() });
     }
-    let request = method.read(xmlrpc::param_list(params)).map_err(Fault::from)?;
+    let request = method.read_values(params)?;
     Ok(OneCall { method, request })
 }
 
@@ -170,16 +170,15 @@ impl<'de> Deserialize<'de> for OneCall {
 
             fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<OneCall, A::Error> {
                 let again = || A::Error::custom("to be read untyped");
-                if members.next_key::<Cow<'_, str>>()?.as_deref() != Some("methodName") {
+                if members.next_key()? != Some("methodName") {
                     return Err(again());
                 }
-                let name: Cow<'_, str> = members.next_value()?;
-                let method = Method::named(&name).ok_or_else(again)?;
-                if members.next_key::<Cow<'_, str>>()?.as_deref() != Some("params") {
+                let method = Method::named(members.next_value()?).ok_or_else(again)?;
+                if members.next_key()? != Some("params") {
                     return Err(again());
                 }
                 let request = members.next_value_seed(ArrayArguments(method))?;
-                if members.next_key::<Cow<'_, str>>()?.is_some() {
+                if members.next_key::<&str>()?.is_some() {
                     return Err(again());
                 }
                 Ok(OneCall { method, request })
@@ -241,6 +240,8 @@ struct Filled<A> {
 impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Filled<A> {
     type Error = A::Error;
 
+    /// One copy for each type, and not for each parameter of each method.
+    #[inline(never)]
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
         self.left = left;

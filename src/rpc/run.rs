@@ -78,8 +78,8 @@ pub(super) struct Recipient {
     caller: Option<To>,
     /// The client's call, unless it waits for a change: then it takes as long as the client wants.
     call: Option<Timed>,
-    /// The call as the audit log has it, if that has it.
-    act: Option<Act>,
+    /// The call as the audit log has it, if that has it. In a box, because few calls are, and all are moved often.
+    act: Option<Box<Act>>,
 }
 
 /// A client's call, and when it came.
@@ -126,12 +126,12 @@ impl Recipient {
     /// The same recipient, of an answer to this method.
     fn of(mut self, method: &'static str, act: Option<Act>) -> Self {
         self.call = Some(Timed { method, since: Instant::now() });
-        self.act = act;
+        self.act = act.map(Box::new);
         self
     }
 
     /// Delivers an answer, without waiting for the client.
-    pub(super) fn answer<A: Answer + 'static>(mut self, handle: &Handle, answer: Result<A, Fault>) {
+    pub(super) fn answer(mut self, handle: &Handle, answer: Outcome) {
         let answer = answer.map_err(|fault| with_what_is_missing(handle, fault));
         if let Some(act) = self.act.take() {
             act.end(&answer);
@@ -146,7 +146,7 @@ impl Recipient {
                 }
             }
             // The waiting thread may have given up.
-            Some(To::Thread(waiter, _)) => _ = waiter.send(Sent::Answer(answer.map(|answer| Box::new(answer) as _))),
+            Some(To::Thread(waiter, _)) => _ = waiter.send(Sent::Answer(answer)),
             Some(To::NoCaller) | None => {}
         }
         // Last, because the log may be slow.
@@ -159,12 +159,12 @@ impl Recipient {
 impl Drop for Recipient {
     fn drop(&mut self) {
         if let Some(To::Connection(deferred, i8)) = self.caller.take() {
-            reply(deferred, i8, Err::<(), _>(stopped()));
+            reply(deferred, i8, Err(stopped()));
         }
     }
 }
 
-fn reply(deferred: DeferredReply, i8: I8, answer: Result<impl Answer, Fault>) {
+fn reply(deferred: DeferredReply, i8: I8, answer: Outcome) {
     let mut out = Vec::with_capacity(512);
     let encoded = answer.and_then(|answer| answer.respond(i8, &mut out).map_err(cannot_encode));
     if let Err(fault) = encoded {
@@ -174,8 +174,11 @@ fn reply(deferred: DeferredReply, i8: I8, answer: Result<impl Answer, Fault>) {
     deferred.send(Reply::xml(out));
 }
 
+/// Defers the reply to a request, if its connection allows that.
+pub(crate) type Defer<'a> = &'a dyn Fn() -> Option<(DeferredReply, Reply)>;
+
 /// Starts a call.
-pub(super) struct Start<'a, P> {
+pub(super) struct Start<'a> {
     pub(super) handle: &'a Arc<Handle>,
     pub(super) method: &'static str,
     pub(super) i8: I8,
@@ -183,30 +186,61 @@ pub(super) struct Start<'a, P> {
     pub(super) is_given_up: bool,
     /// The call as the audit log has it, if that has it.
     pub(super) act: Option<Act>,
-    /// Defers the reply to the request, if its connection allows that.
-    pub(super) defer: P,
+    pub(super) defer: Defer<'a>,
 }
 
-impl<P: FnOnce() -> Option<(DeferredReply, Reply)>> Runner for Start<'_, P> {
+impl Start<'_> {
+    /// Who gets the answer. Only the reply to a call that takes a while is deferred.
+    fn recipient(self, takes_a_while: bool) -> (Recipient, Started) {
+        let (recipient, started) = match takes_a_while.then(self.defer).flatten() {
+            Some((deferred, reply)) => (Recipient::connection(deferred, self.i8), Started::Deferred(reply)),
+            None => {
+                let (recipient, waiter) = Recipient::thread(self.is_given_up);
+                (recipient, Started::Waits(waiter))
+            }
+        };
+        (recipient.of(self.method, self.act), started)
+    }
+}
+
+impl Runner for Start<'_> {
     type Started = Started;
 
     fn run<A: Serialize + Send + 'static>(self, plan: Result<Plan<A>, Fault>) -> Started {
-        let plan = plan.unwrap_or_else(|fault| Plan::Answer(Err(fault)));
-        if matches!(plan, Plan::Ask { .. } | Plan::Watch { .. })
-            && let Some((deferred, reply)) = (self.defer)()
-        {
-            carry_out(self.handle, plan, Recipient::connection(deferred, self.i8).of(self.method, self.act));
-            return Started::Deferred(reply);
-        }
-        let (recipient, waiter) = Recipient::thread(self.is_given_up);
-        carry_out(self.handle, plan, recipient.of(self.method, self.act));
-        Started::Waits(waiter)
+        let (handle, plan) = (self.handle, plan.map_or_else(|fault| Plan::Answer(Err(fault)), boxed));
+        let (recipient, started) = self.recipient(matches!(plan, Plan::Ask { .. } | Plan::Watch { .. }));
+        carry_out(handle, plan, recipient);
+        started
     }
+}
+
+/// The same plan with its answer in a box, so that the compiler copies only this for each type of answer.
+fn boxed<A: Answer + 'static>(plan: Plan<A>) -> Plan<Box<dyn Answer>> {
+    match plan {
+        Plan::Answer(answer) => Plan::Answer(outcome(answer)),
+        Plan::Ask { ask, deadline_ticks, then } => {
+            Plan::Ask { ask, deadline_ticks, then: Box::new(|host, done| boxed(then(host, done))) }
+        }
+        Plan::Act { act, without_room } => Plan::Act {
+            act: Box::new(|host, out| outcome(act(host, out))),
+            without_room: Box::new(boxed(*without_room)),
+        },
+        Plan::Look(look) => Plan::Look(Box::new(|host| outcome(look(host)))),
+        Plan::Watch { topic, ticks, mut look, if_gone } => {
+            Plan::Watch { topic, ticks, look: Box::new(move |host, last| look(host, last).map(boxed)), if_gone }
+        }
+        Plan::Beside(side, next) => Plan::Beside(side, Box::new(boxed(*next))),
+        Plan::Wait(run) => Plan::Wait(Box::new(|| outcome(run()))),
+    }
+}
+
+pub(super) fn outcome(answer: Result<impl Answer + 'static, Fault>) -> Outcome {
+    Ok(Box::new(answer?))
 }
 
 /// Carries out a plan step by step. The thread that runs the driver carries out the steps that follow the driver's
 /// answers.
-fn carry_out<A: Serialize + Send + 'static>(handle: &Arc<Handle>, plan: Plan<A>, mut to: Recipient) {
+fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient) {
     let own = Arc::clone(handle);
     match plan {
         Plan::Answer(answer) => to.answer(handle, answer),
@@ -233,7 +267,7 @@ fn carry_out<A: Serialize + Send + 'static>(handle: &Arc<Handle>, plan: Plan<A>,
                     let own = Arc::clone(handle);
                     deferred.if_gone(Box::new(move || {
                         debug!("the caller that waited at {} is gone", own.place.id);
-                        carry_out(&own, if_gone(), Recipient::nobody());
+                        carry_out(&own, boxed(if_gone()), Recipient::nobody());
                     }));
                 }
                 _ => {}
@@ -246,7 +280,7 @@ fn carry_out<A: Serialize + Send + 'static>(handle: &Arc<Handle>, plan: Plan<A>,
             handle.watch(&end, topic, ticks, look, Box::new(move |plan| carry_out(&own, plan, to)));
         }
         Plan::Beside(side, next) => {
-            carry_out(handle, *side, Recipient::nobody());
+            carry_out(handle, boxed(*side), Recipient::nobody());
             carry_out(handle, *next, to);
         }
         Plan::Wait(run) => match to.caller.take() {
@@ -255,7 +289,7 @@ fn carry_out<A: Serialize + Send + 'static>(handle: &Arc<Handle>, plan: Plan<A>,
                 let run = move || {
                     let answer = run();
                     act.into_iter().for_each(|act| act.end(&answer));
-                    answer.map(|answer| Box::new(answer) as _)
+                    answer
                 };
                 _ = waiter.send(Sent::Run(Box::new(run)));
             }
@@ -313,7 +347,7 @@ fn wait_and_look(
         if if_gone.lock().is_some() && caller_is_gone() {
             let if_gone = if_gone.lock().take();
             debug!("the caller that waited at {} is gone", handle.place.id);
-            if_gone.into_iter().for_each(|plan| carry_out(handle, plan(), Recipient::nobody()));
+            if_gone.into_iter().for_each(|plan| carry_out(handle, boxed(plan()), Recipient::nobody()));
             return Err(UNKNOWN.fault("outcome unknown: the caller is gone, and its place in the queue is given up"));
         }
     }

@@ -9,12 +9,12 @@ use log::error;
 
 use super::access::Known;
 use super::audit::Act;
-use super::http::{self, DeferredReply, Reply, caller_is_a_node};
+use super::http::{self, Reply, caller_is_a_node};
 use super::json;
 use super::methods::{Method, Request};
 use super::multicall::{self, OneCall};
 use super::problem::problem;
-use super::run::{Outcome, Recipient, Start, Started, cannot_encode, words_of};
+use super::run::{Defer, Outcome, Recipient, Start, Started, cannot_encode, outcome, words_of};
 use super::wire;
 use crate::lab::links::Fate;
 use crate::node::input::Reaction;
@@ -51,17 +51,12 @@ impl Service {
 
     /// Answers the body of a POST with the body of the response. Errors are XML-RPC faults, too.
     pub(crate) fn call(&self, body: &[u8], known: &Known) -> Vec<u8> {
-        self.answer(body, known, || None).body
+        self.answer(body, known, &|| None).body
     }
 
     /// The same, for a caller whose reply can be deferred. Then this returns the placeholder, and the driver sends the
     /// reply.
-    pub(crate) fn answer(
-        &self,
-        body: &[u8],
-        known: &Known,
-        defer: impl FnOnce() -> Option<(DeferredReply, Reply)>,
-    ) -> Reply {
+    pub(crate) fn answer(&self, body: &[u8], known: &Known, defer: Defer<'_>) -> Reply {
         let mut out = Vec::with_capacity(512);
         match guarded(&self.panics, || self.answer_into(body, known, defer, &mut out)) {
             Ok(Some(deferred)) => return deferred,
@@ -87,8 +82,8 @@ impl Service {
                 let calls = multicall::from_values(params, self.multicall.calls)?;
                 return multicall::write(self.many(calls, known), self.multicall.output_bytes, &mut out).map(|()| None);
             }
-            let arguments = method.read(xmlrpc::param_list(params)).map_err(Fault::from)?;
-            self.finish(method, arguments, known, || Some(json::defer(request)), &mut out)
+            let arguments = method.read_values(params)?;
+            self.finish(method, arguments, known, &|| Some(json::defer(request)), &mut out)
         });
         match answered {
             Ok(Some(deferred)) => deferred,
@@ -101,7 +96,7 @@ impl Service {
         &self,
         body: &[u8],
         known: &Known,
-        defer: impl FnOnce() -> Option<(DeferredReply, Reply)>,
+        defer: Defer<'_>,
         out: &mut Vec<u8>,
     ) -> Result<Option<Reply>, Fault> {
         let text = xmlrpc::text(body, &self.limits)?;
@@ -127,7 +122,7 @@ impl Service {
         method: &Method,
         request: Request,
         known: &Known,
-        defer: impl FnOnce() -> Option<(DeferredReply, Reply)>,
+        defer: Defer<'_>,
         out: &mut Vec<u8>,
     ) -> Result<Option<Reply>, Fault> {
         let i8 = request.i8();
@@ -145,7 +140,7 @@ impl Service {
     fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Known) -> impl Iterator<Item = (I8, Outcome)> {
         let start = |call: Result<OneCall, Fault>| {
             let OneCall { method, request } = call?;
-            guarded(&self.panics, || Ok((request.i8(), self.start(method, request, known, || None)?)))
+            guarded(&self.panics, || Ok((request.i8(), self.start(method, request, known, &|| None)?)))
         };
         let mut started: Vec<Result<(I8, Started), Fault>> =
             self.handle.together(|| calls.into_iter().map(start).collect());
@@ -180,13 +175,7 @@ impl Service {
             .map_err(|why| FORBIDDEN.fault(format!("forbidden: {why}; nothing was done")))
     }
 
-    fn start(
-        &self,
-        method: &Method,
-        request: Request,
-        known: &Known,
-        defer: impl FnOnce() -> Option<(DeferredReply, Reply)>,
-    ) -> Result<Started, Fault> {
+    fn start(&self, method: &Method, request: Request, known: &Known, defer: Defer<'_>) -> Result<Started, Fault> {
         self.permit(method, &request, known)
             .inspect_err(|fault| self.handle.refusals.call(known, method.name, request.objects(), fault))?;
         let i8 = request.i8();
@@ -210,7 +199,7 @@ impl Service {
                     }
                 };
                 let handle = Arc::clone(&self.handle);
-                let answer = move |reaction| recipient.answer(&handle, reacted(refusal, is_peer, reaction));
+                let answer = move |reaction| recipient.answer(&handle, outcome(reacted(refusal, is_peer, reaction)));
                 self.handle.message(said, Box::new(answer));
                 Ok(started)
             }

@@ -162,7 +162,7 @@ impl Web {
     /// Answers a client that the node knows.
     fn answer_known(&self, request: &Request<'_>, known: Known) -> Reply {
         if request.method == Method::Post && is_for_calls(request.path) {
-            return self.service.answer(request.body, &known, || Some(request.defer()));
+            return self.service.answer(request.body, &known, &|| Some(request.defer()));
         }
         if request.method == Method::Post
             && let Some(method) = method_of(request.path)

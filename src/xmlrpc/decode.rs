@@ -9,7 +9,7 @@ use super::Limits;
 use super::de::Opened;
 use super::error::{DecodeError, DecodeErrorKind, Fault};
 use super::escape::illegal_char;
-use super::params::{Elements, Params, Source};
+use super::params::Params;
 use super::pull::{Pull, Tag};
 use super::text::is_method_name;
 use super::text::text;
@@ -83,17 +83,11 @@ impl<'de> Call<'de> {
 
     fn read<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError> {
         let pull = &mut self.pull;
-        let present = match pull.tag()? {
-            Some(Tag::Params) => true,
-            Some(_) => return Err(pull.unexpected("<params>")),
-            None => false,
-        };
-        let mut elements = Elements::new(pull, present);
-        let value = seed.deserialize(Params::new(&mut elements))?;
+        let present = pull.next_is(Tag::Params, "<params>")?;
+        let mut params = Params::of_call(pull, present);
+        let value = seed.deserialize(&mut params)?;
         // The seed may not have used its deserializer.
-        while elements.advance()? {
-            elements.read(PhantomData::<IgnoredAny>)?;
-        }
+        params.skip_rest()?;
         if present {
             pull.close()?;
         }

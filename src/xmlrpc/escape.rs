@@ -100,7 +100,7 @@ fn push_escaped(out: &mut Vec<u8>, text: &str, replacement: Option<&str>) -> Res
 
 /// The index of the first byte for which `wanted` holds.
 #[inline]
-pub(super) fn position(bytes: &[u8], wanted: impl Fn(u8) -> bool + Copy) -> Option<usize> {
+fn position(bytes: &[u8], wanted: impl Fn(u8) -> bool + Copy) -> Option<usize> {
     let start = pass::<16>(bytes, wanted);
     bytes[start..].iter().position(|&byte| wanted(byte)).map(|at| start + at)
 }

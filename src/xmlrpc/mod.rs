@@ -67,6 +67,7 @@
 //! In a `#[serde(untagged)]` enum, serde buffers the value and bends the rules: put [`Bytes`] before strings (a string
 //! takes bytes that are UTF-8) and [`DateTime`] after them (a date takes a string that looks like one).
 
+mod containers;
 mod datetime;
 mod de;
 mod decode;
@@ -74,7 +75,6 @@ mod encode;
 mod error;
 mod escape;
 pub(crate) mod flattened;
-mod held;
 mod json;
 mod params;
 mod pull;
@@ -92,8 +92,8 @@ pub use datetime::DateTime;
 pub use decode::{Call, from_fragment, from_response};
 pub use encode::{ArrayResponse, to_call, to_fault, to_fragment, to_response, to_response_with_nil, to_value};
 pub use error::{DecodeError, DecodeErrorKind, EncodeError, Fault};
-pub use held::param_list;
 pub use json::{from_json, to_json};
+pub use params::from_params;
 pub use shape::{Probe, Shape};
 pub use text::text;
 pub use value::{Bytes, Fragment, Value};

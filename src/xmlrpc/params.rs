@@ -1,76 +1,36 @@
 //! The parameter list. Unlike in an array, trailing optional parameters may be missing, and every error names the
 //! parameter.
 
-use std::marker::PhantomData;
+use std::slice;
 
-use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Expected, SeqAccess, Visitor};
 use serde::forward_to_deserialize_any;
 
 use super::de::Opened;
 use super::error::DecodeError;
 use super::pull::{Pull, Tag};
+use super::value::Value;
 
-/// A source of parameters.
-pub(super) trait Source<'de> {
-    /// Advances to the next parameter; `false` if there is none. Each parameter must be read before the next call.
-    fn advance(&mut self) -> Result<bool, DecodeError>;
-
-    /// Reads the parameter.
-    fn read<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError>;
+/// Reads values as a parameter list, by the rules of [`Call::params`](super::Call::params): trailing optional ones may be
+/// missing, and too many are an error. For calls within another call, as in `system.multicall`.
+///
+/// # Errors
+///
+/// `InvalidParams` if the values do not fit.
+pub fn from_params<'de, S: DeserializeSeed<'de>>(mut values: Vec<Value>, seed: S) -> Result<S::Value, DecodeError> {
+    seed.deserialize(&mut Params::new(Source::Held(values.iter_mut()), false))
 }
 
-/// The `<param>` elements of a call.
-pub(super) struct Elements<'a, 'de> {
-    pull: &'a mut Pull<'de>,
-    ended: bool,
-}
-
-impl<'a, 'de> Elements<'a, 'de> {
-    /// `present` if `<params>` was the last token; else the call has no such element and no parameters.
-    pub(super) fn new(pull: &'a mut Pull<'de>, present: bool) -> Self {
-        Self { pull, ended: !present }
-    }
-}
-
-impl<'de> Source<'de> for Elements<'_, 'de> {
-    fn advance(&mut self) -> Result<bool, DecodeError> {
-        if self.ended {
-            return Ok(false);
-        }
-        match self.pull.tag()? {
-            Some(Tag::Param) => {
-                self.pull.expect(Tag::Value, "<value>")?;
-                Ok(true)
-            }
-            Some(_) => Err(self.pull.unexpected("<param>")),
-            None => {
-                self.ended = true;
-                Ok(false)
-            }
-        }
-    }
-
-    fn read<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError> {
-        let value = seed.deserialize(Opened::read(self.pull)?)?;
-        self.pull.close()?;
-        Ok(value)
-    }
-}
-
-impl<'de, P: Source<'de>> Source<'de> for &mut P {
-    fn advance(&mut self) -> Result<bool, DecodeError> {
-        (**self).advance()
-    }
-
-    fn read<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError> {
-        (**self).read(seed)
-    }
+enum Source<'a, 'de> {
+    /// The `<param>` elements of a call.
+    Tokens(&'a mut Pull<'de>),
+    Held(slice::IterMut<'a, Value>),
 }
 
 /// The whole list as serde reads it. However it is read, it is consumed to its end, and surplus parameters are an
 /// error.
-pub(super) struct Params<P> {
-    source: P,
+pub(super) struct Params<'a, 'de> {
+    source: Source<'a, 'de>,
     /// Parameters received so far.
     came: usize,
     /// How many the type expects; `None` for any number.
@@ -80,32 +40,55 @@ pub(super) struct Params<P> {
     ended: bool,
 }
 
-impl<P> Params<P> {
-    pub(super) fn new(source: P) -> Self {
-        Self { source, came: 0, wanted: None, given: 0, ended: false }
+impl<'a, 'de> Params<'a, 'de> {
+    /// `present` if `<params>` was the last token; else the call has no such element and no parameters.
+    pub(super) const fn of_call(pull: &'a mut Pull<'de>, present: bool) -> Self {
+        Self::new(Source::Tokens(pull), !present)
     }
-}
 
-impl<'de, P: Source<'de>> Params<P> {
-    fn visit<V: Visitor<'de>>(mut self, wanted: Option<usize>, visitor: V) -> Result<V::Value, DecodeError> {
+    const fn new(source: Source<'a, 'de>, ended: bool) -> Self {
+        Self { source, came: 0, wanted: None, given: 0, ended }
+    }
+
+    fn visit<V: Visitor<'de>>(&mut self, wanted: Option<usize>, visitor: V) -> Result<V::Value, DecodeError> {
         self.wanted = wanted;
-        let value = visitor.visit_seq(&mut self)?;
+        let value = visitor.visit_seq(&mut *self)?;
         self.finish()?;
         Ok(value)
     }
 
-    fn step(&mut self) -> Result<bool, DecodeError> {
-        let more = !self.ended && self.source.advance()?;
-        self.ended = !more;
-        self.came += usize::from(more);
-        Ok(more)
+    /// Each parameter must be read before the next call.
+    fn next(&mut self) -> Result<Option<Opened<'_, 'de>>, DecodeError> {
+        let next = match &mut self.source {
+            _ if self.ended => None,
+            Source::Held(rest) => rest.next().map(Opened::Held),
+            Source::Tokens(pull) => {
+                if self.came > 0 {
+                    pull.close()?;
+                }
+                if pull.next_is(Tag::Param, "<param>")? {
+                    pull.expect(Tag::Value, "<value>")?;
+                    Some(Opened::read(pull)?)
+                } else {
+                    None
+                }
+            }
+        };
+        self.ended = next.is_none();
+        self.came += usize::from(next.is_some());
+        Ok(next)
+    }
+
+    pub(super) fn skip_rest(&mut self) -> Result<(), DecodeError> {
+        while let Some(parameter) = self.next()? {
+            parameter.skip()?;
+        }
+        Ok(())
     }
 
     fn finish(&mut self) -> Result<(), DecodeError> {
         let taken = self.came;
-        while self.step()? {
-            self.source.read(PhantomData::<IgnoredAny>)?;
-        }
+        self.skip_rest()?;
         if self.came > taken {
             return Err(DecodeError::params(format!(
                 "too many parameters: at most {taken} expected, {} came",
@@ -116,27 +99,31 @@ impl<'de, P: Source<'de>> Params<P> {
     }
 }
 
-impl<'de, P: Source<'de>> SeqAccess<'de> for Params<P> {
+impl<'de> SeqAccess<'de> for Params<'_, 'de> {
     type Error = DecodeError;
 
+    /// One copy for each type, and not for each parameter of each method.
+    #[inline(never)]
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
         if self.wanted.is_some_and(|wanted| self.given >= wanted) {
             return Ok(None);
         }
         self.given += 1;
-        if self.step()? {
-            let number = self.came;
-            let value = self.source.read(seed);
-            return value.map(Some).map_err(|error| error.within(format_args!("parameter {number}")));
+        let number = self.given;
+        if let Some(parameter) = self.next()? {
+            return seed
+                .deserialize(parameter)
+                .map(Some)
+                .map_err(|error| error.within(format_args!("parameter {number}")));
         }
         if self.wanted.is_none() {
             return Ok(None);
         }
-        seed.deserialize(Missing { number: self.given, came: self.came }).map(Some)
+        seed.deserialize(Missing { number, came: self.came }).map(Some)
     }
 }
 
-impl<'de, P: Source<'de>> Deserializer<'de> for Params<P> {
+impl<'de> Deserializer<'de> for &mut Params<'_, 'de> {
     type Error = DecodeError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -166,7 +153,7 @@ impl<'de, P: Source<'de>> Deserializer<'de> for Params<P> {
         self.visit(Some(fields.len()), visitor)
     }
 
-    fn deserialize_unit<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, DecodeError> {
+    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         self.finish()?;
         visitor.visit_unit()
     }
@@ -204,7 +191,7 @@ impl<'de> Deserializer<'de> for Missing {
     type Error = DecodeError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        let expected: &dyn serde::de::Expected = &visitor;
+        let expected: &dyn Expected = &visitor;
         Err(DecodeError::params(format!("parameter {} ({expected}) is missing: {} came", self.number, self.came)))
     }
 

@@ -8,12 +8,13 @@
 
 use std::borrow::Cow;
 
+use memchr::{memchr, memchr2};
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
 use super::Limits;
 use super::error::DecodeError;
-use super::escape::{is_white, is_xml_char, position};
+use super::escape::{is_white, is_xml_char};
 
 /// The tags of XML-RPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +80,13 @@ pub(super) enum Token<'de> {
     End,
 }
 
+/// An element that is open.
+struct Element<'de> {
+    name: &'de [u8],
+    /// What [`short_name`] makes of its name; 0 if that is not known.
+    word: u64,
+}
+
 /// The reader of one document.
 pub(super) struct Pull<'de> {
     text: &'de str,
@@ -89,8 +97,8 @@ pub(super) struct Pull<'de> {
     at: usize,
     /// The byte offset of the next token.
     next: usize,
-    /// The names of the open elements, the innermost last.
-    open: Vec<&'de str>,
+    /// The open elements, the innermost last.
+    open: Vec<Element<'de>>,
     /// An empty tag was returned as opened; its close is still to come.
     empty: bool,
     rooted: bool,
@@ -109,7 +117,7 @@ impl<'de> Pull<'de> {
         Self {
             text,
             limits: *limits,
-            has_return: position(text.as_bytes(), |byte| byte == b'\r').is_some(),
+            has_return: memchr(b'\r', text.as_bytes()).is_some(),
             at: 0,
             next: 0,
             open: Vec::with_capacity(16),
@@ -127,7 +135,37 @@ impl<'de> Pull<'de> {
     }
 
     /// The next token. [`Token::End`] comes only after a complete document, and then every time.
+    #[inline]
     pub(super) fn token(&mut self) -> Result<Token<'de>, DecodeError> {
+        match self.short_tag() {
+            Some(Some(tag)) => Ok(Token::Open(tag)),
+            Some(None) => Ok(Token::Close),
+            None => self.any_token(),
+        }
+    }
+
+    /// Consumes the next token if it is a short tag of XML-RPC within the root, as most are; `Some(None)` for an end tag.
+    fn short_tag(&mut self) -> Option<Option<Tag>> {
+        let innermost = self.open.last().filter(|_| !self.empty)?;
+        let (bytes, tag) = match self.text.as_bytes().get(self.next..)? {
+            [b'<', b'/', rest @ ..] => {
+                let closed = short_name(rest).filter(|closed| closed.word == innermost.word)?;
+                self.open.pop();
+                (closed.name.len() + 3, None)
+            }
+            [b'<', rest @ ..] => {
+                let opened = short_name(rest)?;
+                let found = (opened.name.len() + 2, Some(tag(opened.name)?));
+                self.open.push(opened);
+                found
+            }
+            _ => return None,
+        };
+        (self.at, self.next) = (self.next, self.next + bytes);
+        Some(tag)
+    }
+
+    fn any_token(&mut self) -> Result<Token<'de>, DecodeError> {
         if self.empty {
             self.empty = false;
             return Ok(self.closed());
@@ -153,7 +191,7 @@ impl<'de> Pull<'de> {
                     }
                 }
                 bytes => {
-                    let length = position(bytes, |byte| (byte == b'<') | (byte == b'&')).unwrap_or(bytes.len());
+                    let length = memchr2(b'<', b'&', bytes).unwrap_or(bytes.len());
                     self.next = self.at + length;
                     let text = &rest[..length];
                     if !self.open.is_empty() {
@@ -170,9 +208,11 @@ impl<'de> Pull<'de> {
     /// Whether `rest`, which follows `</`, closes the innermost element without white space in the tag; if so, it is
     /// consumed.
     fn closes(&mut self, rest: &str) -> bool {
-        let Some(name) = self.open.last() else { return false };
+        let Some(Element { name, .. }) = self.open.last() else { return false };
         // quick-xml reads `<a'>'>` as one tag, but ends every end tag at the first `>`.
-        let closes = rest.as_bytes().get(name.len()) == Some(&b'>') && rest.starts_with(name) && !name.contains('>');
+        let closes = rest.as_bytes().get(name.len()) == Some(&b'>')
+            && rest.as_bytes().starts_with(name)
+            && !name.contains(&b'>');
         if closes {
             self.next = self.at + name.len() + 3;
         }
@@ -191,9 +231,9 @@ impl<'de> Pull<'de> {
             }
             self.rooted = true;
         }
-        self.open.push(name);
+        self.open.push(Element { name: name.as_bytes(), word: 0 });
         self.empty = empty;
-        Ok(Token::Open(tag(name)))
+        Ok(Token::Open(tag(name.as_bytes()).unwrap_or_else(|| extension(name))))
     }
 
     /// Lets quick-xml read the markup or reference that begins here. `None` if it produces no token.
@@ -214,7 +254,9 @@ impl<'de> Pull<'de> {
                 let name = &self.text[self.at + 1..][..start.name().0.len()];
                 self.opened(name, matches!(event, Event::Empty(_))).map(Some)
             }
-            Event::End(end) if self.open.last() == Some(&end.name().0) => Ok(Some(self.closed())),
+            Event::End(end) if self.open.last().is_some_and(|open| open.name == end.name().0.as_bytes()) => {
+                Ok(Some(self.closed()))
+            }
             Event::End(_) => Err(DecodeError::not_well_formed("an end tag that ends nothing, or not what is open")),
             Event::CData(text) if inside => {
                 // The text between `<![CDATA[` and `]]>`.
@@ -322,6 +364,14 @@ impl<'de> Pull<'de> {
         }
     }
 
+    /// Consumes a start tag, or else an end tag; returns whether it was the start tag.
+    pub(super) fn next_is(&mut self, wanted: Tag, name: &str) -> Result<bool, DecodeError> {
+        match self.tag()? {
+            Some(tag) if tag != wanted => Err(self.unexpected(name)),
+            tag => Ok(tag.is_some()),
+        }
+    }
+
     /// Consumes what may follow the root element.
     pub(super) fn end(&mut self) -> Result<(), DecodeError> {
         loop {
@@ -369,6 +419,20 @@ impl<'de> Pull<'de> {
     }
 }
 
+/// What stands before a `>` among the first eight bytes. Its word has these bytes and the `>`, and is compared in one step.
+#[inline]
+fn short_name(rest: &[u8]) -> Option<Element<'_>> {
+    const fn each(byte: u8) -> u64 {
+        u64::from_le_bytes([byte; 8])
+    }
+    let word = u64::from_le_bytes(*rest.first_chunk()?);
+    // The lowest bit of `ends` is the highest one of the first `>`: only from a byte that is 0 does the subtraction borrow.
+    let others = word ^ each(b'>');
+    let ends = others.wrapping_sub(each(1)) & !others & each(0x80);
+    let through = ends ^ ends.checked_sub(1)?;
+    Some(Element { name: &rest[..ends.trailing_zeros() as usize / 8], word: word & through })
+}
+
 /// Parses a start tag without attributes and white space, whose `<` is consumed: its name, and whether it is empty.
 fn plain_tag(rest: &str) -> Option<(&str, bool)> {
     let of_name = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b':' | b'_' | b'-');
@@ -381,9 +445,10 @@ fn plain_tag(rest: &str) -> Option<(&str, bool)> {
     }
 }
 
-fn tag(name: &str) -> Tag {
+#[inline]
+fn tag(name: &[u8]) -> Option<Tag> {
     // Bytes, because the compiler builds a decision tree for byte patterns, but compares strings one by one.
-    match name.as_bytes() {
+    Some(match name {
         b"value" => Tag::Value,
         b"string" => Tag::Type(Type::String),
         b"int" | b"i4" | b"i8" | b"i1" | b"i2" | b"biginteger" => Tag::Type(Type::Int),
@@ -403,8 +468,8 @@ fn tag(name: &str) -> Tag {
         b"methodCall" => Tag::MethodCall,
         b"methodResponse" => Tag::MethodResponse,
         b"fault" => Tag::Fault,
-        _ => extension(name),
-    }
+        _ => return None,
+    })
 }
 
 /// Only the extension types may have a prefix, and any prefix is accepted, because the sender defines its name space.

@@ -81,15 +81,23 @@ impl<'o> Encoder<'o> {
 
     /// Writes the value of a member whose name begins at `start`; removes the whole member if the value is `None`.
     fn member_value<T: Serialize + ?Sized>(&mut self, start: usize, value: &T) -> Written {
-        self.out.extend_from_slice(b"</name><value>");
-        self.check_depth()?;
+        self.begin_value()?;
         value.serialize(Inner { encoder: self, member: true })?;
+        self.end_member(start);
+        Ok(())
+    }
+
+    fn begin_value(&mut self) -> Written {
+        self.out.extend_from_slice(b"</name><value>");
+        self.check_depth()
+    }
+
+    fn end_member(&mut self, start: usize) {
         if std::mem::take(&mut self.absent) {
             self.out.truncate(start);
         } else {
             self.out.extend_from_slice(b"</value></member>");
         }
-        Ok(())
     }
 }
 

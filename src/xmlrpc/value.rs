@@ -8,6 +8,7 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess};
 use serde::ser::{Serialize, Serializer};
 
 use super::datetime::DateTime;
+use super::pull::Type;
 
 /// The serde name by which the encoder recognizes a [`Fragment`].
 pub(super) const FRAGMENT: &str = "$synod::xmlrpc::Fragment";
@@ -43,18 +44,17 @@ pub enum Value {
 }
 
 impl Value {
-    /// The tag, for messages: `<int>`, `<string>`, …
-    pub(super) fn tag(&self) -> &'static str {
+    pub(super) const fn kind(&self) -> Type {
         match self {
-            Self::Int(_) => "<int>",
-            Self::Boolean(_) => "<boolean>",
-            Self::Double(_) => "<double>",
-            Self::String(_) => "<string>",
-            Self::DateTime(_) => "<dateTime.iso8601>",
-            Self::Base64(_) => "<base64>",
-            Self::Array(_) => "<array>",
-            Self::Struct(_) => "<struct>",
-            Self::Nil => "<nil/>",
+            Self::Int(_) => Type::Int,
+            Self::Boolean(_) => Type::Boolean,
+            Self::Double(_) => Type::Double,
+            Self::String(_) => Type::String,
+            Self::DateTime(_) => Type::DateTime,
+            Self::Base64(_) => Type::Base64,
+            Self::Array(_) => Type::Array,
+            Self::Struct(_) => Type::Struct,
+            Self::Nil => Type::Nil,
         }
     }
 

@@ -7,8 +7,8 @@ use super::*;
 /// Reads a list from the wire and from [`Value`]s; both must agree.
 fn check<T: DeserializeOwned + PartialEq + std::fmt::Debug>(values: &[&str], expected: Result<T, &str>) {
     let params: String = values.iter().map(|v| format!("<param><value>{v}</value></param>")).collect();
-    let held = param_list(values.iter().map(|inner| value(inner)).collect());
-    for result in [decode::<T>(&call(&params)), T::deserialize(held)] {
+    let held = from_params(values.iter().map(|inner| value(inner)).collect(), std::marker::PhantomData);
+    for result in [decode::<T>(&call(&params)), held] {
         match (&expected, result) {
             (Ok(expected), result) => assert_eq!(&result.unwrap(), expected),
             (Err(message), result) => {

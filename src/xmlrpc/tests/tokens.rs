@@ -87,8 +87,9 @@ proptest! {
         "<a>", "</a>", "<a>", "</a>", "<a/>", "<b>", "</b>", "<a >", "</a >", "<a x='>'>", "<a x=\"/>\"/>", "<a\n/>", "<ns:a-b.c_1>",
         "</ns:a-b.c_1>", "<é>", "</é>", "<a", "</a", "</", "<", ">", "/>", "/", "'", "\"", "text", " ", "\r\n", "ü", "<!-- c -->",
         "<!-- -- -->", "<![CDATA[", "]]>", "<![CDATA[x]]>", "<?pi ?>", "<?", "?>", "<!", "<1>", "<>", "</>", "<a<b>", "<a'>", "</a'>",
+        "<int>", "</int>", "<int></int>", "<int/>", "</int >", "</in>", "<boolean>", "</boolean>", "</booleans>", "<i4>?</i8>",
     ]), 0..14)) {
-        for document in [pieces.concat(), format!("<a>{}</a>", pieces.concat())] {
+        for document in [pieces.concat(), format!("<params>{}</params> ", pieces.concat())] {
             if let Some(theirs) = theirs(&document) {
                 prop_assert_eq!(ours(&document), theirs, "{}", document);
             }
