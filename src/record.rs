@@ -7,6 +7,7 @@
 //! | `methods.txt` | the methods and the faults, as `system.*` and `synod.faults` tell them |
 //! | `traces.txt`, `traces_1000.txt` | what simulated clusters do |
 //! | `node_5.sql` | a node's database (`store::tests::record`) |
+//! | `kills.txt` | which seed has killed each mutant (`mutants::tests::search`) |
 //! | `help.txt` | what the program says about itself (`client/record.rs`) |
 //!
 //! The README and the guide are golden files, too, where a table repeats definitions: between `<!-- made from PATH -->`

@@ -2,6 +2,7 @@
 
 mod overlays;
 mod recovery;
+mod search;
 
 use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -198,8 +199,7 @@ fn examine(mutant: Mutant) -> Row {
 
 fn examine_seeds(mutant: Mutant) -> Row {
     let seeds = hunt(mutant.finder()).map_or_else(Vec::new, |(protocol, ranges, seeds)| {
-        let found =
-            |range| (0..seeds).find_map(|at| simulate(Some(mutant), protocol, range, at).map(|rule| (at + 1, rule)));
+        let found = |range| search::kill(mutant, &[(protocol, seeds)], range).map(|(_, at, rule)| (at + 1, rule));
         (0..ranges).into_par_iter().map(found).collect()
     });
     Row { mutant, seeds, script: None }

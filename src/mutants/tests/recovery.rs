@@ -3,9 +3,8 @@
 
 use std::io::Write as _;
 
-use rayon::prelude::*;
-
 use super::super::{Finder, Mutant};
+use super::search::{Kill, kill};
 use super::simulate;
 use crate::sim::Protocol;
 
@@ -14,24 +13,13 @@ const HUNTS: [(Protocol, u64); 2] = [(Protocol::Paxos, 3000), (Protocol::Log, 15
 /// A range of seeds of its own.
 const RANGE: usize = 7;
 
-/// By whose seeds, which seed, and the rule that it breaks.
-type Kill = (Protocol, u64, String);
-
-/// The first seed that is found to show a defect, and what it breaks.
-fn found(mutant: Mutant) -> Option<Kill> {
-    HUNTS.into_iter().find_map(|(protocol, seeds)| {
-        let shows = |at| simulate(Some(mutant), protocol, RANGE, at).map(|rule| (protocol, at, rule));
-        (0..seeds).into_par_iter().find_map_first(shows)
-    })
-}
-
 /// The table goes to the terminal itself: `cargo test` would swallow what is printed.
 #[test]
 fn every_mutant_of_recovery_is_killed() {
     let meant = Mutant::ALL.iter().copied().filter(|mutant| mutant.finder() == Finder::Recovery);
     let rows: Vec<(Mutant, Option<Kill>)> = meant
         .map(|mutant| {
-            let found = found(mutant);
+            let found = kill(mutant, &HUNTS, RANGE);
             let by = found
                 .as_ref()
                 .map_or_else(|| "SURVIVES".to_owned(), |(by, at, rule)| format!("{by}, seed {at}: {rule}"));
