@@ -71,6 +71,8 @@ struct Part {
     length: u64,
     /// How many of them have been handed to the disk.
     taken: u64,
+    /// How often the next piece was asked for again.
+    resends: u64,
     /// What to ask for next.
     next: Vec<u8>,
     state: Arriving,
@@ -93,8 +95,8 @@ pub(super) struct Lending {
     text: Option<(u64, Arc<[u8]>)>,
 }
 
-/// The largest snapshot accepted; this bounds the memory that a false length can claim.
-const MAX_SNAPSHOT: u64 = 1 << 30;
+/// A repair asks a silent node once more for so many bytes that have come of its snapshot: another node begins anew.
+const BYTES_FOR_A_RESEND: u64 = 1 << 20;
 /// After how many pieces of full size the disk gets what has arrived.
 const TAKEN_PIECES: usize = 32;
 /// A node that has fetched nothing for so many times the ticks after which it asks again has ended or given up.
@@ -125,6 +127,13 @@ impl Fetching {
     /// Whether the fetch repairs a log; otherwise the node follows a leader or is to lead.
     pub(super) const fn is_repair(&self) -> bool {
         self.epoch.is_none()
+    }
+
+    /// Whether what has arrived is worth another request to a node that is silent.
+    fn take_resend(&mut self) -> bool {
+        let Some(part) = &mut self.part else { return false };
+        part.resends += 1;
+        part.resends <= (part.length / BYTES_FOR_A_RESEND).min(LENDING_RESENDS)
     }
 
     /// Whether the fetch asks this node for the log of an epoch, as the node had it at that time.
@@ -223,18 +232,18 @@ impl Fetching {
             return Ok(false);
         }
         let end = offset.saturating_add(bytes as u64);
-        if slot <= self.agreed || end > MAX_SNAPSHOT || is_late {
+        if slot <= self.agreed || is_late {
             return Err("the snapshot stands for less than was there");
         }
         let part = self.part.take().filter(|part| part.slot == slot);
         let state = Arriving::Rows(Box::default());
-        let new = || Part { slot, hash, length: 0, taken: 0, next: Vec::new(), state };
+        let new = || Part { slot, hash, length: 0, taken: 0, resends: 0, next: Vec::new(), state };
         let part = self.part.insert(part.unwrap_or_else(new));
         if offset != part.length {
             // The beginning of this snapshot is asked for now.
             return Ok(true);
         }
-        part.length = end;
+        (part.length, part.resends) = (end, 0);
         if add(part)? {
             let state = part.state.finish().ok_or("the snapshot that was fetched is not whole")?;
             (self.hash, self.part) = (hash, None);
@@ -302,11 +311,12 @@ impl Log {
     }
 
     pub(super) fn tick_fetching(&mut self, out: &mut Out) {
-        match self.late_source() {
+        let Some(from) = self.late_source() else { return };
+        if self.fetching.as_mut().is_some_and(|fetching| fetching.is_repair() && !fetching.take_resend()) {
             // Another node may have the entries.
-            Some(_) if self.fetching.as_ref().is_some_and(Fetching::is_repair) => self.fetching = None,
-            Some(from) if self.correspondents().contains_key(&from) => self.ask_for_more(out),
-            _ => {}
+            self.fetching = None;
+        } else if self.correspondents().contains_key(&from) {
+            self.ask_for_more(out);
         }
     }
 
@@ -473,6 +483,20 @@ impl Log {
                 self.prove(out);
                 out.send(from, Message::Accepted { epoch, length: Some(self.memory.length()) });
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The cluster sets how large its state may be, and rows have more bytes than their keys and values.
+    #[test]
+    fn a_snapshot_of_any_size_is_taken() {
+        let mut fetching = Fetching::new(None, NodeId::GUEST, Purpose::Follow, 0, 0, 9);
+        for gibibytes in 0..4096 {
+            assert_eq!(fetching.add_part((5, 0), (gibibytes << 30, 1 << 30), None, |_| Ok(false)), Ok(true));
         }
     }
 }

@@ -17,6 +17,10 @@ fn lender(was: &[Entry], slot: u64, text: &str) -> Log {
 fn said(log: &mut Log, from: NodeId, message: Message) -> Option<Message> {
     let mut out = Out::default();
     log.on_message(from, message, &mut out);
+    of_fetching(out)
+}
+
+fn of_fetching(mut out: Out) -> Option<Message> {
     out.drain().find_map(|effect| match effect {
         Effect::Send {
             message: AnyMessage::Log(message @ (Message::Fetch { .. } | Message::Fetched { .. })), ..
@@ -86,4 +90,24 @@ fn what_has_arrived_can_be_written_before_the_rest_comes() {
         assert!(log.take_arrived().is_none(), "each part once");
     }
     assert!(taken.len() > 1 && taken.iter().all(|(slot, _, rows)| *slot == 6 && rows.is_part()), "{taken:?}");
+}
+
+/// Otherwise one slow sync of the other node would throw away all that has come.
+#[test]
+fn a_repair_goes_on_after_a_lost_piece_and_leaves_a_node_that_stays_silent() {
+    let was = chain(Ballot { round: 1, node: node(2) }, 9);
+    let (mut lender, mut log) = (lender(&was, 6, &"x".repeat(800_000)), damaged(&was[..4]));
+    let mut question = Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) };
+    let after_silence = |log: &mut Log| loop {
+        let mut out = Out::default();
+        log.on_tick(&mut out);
+        if let Some(question) = of_fetching(out) {
+            break question;
+        }
+    };
+    for resends in 0..3 {
+        question = said(&mut log, node(2), said(&mut lender, node(1), question).unwrap()).unwrap();
+        (0..resends).for_each(|_| assert_eq!(after_silence(&mut log), question));
+    }
+    assert!(matches!(after_silence(&mut log), Message::Fetch { offset: 0, .. }));
 }
