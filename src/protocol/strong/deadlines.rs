@@ -23,29 +23,54 @@ const MOST_ENDS: usize = 1000;
 pub(super) struct Deadlines {
     /// The sessions as of the last tick.
     known: Sessions,
-    /// The tick at which each ends, unless a call names it before.
-    ends: BTreeMap<u64, u64>,
-    /// The same in their order.
+    ends: BTreeMap<u64, End>,
+    /// The sessions by [`End::checked`].
     order: BTreeSet<(u64, u64)>,
     /// The sessions whose end is in the log, and not applied yet.
     ending: BTreeSet<u64>,
 }
 
+/// When a session ends.
+#[derive(Debug, Clone, Copy)]
+struct End {
+    /// At this tick, unless a call names it before.
+    tick: u64,
+    /// When the leader looks at it next: not later. A renewal leaves this as it is, and so costs one search.
+    checked: u64,
+}
+
+/// The end of a session that has its full time from this tick on.
+fn full_time(now_ticks: u64, ttl_ms: u64) -> u64 {
+    let ttl_ms = if mutant!(SessionTimeHalved) { ttl_ms / 2 } else { ttl_ms };
+    // One more, because a part of this tick has passed.
+    now_ticks.saturating_add(ttl_ms.div_ceil(TICK_MS) + 1)
+}
+
 impl Deadlines {
-    /// The session has its full time from this tick on.
-    fn renew(&mut self, id: u64, now_ticks: u64, ttl_ms: u64) {
-        // One more, because a part of this tick has passed.
-        let ttl_ms = if mutant!(SessionTimeHalved) { ttl_ms / 2 } else { ttl_ms };
-        let end = now_ticks.saturating_add(ttl_ms.div_ceil(TICK_MS) + 1);
-        if let Some(before) = self.ends.insert(id, end) {
-            self.order.remove(&(before, id));
+    fn set(&mut self, id: u64, tick: u64) {
+        if let Some(before) = self.ends.insert(id, End { tick, checked: tick }) {
+            self.order.remove(&(before.checked, id));
         }
-        self.order.insert((end, id));
+        self.order.insert((tick, id));
     }
 
     fn forget(&mut self, id: u64) {
         if let Some(end) = self.ends.remove(&id) {
-            self.order.remove(&(end, id));
+            self.order.remove(&(end.checked, id));
+        }
+    }
+
+    /// The first session whose time has passed.
+    fn first_over(&mut self, now_ticks: u64) -> Option<u64> {
+        loop {
+            let &(_, id) = self.order.first().filter(|(checked, _)| *checked <= now_ticks)?;
+            let end = self.ends.get_mut(&id)?;
+            if end.tick == end.checked {
+                return Some(id);
+            }
+            end.checked = end.tick;
+            self.order.pop_first();
+            self.order.insert((end.tick, id));
         }
     }
 }
@@ -61,8 +86,8 @@ impl Strong {
         if mutant!(SessionNotRenewed) {
             return true;
         }
-        if let (Ok(session), true) = (self.services.sessions().of(key), self.deadlines.ends.contains_key(&key.id)) {
-            self.deadlines.renew(key.id, self.now_ticks, session.ttl_ms);
+        if let (Ok(session), Some(end)) = (self.services.sessions().of(key), self.deadlines.ends.get_mut(&key.id)) {
+            end.tick = full_time(self.now_ticks, session.ttl_ms);
         }
         true
     }
@@ -89,7 +114,7 @@ impl Strong {
         let known = std::mem::replace(&mut self.deadlines.known, sessions.clone());
         for (id, session) in sessions.since(&known) {
             match session {
-                Some(session) => self.deadlines.renew(id, now, session.ttl_ms),
+                Some(session) => self.deadlines.set(id, full_time(now, session.ttl_ms)),
                 None => {
                     self.deadlines.forget(id);
                     self.deadlines.ending.remove(&id);
@@ -97,7 +122,7 @@ impl Strong {
             }
         }
         for _ in 0..MOST_ENDS {
-            let Some(&(_, id)) = self.deadlines.order.first().filter(|(end, _)| *end <= now) else { break };
+            let Some(id) = self.deadlines.first_over(now) else { break };
             let (author, time_ms) = (self.id.number(), self.time_ms);
             let command = ServiceCommand { request: None, time_ms, author, action: Action::SessionExpire { id } };
             if self.log.append(Command::Service(command.encode().into())).is_none() {
@@ -195,7 +220,7 @@ pub(crate) mod tests {
         let before = alone.strong.deadlines.ends.clone();
         alone.strong.deadlines.ending.insert(ids[0]);
         assert!(!alone.strong.renew_all(&SessionIds::Many(ids.into()), None));
-        assert_eq!(ids.map(|id| alone.strong.deadlines.ends[&id] > before[&id]), [false, true, true]);
+        assert_eq!(ids.map(|id| alone.strong.deadlines.ends[&id].tick > before[&id].tick), [false, true, true]);
     }
 
     #[test]
