@@ -7,20 +7,21 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use smol_str::SmolStr;
 use xxhash_rust::xxh64::Xxh64;
 
+use self::entries::{Entries, Row};
 use self::history::{History, HistoryChange};
 use self::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
 use self::lives::Lives;
 use super::journal::{self, Journal};
 use super::limits::{Limits, room, size};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
-use super::table::{Rows, Table};
+use super::table::Rows;
 use crate::protocol::types::Value;
 use crate::protocol::values::integer;
 use crate::xmlrpc::{self, from_fragment};
 
+mod entries;
 pub mod history;
 pub mod limits;
 pub mod lives;
@@ -73,8 +74,7 @@ pub struct Page<T> {
 /// The store.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Kv {
-    /// Keys of up to 23 bytes are within the tree. Behind a pointer each comparison and each copy would miss the cache.
-    entries: Table<SmolStr, KvEntry>,
+    entries: Entries,
     /// The total size of all keys and values.
     bytes: u64,
     /// The highest version of any deleted key.
@@ -157,16 +157,15 @@ impl Kv {
         let KvLimits { keys: most_keys, bytes: most_bytes, value_bytes } = self.limits;
         size(Resource::Value, value, value_bytes)?;
         let (had, keys, floor) = (self.bytes, self.entries.len(), self.floor);
-        // Returns the key's next version and the new total size.
-        let next = |row: Option<(&SmolStr, &KvEntry)>| {
-            let current = row.map(|(_, entry)| entry.version);
+        let is_kept = self.history.is_kept();
+        let (KvEntry { value, version, .. }, (bytes, before)) = self.entries.put(key, |row| {
+            let current = row.as_ref().map(Row::version);
             if let Some(wanted) = wanted
                 && wanted != current.unwrap_or(0)
             {
                 return Err(Refusal::Compare { key: Arc::from(key), wanted, current });
             }
-            let freed = row.map_or(0, |(key, entry)| key.len() + entry.value.as_str().len());
-            let bytes = had - freed as u64 + (key.len() + value.len()) as u64;
+            let bytes = had - row.as_ref().map_or(0, Row::bytes) as u64 + (key.len() + value.len()) as u64;
             // More than the limit may be used, if it was lowered. Then only what needs more room is refused.
             if bytes > had {
                 room(Resource::KvBytes, bytes, most_bytes)?;
@@ -174,23 +173,11 @@ impl Kv {
             if row.is_none() {
                 room(Resource::Keys, keys + 1, most_keys)?;
             }
-            Ok((KvEntry { value: Value::new(value), version: current.unwrap_or(floor) + 1, at }, bytes))
-        };
-        let is_kept = self.history.is_kept();
-        let changed = self.entries.change(key, |key, before| {
-            let (entry, bytes) = next(Some((key, before)))?;
-            Ok((entry.clone(), (key.clone(), entry, bytes, is_kept.then(|| before.clone()))))
-        });
-        let (key, KvEntry { value, version, .. }, bytes, before) = match changed {
-            Some(changed) => changed?,
-            None => {
-                let (key, (entry, bytes)) = (SmolStr::new(key), next(None)?);
-                self.entries.insert(key.clone(), entry.clone());
-                (key, entry, bytes, None)
-            }
-        };
+            let entry = KvEntry { value: Value::new(value), version: current.unwrap_or(floor) + 1, at };
+            Ok((entry, (bytes, row.filter(|_| is_kept).as_ref().map(Row::entry))))
+        })?;
         self.bytes = bytes;
-        let key: Arc<str> = key.into();
+        let key = Arc::from(key);
         self.lives.set(&key, None);
         self.changed(at, KvEvent { key: Arc::clone(&key), change: KvChange::Put(value), version }, before, limits);
         notices.push(Notice::Kv { key });
@@ -224,10 +211,10 @@ impl Kv {
     }
 
     pub(super) fn delete(&mut self, at: Position, key: &str, limits: &Limits, notices: &mut Vec<Notice>) -> Reply {
-        let Some((key, entry)) = self.entries.remove(key) else { return Reply::Deleted { at, version: None } };
+        let Some(entry) = self.entries.remove(key) else { return Reply::Deleted { at, version: None } };
         self.bytes -= (key.len() + entry.value.as_str().len()) as u64;
         self.floor = self.floor.max(entry.version);
-        let key: Arc<str> = key.into();
+        let key = Arc::from(key);
         self.lives.set(&key, None);
         let version = entry.version;
         let event = KvEvent { key: Arc::clone(&key), change: KvChange::Deleted, version };
@@ -242,8 +229,13 @@ impl Kv {
         self.entries.len()
     }
 
-    pub(super) fn entry(&self, key: &str) -> Option<&KvEntry> {
-        self.entries.get(key)
+    pub(super) fn entry(&self, key: &str) -> Option<KvEntry> {
+        self.entries.get(key).as_ref().map(Row::entry)
+    }
+
+    /// The version of a key, without a copy of its value.
+    pub(super) fn version(&self, key: &str) -> Option<u64> {
+        self.entries.get(key).as_ref().map(Row::version)
     }
 
     /// The tables, for snapshots.

@@ -34,7 +34,7 @@
 //! | [`learners`] | nodes that get the log and have no vote |
 //! | [`journal`] | the latest events, for watchers |
 //! | [`snapshot`], [`pieces`] | the state as rows, for the disk and for other nodes |
-//! | `table` | the ordered map that holds all state |
+//! | `table` | the ordered map that holds all state but the keys |
 //! | [`limits`] | the limits on all sizes; those of [keys and values](kv::limits) are part of the state |
 //!
 //! # Invariants
@@ -205,16 +205,17 @@ impl Services {
     }
 
     fn act(&mut self, command: &Command<'_>, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) -> Reply {
-        self.try_act(command, settled, notices).unwrap_or_else(Reply::Refused)
+        let checked = command.check(&self.limits);
+        checked.and_then(|()| self.act_checked(command, settled, notices)).unwrap_or_else(Reply::Refused)
     }
 
-    fn try_act(
+    /// Applies a command that has passed [`Command::check`], or an operation of such a transaction.
+    fn act_checked(
         &mut self,
         command: &Command<'_>,
         settled: &mut Vec<Settled>,
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
-        command.check(&self.limits)?;
         let now = self.now();
         let (at, author, limits) = (now.at, command.author, &self.limits);
         let State { kv, board, files, locks, answers, later, .. } = &mut *self.state;
@@ -358,7 +359,7 @@ impl Services {
 
     /// The state of a key.
     #[must_use]
-    pub fn kv_get(&self, key: &str) -> Option<&KvEntry> {
+    pub fn kv_get(&self, key: &str) -> Option<KvEntry> {
         self.state.kv.entry(key)
     }
 

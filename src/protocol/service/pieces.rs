@@ -34,8 +34,13 @@ impl<'a> Pieces<'a> {
     }
 
     pub(super) fn add(&mut self, tag: u8, row: &impl Serialize) -> io::Result<()> {
+        self.add_with(tag, |rows| encode(row, rows))
+    }
+
+    /// Adds the row that `encode` appends.
+    pub(super) fn add_with(&mut self, tag: u8, encode: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         self.rows.push(tag);
-        encode(row, &mut self.rows);
+        encode(&mut self.rows);
         if self.rows.len() >= PIECE_BYTES { self.write() } else { Ok(()) }
     }
 

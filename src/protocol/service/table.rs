@@ -10,7 +10,6 @@ use std::any::Any;
 use std::borrow::Borrow;
 use std::fmt;
 use std::io;
-use std::marker::PhantomData;
 use std::mem;
 use std::ops::{Bound, RangeBounds};
 
@@ -18,7 +17,7 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeSeq, Serializer};
-use xxhash_rust::xxh64::Xxh64;
+use xxhash_rust::xxh64::{Xxh64, xxh64};
 
 use super::pieces::{Pieces, encode};
 
@@ -82,26 +81,6 @@ impl<K: Ord + Clone + Serialize, V: Clone + Serialize> Table<K, V> {
         }
     }
 
-    /// Replaces the value of an existing key and returns a result, or leaves it and returns an error. This searches the
-    /// tree once; [`Table::row`] and [`Table::insert`] together search it twice. `None` if there is no such row.
-    pub(super) fn change<Q: Ord + ?Sized, T, E>(
-        &mut self,
-        key: &Q,
-        change: impl FnOnce(&K, &V) -> Result<(V, T), E>,
-    ) -> Option<Result<T, E>>
-    where
-        K: Borrow<Q>,
-    {
-        let (key, row) = self.rows.get_key_value_mut(key)?;
-        let changed = change(key, &row.value).map(|(value, told)| {
-            let digest = digest(&(key, &value));
-            self.sum = self.sum.wrapping_add(digest).wrapping_sub(row.digest);
-            *row = Row { value, digest };
-            told
-        });
-        Some(changed)
-    }
-
     pub(super) fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<(K, V)>
     where
         K: Borrow<Q>,
@@ -138,6 +117,10 @@ impl<K: Ord + Clone + Serialize, V: Clone + Serialize> Table<K, V> {
 
 /// The hash of a value's postcard form, which is the same on every platform and in every build.
 pub(super) fn digest(what: &impl Serialize) -> u64 {
+    // Most rows are short, and one call for all their bytes costs less than one for each number.
+    if let Ok(bytes) = postcard::to_slice(what, &mut [0; 512]) {
+        return xxh64(bytes, 0);
+    }
     // Hashing cannot fail, nor can encoding the plain types in a table.
     postcard::serialize_with_flavor(what, Hashing(Xxh64::new(0))).unwrap_or_default()
 }
@@ -179,28 +162,31 @@ where
     V: Clone + Serialize + Deserialize<'de>,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Reading(PhantomData))
+        read_rows(deserializer, |table: &mut Self, (key, value)| table.insert(key, value))
     }
 }
 
-/// Deserializes rows one by one, and does not trust a length in the input.
-struct Reading<K, V>(PhantomData<(K, V)>);
+/// Deserializes the rows of a table one by one, and does not trust a length in the input.
+pub(super) fn read_rows<'de, D: Deserializer<'de>, T: Default, R: Deserialize<'de>>(
+    deserializer: D,
+    insert: fn(&mut T, R),
+) -> Result<T, D::Error> {
+    deserializer.deserialize_seq(Reading(insert))
+}
 
-impl<'de, K, V> Visitor<'de> for Reading<K, V>
-where
-    K: Ord + Clone + Serialize + Deserialize<'de>,
-    V: Clone + Serialize + Deserialize<'de>,
-{
-    type Value = Table<K, V>;
+struct Reading<T, R>(fn(&mut T, R));
+
+impl<'de, T: Default, R: Deserialize<'de>> Visitor<'de> for Reading<T, R> {
+    type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the rows of a table")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut rows: A) -> Result<Table<K, V>, A::Error> {
-        let mut table = Table::default();
-        while let Some((key, value)) = rows.next_element()? {
-            table.insert(key, value);
+    fn visit_seq<A: SeqAccess<'de>>(self, mut rows: A) -> Result<T, A::Error> {
+        let mut table = T::default();
+        while let Some(row) = rows.next_element()? {
+            self.0(&mut table, row);
         }
         Ok(table)
     }
@@ -225,6 +211,13 @@ pub(super) trait Rows: Any {
     fn take(&mut self, from: &mut dyn Rows);
 
     fn clear(&mut self);
+}
+
+/// See [`Rows::take`].
+pub(super) fn take_rows<T: Any + Default>(table: &mut T, from: &mut dyn Any) {
+    if let Some(from) = from.downcast_mut::<T>() {
+        *table = mem::take(from);
+    }
 }
 
 /// The bit in a row's tag that says that the row is gone.
@@ -277,10 +270,7 @@ where
     }
 
     fn take(&mut self, from: &mut dyn Rows) {
-        let from: &mut dyn Any = from;
-        if let Some(from) = from.downcast_mut::<Self>() {
-            *self = mem::take(from);
-        }
+        take_rows(self, from);
     }
 
     fn clear(&mut self) {

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Services;
 use super::command::{Action, Command, Fence};
-use super::kv::KvEntry;
 use super::limits::Limits;
 use super::locks::Settled;
 use super::reply::{Notice, Refusal, Reply, Resource};
@@ -164,7 +163,7 @@ impl Services {
         for operation in operations {
             let result = match operation {
                 Operation::Get { key } => self.read_within(key, &mut read),
-                Operation::Write(action) => self.try_act(&Command { action, ..*command }, settled, notices),
+                Operation::Write(action) => self.act_checked(&Command { action, ..*command }, settled, notices),
             };
             match result {
                 Ok(reply) => results.push(reply),
@@ -194,18 +193,18 @@ impl Services {
     }
 
     fn holds(&self, comparison: &Comparison<'_>) -> bool {
-        let entry = |key: &str| self.state.kv.entry(key);
+        let kv = &self.state.kv;
         match *comparison {
-            Comparison::Value { key, value } => entry(key).is_some_and(|entry| entry.value.as_str() == value),
-            Comparison::Version { key, version } => entry(key).map_or(0, |entry| entry.version) == version,
-            Comparison::Exists { key, exists } => entry(key).is_some() == exists,
+            Comparison::Value { key, value } => kv.entry(key).is_some_and(|entry| entry.value.as_str() == value),
+            Comparison::Version { key, version } => kv.version(key).unwrap_or(0) == version,
+            Comparison::Exists { key, exists } => kv.version(key).is_some() == exists,
             Comparison::Lock { name, token } => self.state.locks.check(&Fence { token, lock: Some(name) }).is_ok(),
         }
     }
 
     /// Reads a key; `read` counts the bytes of all values read, which must fit into an answer.
     fn read_within(&self, key: &str, read: &mut usize) -> Result<Reply, Refusal> {
-        let entry: Option<KvEntry> = self.state.kv.entry(key).cloned();
+        let entry = self.state.kv.entry(key);
         *read += entry.as_ref().map_or(0, |entry| entry.value.as_str().len());
         if *read > Limits::PAGE_BYTES {
             let (bytes, most) = (*read as u64, Limits::PAGE_BYTES as u64);

@@ -58,7 +58,7 @@ fn log(host: &Host) -> Option<Cells> {
         ("promised", list(memory.promised)),
         ("entries", memory.length().to_string()),
         ("committed", memory.committed.to_string()),
-        ("value", list(crate::sim::check::log::written(strong.services()).map(shown))),
+        ("value", list(crate::sim::check::log::written(strong.services()).as_ref().map(shown))),
     ])
 }
 

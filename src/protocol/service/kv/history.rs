@@ -10,7 +10,8 @@
 //!
 //! # Caveats
 //!
-//! Only the values that were replaced count towards the size: the new ones are in the present state, or were replaced later.
+//! Only the values that were replaced count towards the size. A large new one is shared with the present state, or was
+//! replaced later; of a short one, up to 512 bytes, the history has a copy.
 
 use std::iter;
 use std::ops::Bound;
@@ -20,6 +21,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
+use super::entries::Row;
 use super::{KvChange, KvEntry, KvEvent};
 use crate::protocol::service::journal::{Event as _, Journal, Pager, Watched};
 use crate::protocol::service::reply::{Position, Refusal, Resource};
@@ -108,6 +110,30 @@ pub struct KvBefore {
     pub version: u64,
     /// The entry that wrote it.
     pub at: Position,
+}
+
+/// The state of a key at some revision, where it lies: a count or a search needs no copy of the value.
+#[derive(Clone, Copy)]
+pub(super) enum Stored<'a> {
+    Present(Row<'a>),
+    Replaced(&'a KvEntry),
+}
+
+impl Stored<'_> {
+    /// The entry of the log that wrote it.
+    pub(super) fn at(self) -> Position {
+        match self {
+            Self::Present(row) => row.at(),
+            Self::Replaced(entry) => entry.at,
+        }
+    }
+
+    pub(super) fn entry(self) -> KvEntry {
+        match self {
+            Self::Present(row) => row.entry(),
+            Self::Replaced(entry) => entry.clone(),
+        }
+    }
 }
 
 /// A change as it is kept.
@@ -261,26 +287,26 @@ impl History {
     }
 
     /// The last entry that wrote or deleted a key, if it is known.
-    fn latest(&self, key: &str, present: Option<&KvEntry>) -> u64 {
-        present.map_or_else(|| self.deleted.get(key).copied().unwrap_or(0), |entry| entry.at.counter)
+    fn latest(&self, key: &str, present: Option<Row<'_>>) -> u64 {
+        present.map_or_else(|| self.deleted.get(key).copied().unwrap_or(0), |row| row.at().counter)
     }
 
     /// The changes of a key in one entry, the last one first.
-    fn changes_in<'a>(&'a self, counter: u64, key: &'a str) -> impl Iterator<Item = &'a Change> {
+    fn changes_in<'a>(&'a self, counter: u64, key: &str) -> impl Iterator<Item = &'a Change> {
         let of_entry = self.changes.range((counter, 0)..=(counter, u32::MAX)).rev().map(|(_, change)| change);
         of_entry.filter(move |change| *change.event.key == *key)
     }
 
     /// The state of a key at a revision that is known; `present` is the present one.
-    pub(super) fn at<'a>(&'a self, key: &'a str, present: Option<&'a KvEntry>, revision: u64) -> Option<&'a KvEntry> {
-        let (mut state, mut counter) = (present, self.latest(key, present));
+    pub(super) fn at<'a>(&'a self, key: &str, present: Option<Row<'a>>, revision: u64) -> Option<Stored<'a>> {
+        let (mut state, mut counter) = (present.map(Stored::Present), self.latest(key, present));
         if mutant!(PastIsPresent) {
             return state;
         }
         while counter > revision || mutant!(PastTooEarly) && counter == revision {
             let first = self.changes_in(counter, key).last()?;
             let shown = if mutant!(PastWithinTxn) { self.changes_in(counter, key).next()? } else { first };
-            (state, counter) = (shown.before.as_ref(), first.previous());
+            (state, counter) = (shown.before.as_ref().map(Stored::Replaced), first.previous());
         }
         state
     }
@@ -289,7 +315,7 @@ impl History {
     pub(super) fn of_key<'a>(
         &'a self,
         key: &'a str,
-        present: Option<&KvEntry>,
+        present: Option<Row<'_>>,
         through: u64,
     ) -> impl Iterator<Item = (Position, KvSeen)> + use<'a> {
         let latest = Some(self.latest(key, present)).filter(|counter| *counter > self.dropped);

@@ -140,7 +140,7 @@ impl Method for Get {
         }
         options.of_reads().read(place, move |strong, options| {
             let services = strong.services();
-            let got = Got::of(services.kv_get(&key), options.freshness(strong));
+            let got = Got::of(services.kv_get(&key).as_ref(), options.freshness(strong));
             Ok(match services.kv_life(&key) {
                 None => got,
                 Some(Life::Session(id)) => Got { session: Some(id), ..got },

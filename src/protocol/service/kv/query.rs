@@ -4,10 +4,13 @@ use std::cmp::Reverse;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use smol_str::SmolStr;
+
+use super::entries::Row;
 use super::{Kv, KvEntry, Page, page};
 use crate::protocol::service::Services;
 use crate::protocol::service::journal::{Event as _, Pager, Watched};
-use crate::protocol::service::kv::history::{HistoryUsage, KvSeen};
+use crate::protocol::service::kv::history::{HistoryUsage, KvSeen, Stored};
 use crate::protocol::service::reply::{Position, Refusal};
 
 /// Which keys a list has.
@@ -35,8 +38,8 @@ impl Range<'_> {
 
 impl Kv {
     /// The keys as they are, in order.
-    fn rows_from<'a>(&'a self, begin: Bound<&'a str>) -> impl Iterator<Item = (&'a str, &'a KvEntry)> {
-        self.entries.range::<str>((begin, Bound::Unbounded)).map(|(key, entry)| (key.as_str(), entry))
+    fn rows_from<'a>(&'a self, begin: Bound<&'a str>) -> impl Iterator<Item = (SmolStr, Row<'a>)> {
+        self.entries.rows_from(begin).map(|row| (row.key(), row))
     }
 
     /// The keys of a range behind the key `after` as they were at a revision that is known, in order.
@@ -45,18 +48,18 @@ impl Kv {
         range: &'a Range<'a>,
         after: Option<&'a str>,
         revision: u64,
-    ) -> impl Iterator<Item = (&'a str, &'a KvEntry)> {
+    ) -> impl Iterator<Item = (SmolStr, Stored<'a>)> {
         let begin = range.begin(after);
         let mut present = self.rows_from(begin).peekable();
         let mut deleted = self.history.deleted_from(begin).filter(|_| !mutant!(PastWithoutDeleted)).peekable();
         // A key is in one of them, or in none.
         let keys = std::iter::from_fn(move || match (present.peek(), deleted.peek()) {
-            (Some((key, _)), Some(gone)) if gone < key => deleted.next().map(|key| (key, None)),
-            (None, Some(_)) => deleted.next().map(|key| (key, None)),
+            (Some((key, _)), Some(gone)) if *gone < key.as_str() => deleted.next().map(|key| (key.into(), None)),
+            (None, Some(_)) => deleted.next().map(|key| (key.into(), None)),
             _ => present.next().map(|(key, entry)| (key, Some(entry))),
         });
         let keys = keys.take_while(|(key, _)| range.has(key));
-        keys.filter_map(move |(key, entry)| Some((key, self.history.at(key, entry, revision)?)))
+        keys.filter_map(move |(key, entry)| self.history.at(&key, entry, revision).map(|stored| (key, stored)))
     }
 
     /// The keys that were written last, the newest first, behind the key `after`: see [`Services::kv_newest`].
@@ -67,8 +70,8 @@ impl Kv {
         revision: u64,
         limit: usize,
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
-        let last = match after.map(|after| (after, self.history.at(after, self.entry(after), revision))) {
-            Some((key, Some(entry))) => Some(order(&(key, entry))),
+        let last = match after.map(|after| (after, self.history.at(after, self.entries.get(after), revision))) {
+            Some((key, Some(entry))) => Some(order(&(key.into(), entry))),
             Some((key, None)) => return Err(Refusal::NoKey { key: key.into() }),
             None => None,
         };
@@ -81,11 +84,11 @@ impl Kv {
             best.push(row);
             // So that the memory follows the limit, and not the number of keys.
             if best.len() >= 2 * limit + 1000 {
-                best.sort_unstable_by_key(order);
+                best.sort_by_cached_key(order);
                 best.truncate(limit);
             }
         }
-        best.sort_unstable_by_key(order);
+        best.sort_by_cached_key(order);
         best.truncate(limit);
         let found = best.len();
         let mut newest = page(best.into_iter().map(owned), bytes, limit);
@@ -95,12 +98,12 @@ impl Kv {
 }
 
 /// The newest first.
-const fn order<'a>(&(key, entry): &(&'a str, &KvEntry)) -> (Reverse<u64>, &'a str) {
-    (Reverse(entry.at.counter), key)
+fn order((key, stored): &(SmolStr, Stored<'_>)) -> (Reverse<u64>, SmolStr) {
+    (Reverse(stored.at().counter), key.clone())
 }
 
-fn owned((key, entry): (&str, &KvEntry)) -> (Arc<str>, KvEntry) {
-    (Arc::from(key), entry.clone())
+fn owned((key, stored): (SmolStr, Stored<'_>)) -> (Arc<str>, KvEntry) {
+    (key.into(), stored.entry())
 }
 
 fn bytes((key, entry): &(Arc<str>, KvEntry)) -> usize {
@@ -128,7 +131,7 @@ impl Services {
     pub fn kv_get_at(&self, key: &str, revision: u64) -> Result<Option<KvEntry>, Refusal> {
         let kv = &self.state.kv;
         kv.history.check(revision, self.state.applied.counter)?;
-        Ok(kv.history.at(key, kv.entry(key), revision).cloned())
+        Ok(kv.history.at(key, kv.entries.get(key), revision).map(Stored::entry))
     }
 
     /// The keys of a range at a revision that follow the key `after`, in order.
@@ -158,7 +161,7 @@ impl Services {
         limit: usize,
     ) -> Page<(Arc<str>, KvEntry)> {
         let rows = self.state.kv.rows_from(range.begin(after));
-        page(rows.take_while(|(key, _)| range.has(key)).map(owned), bytes, limit)
+        page(rows.take_while(|(key, _)| range.has(key)).map(|(key, row)| (key.into(), row.entry())), bytes, limit)
     }
 
     /// The same in the order in which they were written, the newest first.
@@ -184,7 +187,7 @@ impl Services {
         let kv = &self.state.kv;
         // All changes of an entry are in one answer, because the next one begins before that entry.
         let mut pager = Pager::new(limit.max(1));
-        for (at, seen) in kv.history.of_key(key, kv.entry(key), through) {
+        for (at, seen) in kv.history.of_key(key, kv.entries.get(key), through) {
             let before = seen.before.as_ref().and_then(|before| before.value.as_ref());
             let bytes = seen.event.bytes() + before.map_or(0, |value| value.as_str().len());
             if !pager.has_room(at, bytes) {

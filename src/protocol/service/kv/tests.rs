@@ -182,7 +182,8 @@ proptest! {
             }
             let noticed = if model.events.len() > before { vec![Notice::Kv { key: key.as_str().into() }] } else { vec![] };
             prop_assert_eq!(&node.notices, &noticed);
-            let entry = node.services.kv_get(&key).map(|entry| (entry.value.as_str(), entry.version, entry.at));
+            let entry = node.services.kv_get(&key);
+            let entry = entry.as_ref().map(|entry| (entry.value.as_str(), entry.version, entry.at));
             let row = model.rows.iter().find(|row| row.0 == key).map(|row| (row.1.as_str(), row.2, row.3));
             prop_assert_eq!(entry, row);
         }

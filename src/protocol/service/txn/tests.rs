@@ -3,6 +3,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::protocol::service::board::Post;
 use crate::protocol::service::files::FileText;
+use crate::protocol::service::kv::KvEntry;
 use crate::protocol::service::kv::limits::KvLimitsChange;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::tests::{Node, small};
@@ -76,7 +77,7 @@ proptest! {
         let operations: Vec<Operation<'_>> = drawn.iter().map(built).collect();
         let (unchanged, mut single) = (content(&node), node.clone());
         let answers = operations.iter().map(|operation| match operation {
-            Operation::Get { key } => Reply::Got { entry: single.services.kv_get(key).cloned() },
+            Operation::Get { key } => Reply::Got { entry: single.services.kv_get(key) },
             Operation::Write(action) => single.run(*action),
         });
         let answers: Vec<Reply> = answers.collect();

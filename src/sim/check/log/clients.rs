@@ -354,7 +354,7 @@ impl Clients {
         if matches!(open.wish, Wish::Bound(_)) {
             self.renewed(at, who, services);
         } else if let Wish::Get { key } = open.wish {
-            open.found = Some(transactions::seen(services.kv_get(&key_name(key))));
+            open.found = Some(transactions::seen(services.kv_get(&key_name(key)).as_ref()));
         }
         Ok(())
     }

@@ -12,8 +12,8 @@ use crate::sim::manual::Request;
 const KEY: u64 = 0;
 
 /// The value of that key.
-pub(in crate::sim) fn written(services: &Services) -> Option<&Value> {
-    services.kv_get(&key_name(KEY)).map(|entry| &entry.value)
+pub(in crate::sim) fn written(services: &Services) -> Option<Value> {
+    services.kv_get(&key_name(KEY)).map(|entry| entry.value)
 }
 
 impl Clients {

@@ -1,0 +1,120 @@
+//! The table against the general one, which earlier versions used. In tests blocks and branches are small, so a few hundred
+//! rows make a deep tree.
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::protocol::service::pieces::Place;
+use crate::protocol::service::reply::Position;
+use crate::protocol::service::table::Table;
+use crate::protocol::types::Value;
+
+#[derive(Clone, Default)]
+struct Both {
+    entries: Entries,
+    table: Table<String, KvEntry>,
+}
+
+impl Both {
+    fn set(&mut self, key: &str, entry: Option<KvEntry>) {
+        match entry {
+            Some(entry) => {
+                self.entries.insert(key, entry.clone());
+                self.table.insert(key.to_owned(), entry);
+            }
+            None => assert_eq!(self.entries.remove(key), self.table.remove(key).map(|(_, entry)| entry)),
+        }
+    }
+}
+
+/// Keys that begin like each other, also within a character, and long ones.
+fn key() -> impl Strategy<Value = String> {
+    prop_oneof![8 => "[abäö]{0,4}", 1 => "a{30,34}[aä]?", 1 => "b{200}[ab]"]
+}
+
+fn entry() -> impl Strategy<Value = KvEntry> {
+    let value = "(<string>|<int>|)(|[xä]{1,3}|x{40,70}|x{300})(</string>|</int>|)";
+    let number = || prop_oneof![0..3_u64, any::<u64>()];
+    (value, number(), number(), number()).prop_map(|(value, version, epoch, counter)| KvEntry {
+        value: Value::new(&value),
+        version,
+        at: Position { epoch, counter },
+    })
+}
+
+fn written(rows: &dyn Rows, earlier: &dyn Rows) -> Vec<u8> {
+    let mut file = Vec::new();
+    let mut pieces = Pieces::after(Place::default(), &mut file);
+    rows.changes(earlier, 3, &mut pieces).unwrap();
+    pieces.finish().unwrap();
+    file
+}
+
+fn page(rows: &dyn Rows, after: &[u8], most: usize) -> (Option<Vec<u8>>, Vec<u8>) {
+    let mut out = Vec::new();
+    (rows.page(after, 3, most, &mut out).unwrap(), out)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+    /// Copies are taken on the way, and one is gone back to, as a transaction does.
+    #[test]
+    fn it_is_the_general_table_in_rows_hash_and_bytes(
+        changes in prop::collection::vec((key(), prop::option::weighted(0.7, entry())), 0..400),
+        every in 20..200_usize, back: usize, from in key(), most in 0..2000_usize,
+    ) {
+        let (mut both, mut copies) = (Both::default(), Vec::new());
+        for (number, (key, entry)) in changes.into_iter().enumerate() {
+            if number.is_multiple_of(every) {
+                copies.push(both.clone());
+            }
+            if number == back % 800 {
+                both = copies[back % copies.len()].clone();
+            }
+            prop_assert_eq!(both.entries.get(&key).map(|row| row.entry()), both.table.get(&key).cloned());
+            both.set(&key, entry);
+        }
+        copies.push(both);
+        for Both { entries, table } in &copies {
+            prop_assert_eq!((entries.len(), entries.sum()), (table.len(), table.sum()));
+            let bytes = postcard::to_stdvec(table).unwrap();
+            prop_assert_eq!(&postcard::to_stdvec(entries).unwrap(), &bytes);
+            let read = Both { entries: postcard::from_bytes(&bytes).unwrap(), table: table.clone() };
+            for begin in [Bound::Included(from.as_str()), Bound::Excluded(&from)] {
+                let keys = table.range::<str>((begin, Bound::Unbounded)).map(|(key, _)| key.as_str().into());
+                prop_assert!(entries.rows_from(begin).map(|row| row.key()).eq(keys.collect::<Vec<smol_str::SmolStr>>()));
+            }
+            let after = postcard::to_stdvec(&from).unwrap();
+            prop_assert_eq!(page(entries, &after, most), page(table, &after, most));
+            for other in copies.iter().chain([&read]) {
+                prop_assert_eq!(written(entries, &other.entries), written(table, &other.table));
+            }
+        }
+    }
+}
+
+fn numbered(keys: std::ops::Range<u64>) -> impl Iterator<Item = (String, KvEntry)> {
+    let entry = |version| KvEntry { value: Value::new("<int>1</int>"), version, at: Position::default() };
+    keys.map(move |number| (format!("key/{number:06}"), entry(number)))
+}
+
+#[test]
+fn a_comparison_with_a_copy_looks_only_at_what_has_changed() {
+    let mut entries = Entries::default();
+    numbered(0..5000).for_each(|(key, entry)| entries.insert(&key, entry));
+    let earlier = entries.clone();
+    entries.remove("key/002500");
+    assert_eq!(earlier.tree.unshared(&entries.tree).count(), 2);
+}
+
+/// As keys with a time in their names do.
+#[test]
+fn keys_that_come_and_go_in_order_leave_no_blocks_behind() {
+    let mut entries = Entries::default();
+    for ((key, entry), (old, _)) in numbered(100..20_000).zip(numbered(0..20_000)) {
+        entries.insert(&key, entry);
+        entries.remove(&old);
+    }
+    let blocks = entries.tree.blocks_from("").count();
+    assert!(entries.len() == 100 && blocks < 30, "{blocks}");
+}
