@@ -279,13 +279,13 @@ impl Driver {
             return self.note_shortage();
         };
         let old = strong.log().memory().snapshot.clone();
-        strong.snapshot_written(*due, &mut self.out);
+        let forgotten = strong.snapshot_written(*due, &mut self.out);
         let slot = |snapshot: &Option<Snapshot>| snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let new = slot(&strong.log().memory().snapshot);
         if new > slot(&old) {
             self.reports.snapshot_written(new);
         }
-        self.snapshot_writer.free(old);
+        self.snapshot_writer.free(old, forgotten);
         self.collect(None);
     }
 

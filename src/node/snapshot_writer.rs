@@ -11,6 +11,7 @@ use rustix::process::setpriority_process;
 
 use super::combining_queue::CombiningQueue;
 use super::input::Input;
+use crate::protocol::log::entries::Forgotten;
 use crate::protocol::log::memory::Snapshot;
 use crate::protocol::strong::snapshots::Due;
 use crate::protocol::types::NodeId;
@@ -52,10 +53,11 @@ impl SnapshotWriter {
         }
     }
 
-    /// Drops the last copy of an old state: this visits all that has changed since, and clients would wait for it.
-    pub(crate) fn free(&self, old: Option<Snapshot>) {
+    /// Drops the last copy of an old state, and the entries since: this visits all that has changed, and clients would
+    /// wait for it.
+    pub(crate) fn free(&self, old: Option<Snapshot>, entries: Forgotten) {
         // Without a thread the closure is dropped here, and the copy with it.
-        _ = self.spawn(move || drop(old));
+        _ = self.spawn(move || drop((old, entries)));
     }
 
     /// Runs something for which no client waits: where processors are few, the other threads go first.

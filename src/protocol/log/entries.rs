@@ -76,6 +76,9 @@ fn chained(previous: u64, epoch: Ballot, command: &Command) -> u64 {
     hasher.digest()
 }
 
+/// Entries that a snapshot has replaced. There may be a million, and freeing them takes long: no client should wait for it.
+pub type Forgotten = VecDeque<Entry>;
+
 /// A contiguous range of entries; a snapshot replaces those before it. Slots count from 1.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Entries {
@@ -165,17 +168,23 @@ impl Entries {
         }
     }
 
-    /// Removes all entries up to this slot.
-    pub fn forget(&mut self, through: u64) {
-        while self.base < through {
-            let Some(entry) = self.entries.pop_front() else { break };
-            self.weight -= entry.command.weight();
-            self.base += 1;
-            self.base_hash = entry.hash;
+    /// Removes all entries up to this slot, and returns them.
+    pub fn forget(&mut self, through: u64) -> Forgotten {
+        let count = usize::try_from(through.min(self.length()).saturating_sub(self.base)).unwrap_or_default();
+        if count == 0 {
+            return Forgotten::default();
         }
+        // Few entries stay, and the log will soon be as long again.
+        let mut rest = VecDeque::with_capacity(self.entries.len());
+        rest.extend(self.entries.drain(count..));
+        let gone = std::mem::replace(&mut self.entries, rest);
+        self.weight = self.entries.iter().map(|entry| entry.command.weight()).sum();
+        self.base += count as u64;
+        self.base_hash = gone.back().map_or(self.base_hash, |last| last.hash);
         while self.members.first_key_value().is_some_and(|(slot, _)| *slot <= self.base) {
             self.members.pop_first();
         }
+        gone
     }
 
     /// The last membership, with its slot, among the entries after one slot up to another.

@@ -84,7 +84,7 @@ use super::service::Services;
 use super::types::{Ballot, NodeId};
 use super::wire::encoded;
 use campaign::Campaign;
-use entries::{Command, Entry};
+use entries::{Command, Entry, Forgotten};
 use fetch::{Fetching, Lending};
 use leader::Leading;
 use members::{Membership, Unchanged};
@@ -504,16 +504,18 @@ impl Log {
 
     /// The services' state after a slot is on disk, where the chain has this hash; the entries before it may be
     /// discarded. The snapshot is ignored if there is a newer one, or if the log has been replaced meanwhile.
-    pub fn compact(&mut self, (slot, hash): (u64, u64), state: Services, out: &mut Out) {
+    pub fn compact(&mut self, (slot, hash): (u64, u64), state: Services, out: &mut Out) -> Forgotten {
         if self.memory.entries.hash_at(slot) != Some(hash) && !mutant!(SnapshotOfAnotherLog) {
-            return;
+            return Forgotten::default();
         }
         if slot > self.memory.committed || self.memory.snapshot.as_ref().is_some_and(|old| old.slot >= slot) {
-            return;
+            return Forgotten::default();
         }
         let through = if mutant!(CompactsAll) { self.memory.length() } else { slot.saturating_sub(self.options.tail) };
         let members = self.memory.members_at(slot).cloned().filter(|_| !mutant!(SnapshotForgetsMembers));
+        let forgotten = self.memory.entries.forget(through);
         self.save(Record::Compact { snapshot: Snapshot { slot, hash, state, members }, through }, out);
+        forgotten
     }
 
     /// The last slot that is on this node's disk or being written; later entries belong to a leader that has not sent

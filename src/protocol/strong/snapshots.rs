@@ -13,6 +13,7 @@
 //! lost: the entries are still there.
 
 use super::{Out, Services, Strong};
+use crate::protocol::log::entries::Forgotten;
 
 /// When a snapshot is due: after this many entries, and always once the log reaches this size.
 ///
@@ -87,21 +88,21 @@ impl Strong {
         self.due.take()
     }
 
-    /// The state of a snapshot is on disk: makes it valid, unless it is obsolete.
-    pub fn snapshot_written(&mut self, due: Due, out: &mut Out) {
+    /// The state of a snapshot is on disk: makes it valid, unless it is obsolete. Returns the entries that it replaces.
+    pub fn snapshot_written(&mut self, due: Due, out: &mut Out) -> Forgotten {
         let Due { slot, hash, services } = due;
         if self.writing == Some((slot, hash)) {
             self.writing = None;
         }
         if services.is_part() {
-            return self.settle(out);
+            self.settle(out);
+            return Forgotten::default();
         }
         let slot = if mutant!(SnapshotOfLaterSlot) { self.applied } else { slot };
         let hash = if mutant!(SnapshotOfLaterSlot) { self.log.memory().entries.hash_at(slot) } else { Some(hash) };
-        if let Some(hash) = hash.filter(|_| !self.short) {
-            self.log.compact((slot, hash), services, out);
-        }
+        let forgotten = hash.filter(|_| !self.short).map(|hash| self.log.compact((slot, hash), services, out));
         self.settle(out);
+        forgotten.unwrap_or_default()
     }
 
     /// There was no room for the state of a snapshot.
@@ -196,7 +197,7 @@ pub(super) mod tests {
         alone.put(3 * EVERY);
         assert!(alone.strong.take_due().is_none(), "one is being written");
         assert!(due.slot < alone.strong.applied());
-        alone.step(|strong, out| strong.snapshot_written(due.clone(), out));
+        alone.step(|strong, out| _ = strong.snapshot_written(due.clone(), out));
         assert_eq!(alone.saved, [due.slot]);
         let kept = alone.strong.log().memory().snapshot.clone().unwrap();
         assert_eq!(kept.state.applied().counter, due.slot, "it is the state of its slot, and not of now");
@@ -204,9 +205,9 @@ pub(super) mod tests {
         let next = alone.strong.take_due().unwrap();
         assert_eq!(next.slot, alone.strong.applied());
         // The same snapshot again has no effect, and does not allow a third one.
-        alone.step(|strong, out| strong.snapshot_written(due, out));
+        alone.step(|strong, out| _ = strong.snapshot_written(due, out));
         assert!(alone.strong.take_due().is_none());
-        alone.step(|strong, out| strong.snapshot_written(next.clone(), out));
+        alone.step(|strong, out| _ = strong.snapshot_written(next.clone(), out));
         assert_eq!(alone.saved, [EVERY, next.slot]);
     }
 
@@ -225,7 +226,7 @@ pub(super) mod tests {
         let mut alone = Alone::with(log::Options { tail: 0, ..log::Options::default() });
         alone.put(EVERY);
         let due = alone.strong.take_due().unwrap();
-        alone.step(|strong, out| strong.snapshot_written(due, out));
+        alone.step(|strong, out| _ = strong.snapshot_written(due, out));
         let fetch = log::Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) };
         alone.step(|strong, out| strong.log.on_message(NodeId::new(2).unwrap(), fetch, out));
         alone.put(3 * EVERY);
@@ -263,9 +264,9 @@ pub(super) mod tests {
         alone.put(EVERY);
         let due = alone.strong.take_due().unwrap();
         let part = Due { services: Services::default(), ..due.clone() };
-        alone.step(|strong, out| strong.snapshot_written(part, out));
+        alone.step(|strong, out| _ = strong.snapshot_written(part, out));
         assert!(alone.saved.is_empty() && alone.strong.take_due().is_some(), "the next one may be written");
-        alone.step(|strong, out| strong.snapshot_written(due, out));
+        alone.step(|strong, out| _ = strong.snapshot_written(due, out));
         assert_eq!(alone.saved, [EVERY]);
     }
 
