@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
 __version__ = "0.1.0"
 __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", "Post", "Decision", "Transaction", "Options"]
-__all__ += ["Barrier", "Queue", "Item"]
+__all__ += ["Barrier", "Queue", "Item", "Service"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]
 __all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost"]
 
@@ -515,16 +515,18 @@ class Cluster:
         owner: str | None = None,
         shared: bool = False,
         holders: int | None = None,
+        session: Session | None = None,
     ) -> Lock:
         """A lock, to be taken by `with`. It waits for as long as it takes, or for `wait` seconds.
 
         With `shared`, all that share the lock may hold it at the same time, like the readers of a file; who writes takes it
-        without that. With `holders`, so many may hold it at the same time.
+        without that. With `holders`, so many may hold it at the same time. With `session`, the lock, and the place in its
+        queue, end with that session instead of `ttl` seconds after this program.
         """
         share: dict[str, Any] = {"shared": True} if shared else {}
         if holders is not None:
             share["holders"] = holders
-        return Lock(self, name, ttl, wait, owner or _own_name(), share)
+        return Lock(self, name, ttl, wait, owner or _own_name(), share, session)
 
     def barrier(
         self, name: str, parties: int, ttl: float = 10.0, *, wait: float | None = None, owner: str | None = None
@@ -543,6 +545,10 @@ class Cluster:
     def election(self, name: str, ttl: float = 10.0) -> Election:
         """An election among clients."""
         return Election(self, name, ttl)
+
+    def service(self, name: str) -> Service:
+        """Where the instances of a service answer."""
+        return Service(self, name)
 
     def watch(
         self,
@@ -815,21 +821,42 @@ class Keys:
         """Deletes a key, and says whether there was one."""
         return "version" in self._cluster._write("kv.delete", (key,), **options)
 
-    def list(self, prefix: str = "", *, at: int | str | None = None) -> Iterator[Entry]:
+    def list(
+        self,
+        prefix: str = "",
+        *,
+        at: int | str | None = None,
+        start: str | None = None,
+        until: str | None = None,
+        newest: bool = False,
+    ) -> Iterator[Entry]:
         """The keys that begin like this, in order. They are fetched as they are needed.
 
         With `at`, all are as they were after the change with this counter, or at the moment of the first page for 'now'.
+        `start` is the first key that is wanted, and `until` the first that is not. With `newest`, the key that was written last
+        comes first.
         """
-        options: dict[str, Any] = {} if at is None else {"at": at}
+        # The order in which keys were written changes, so all pages must show one moment.
+        wanted = {"at": "now" if newest and at is None else at, "from": start, "until": until, "newest": newest or None}
+        options: dict[str, Any] = {name: value for name, value in wanted.items() if value is not None}
         while True:
             page = self._cluster.call("kv.list", prefix, options)
             for row in page["entries"]:
                 yield Entry(row["key"], row["value"], int(row["version"]))
             if not page["more"]:
                 return
-            options = {"after": page["entries"][-1]["key"]}
+            options["after"] = page["entries"][-1]["key"]
             if "revision" in page:
                 options["at"] = int(page["revision"])
+
+    def count(self, prefix: str = "", *, at: int | None = None) -> int:
+        """How many keys begin like this; with `at`, after the change with this counter."""
+        options: dict[str, Any] = {"count": True} if at is None else {"count": True, "at": at}
+        return int(self._cluster.call("kv.list", prefix, options)["count"])
+
+    def compact(self, counter: int) -> None:
+        """Has the cluster forget what all keys were before the change with this counter. For administrators."""
+        self._cluster._write("kv.compact", (counter,))
 
     def history(self, key: str) -> Iterator[Event]:
         """The changes of a key that the cluster still knows, the newest first. They are fetched as they are needed."""
@@ -1002,6 +1029,7 @@ class Session(_Renewed):
         id, self._id = self.id, None
         self._over.set()
         self.check()
+        self._why = "it was closed"
         try:
             self._cluster._write("session.close", (id,))
         except (Unavailable, IndefiniteError):
@@ -1046,10 +1074,11 @@ class Lock(_Renewed):
         wait: float | None,
         owner: str,
         share: dict[str, Any] | None = None,
+        session: Session | None = None,
     ) -> None:
         super().__init__(cluster, ttl)
         self.name, self.owner, self.wait = name, owner, wait
-        self._share = share or {}
+        self._share, self._session = share or {}, session
         self._token: int | None = None
 
     def __repr__(self) -> str:
@@ -1061,6 +1090,13 @@ class Lock(_Renewed):
         if self._token is None:
             raise ValueError(f"lock {self.name!r} is not taken: use 'with', or acquire()")
         return self._token
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether it is no longer certain that it lasts."""
+        if self._token is not None and self._session is not None and self._session.is_lost:
+            self._why = self._why or "its session has ended"
+        return super().is_lost
 
     def check(self) -> None:
         """Raises `LockLost` if the lock is lost."""
@@ -1082,7 +1118,7 @@ class Lock(_Renewed):
             place = _PLACE if left == 1.0 else max(0.0, left)
             args = (self.name, self.owner, _ms(min(self.ttl, _PLACE)), _ms(place))
             options = {**self._share, "deadline_ms": _ms(left)} if left > 0 else self._share
-            answer = self._cluster._write(self._method, args, client=client, options=options)
+            answer = self._cluster._write(self._method, args, session=self._session, client=client, options=options)
             # An answer without a holder is from a moment when there was none, or none was known.
             holder = repr(answer["holder"]) if "holder" in answer else holder
             if answer["granted"]:
@@ -1107,9 +1143,12 @@ class Lock(_Renewed):
 
     def _end(self, method: str, *args: str, **options: Any) -> None:
         """Ends the grant by this method, whose last argument is the token."""
-        token, self._token = self.token, None
+        token = self.token
         self._over.set()
-        self.check()
+        try:
+            self.check()
+        finally:
+            self._token = None
         request = self._client.next()
         try:
             # It is not released as long as others hold the lock for whom it shall wait.
@@ -1243,6 +1282,41 @@ class Election:
                 timeout = self._cluster.timeout + _POLL
                 args = (self.name, int(token), _ms(_POLL))
                 answer = self._cluster._ask("election.observe", args, timeout=timeout, poll=_POLL).answer
+
+
+class Service:
+    """Where the instances of a service answer: the keys `service/NAME/ID`.
+
+    with cluster.session() as session:
+        cluster.service("web").register("7", "10.0.0.7:80", session=session)
+    """
+
+    def __init__(self, cluster: Cluster, name: str) -> None:
+        self.name, self._cluster, self._prefix = name, cluster, f"service/{name}/"
+
+    def register(self, id: str, address: Any, **options: Unpack[KeyOptions]) -> None:
+        """Lists an instance as long as `session` lives, or for `ttl` seconds. One of the two must be given."""
+        self._cluster._write("service.register", (self.name, id, address), **options)
+
+    def list(self) -> dict[str, Any]:
+        """The addresses of the instances that are there now, by their ids."""
+        return {entry.key[len(self._prefix) :]: entry.value for entry in self._cluster.kv.list(self._prefix)}
+
+    def watch(self, *, idle: float | None = None) -> Iterator[dict[str, Any]]:
+        """What `list` returns, now and after each change. `idle` is as for `Cluster.watch`."""
+        watch = self._cluster.watch(self._prefix, existing=True, idle=idle)
+        instances: dict[str, Any] = {}
+        # All that were there come as one answer.
+        for event in [next(watch) for _ in watch._listed]:
+            instances[event.key[len(self._prefix) :]] = event.value
+        yield dict(instances)
+        for event in watch:
+            id = event.key[len(self._prefix) :]
+            if event.what == "put":
+                instances[id] = event.value
+            else:
+                instances.pop(id, None)
+            yield dict(instances)
 
 
 class Event(NamedTuple):

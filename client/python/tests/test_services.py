@@ -308,6 +308,34 @@ class Services(unittest.TestCase):
         kv.put("short", 1, ttl=0.01)
         until("the end of a key", lambda: kv.get("short") is None)
 
+    def test_a_lock_ends_with_its_session(self):
+        with self.cluster.session() as session:
+            lock = self.cluster.lock("of a session", session=session).acquire()
+            self.cluster.kv.put("of a session", 1, fence=lock)
+            self.assertFalse(lock.is_lost)
+        self.assertRaises(Fenced, self.cluster.kv.put, "of a session", 2, fence=lock)
+        self.assertRaisesRegex(LockLost, "its session has ended", lock.release)
+
+    def test_instances_of_a_service_come_and_go(self):
+        service = self.cluster.service("web")
+        service.register("1", "one:80", ttl=600)
+        service.register("2", "two:80", ttl=600)
+        seen, both = service.watch(), {"1": "one:80", "2": "two:80"}
+        self.assertEqual(next(seen), both)
+        with self.cluster.session() as session:
+            service.register("3", "three:80", session=session)
+            self.assertEqual([service.list(), next(seen)], [{**both, "3": "three:80"}] * 2)
+        self.assertEqual([service.list(), next(seen)], [both] * 2)
+
+    def test_ranges_counts_and_compaction(self):
+        with Nodes(1) as nodes, Cluster(nodes.addresses) as cluster:
+            first, *_, last = (int(cluster.call("kv.put", key, 1)["counter"]) for key in "bdac")
+            self.assertEqual([entry.key for entry in cluster.kv.list(start="b", until="d")], ["b", "c"])
+            self.assertEqual([entry.key for entry in cluster.kv.list(newest=True)], list("cadb"))
+            self.assertEqual((cluster.kv.count(), cluster.kv.count(at=first)), (4, 1))
+            cluster.kv.compact(last)
+            self.assertRaises(HistoryLost, cluster.kv.count, at=first)
+
     def test_a_session_that_was_ended(self):
         with self.assertRaises(SessionLost):
             with self.cluster.session(ttl=1) as session:
