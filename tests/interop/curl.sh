@@ -520,6 +520,16 @@ call queue.list "$name"
 has "$result" "$(struct id "$id" value "$(s work)" deliveries "$(i 1)" owner "$ann" token "$token")" queue.list
 call queue.ack "$name" "$token"
 has "$result" "<name>released</name><value>$(b 1)</value>" queue.ack
+for share in "shared $(b 1)" "holders $(i 2)" "together $(i 1)"; do
+  call lock.acquire "$name" "$ann" "$ttl" "$ttl" "$(struct "${share% *}" "${share#* }")"
+  token=$(member token)
+  call lock.list
+  has "$result" "<name>${share% *}</name><value>${share#* }</value>" lock.list
+  call lock.release "$name" "$ann" "$token" "$(struct wait_ms "$ttl")"
+  has "$result" "<name>released</name><value>$(b 1)</value>" lock.release
+done
+call kv.get "$name" "$(struct read "$(s local)" max_behind_ms "$ttl")"
+has "$result" '<name>behind_ms</name><value><int>' 'a read with a bound'
 call election.campaign "$name" "$ann" "$ttl"
 token=$(member token)
 call election.leader "$name"

@@ -461,6 +461,12 @@ async function recipes() {
   const { counter } = await call("service.register", name, "1", "host:80", { ttl_ms: 60_000 });
   same((await call("service.list", name)).entries, [{ id: "1", address: "host:80" }]);
   same((await call("service.watch", name, counter - 1, 60_000)).events[0].key, `service/${name}/1`);
+  for (const [option, wanted] of [["shared", true], ["holders", 2], ["together", 1]]) {
+    const grant = await call("lock.acquire", name, "ann", 60_000, 60_000, { [option]: wanted });
+    same((await call("lock.list")).find((row) => row.name === name)[option], wanted);
+    wrote(await call("lock.release", name, "ann", grant.token, { wait_ms: 60_000 }), { released: true });
+  }
+  same(typeof (await call("kv.get", name, { read: "local", max_behind_ms: 60_000 })).behind_ms, "number");
   return "queues, elections and services";
 }
 

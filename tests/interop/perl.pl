@@ -527,6 +527,15 @@ sub recipes {
     same(call('election.leader', $name)->{leader}, $ann);
     same(call('election.observe', $name, int_(0), $ttl)->{token}, $token);
     wrote(call('election.resign', $name, $ann, $token), released => boolean(1));
+    for ([shared => boolean(1)], [holders => int_(2)], [together => int_(1)]) {
+        my ($option, $wanted) = @$_;
+        my $grant = call('lock.acquire', $name, $ann, $ttl, $ttl, record($option => $wanted));
+        my ($row) = grep { $_->{name}->value eq $name->value } @{ call('lock.list') };
+        same($row->{$option}, $wanted);
+        wrote(call('lock.release', $name, $ann, $grant->{token}, record(wait_ms => $ttl)), released => boolean(1));
+    }
+    my $near = call('kv.get', $name, record(read => text('local'), max_behind_ms => $ttl));
+    die shown($near) . "\n" unless $near->{behind_ms}->type =~ /^i/;
     my $at = call('service.register', $name, text('1'), $host, record(ttl_ms => $ttl))->{counter}->value;
     same(call('service.list', $name)->{entries}, array(record(id => text('1'), address => $host)));
     my $watched = call('service.watch', $name, int_($at - 1), $ttl);

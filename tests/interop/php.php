@@ -523,6 +523,12 @@ $parts[] = function (): string {
     $at = call('service.register', $name, '1', 'host:80', ['ttl_ms' => 60000])['counter'];
     same(call('service.list', $name)['entries'], [['id' => '1', 'address' => 'host:80']]);
     same(call('service.watch', $name, $at - 1, 60000)['events'][0]['key'], "service/$name/1");
+    foreach (['shared' => true, 'holders' => 2, 'together' => 1] as $option => $wanted) {
+        $token = call('lock.acquire', $name, 'ann', 60000, 60000, [$option => $wanted])['token'];
+        same(array_column(call('lock.list'), $option, 'name')[$name], $wanted);
+        wrote(call('lock.release', $name, 'ann', $token, ['wait_ms' => 60000]), ['released' => true]);
+    }
+    same(is_int(call('kv.get', $name, ['read' => 'local', 'max_behind_ms' => 60000])['behind_ms']), true);
     return 'queues, elections and services';
 };
 

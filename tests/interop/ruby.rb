@@ -468,6 +468,12 @@ def recipes
   at = call("service.register", name, "1", "host:80", { "ttl_ms" => 60_000 })["counter"]
   same(call("service.list", name)["entries"], [{ "id" => "1", "address" => "host:80" }])
   same(call("service.watch", name, at - 1, 60_000)["events"][0]["key"], "service/#{name}/1")
+  { "shared" => true, "holders" => 2, "together" => 1 }.each do |option, wanted|
+    token = call("lock.acquire", name, "ann", 60_000, 60_000, { option => wanted })["token"]
+    same(call("lock.list").find { |row| row["name"] == name }[option], wanted)
+    wrote(call("lock.release", name, "ann", token, { "wait_ms" => 60_000 }), { "released" => true })
+  end
+  same(call("kv.get", name, { "read" => "local", "max_behind_ms" => 60_000 })["behind_ms"].class, Integer)
   "queues, elections and services"
 end
 
