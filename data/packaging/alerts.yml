@@ -1,7 +1,9 @@
 # Alerts for Prometheus. A rule compares the nodes of a job with each other, so each cluster is a job of its own. This one
-# has credentials, of a caller with the role client:
+# has credentials, of a caller with the role reader:
 #   scrape_configs:
 #     - job_name: synod
+#       scheme: https                     # these two lines where the nodes speak TLS
+#       tls_config: {ca_file: ca.pem}
 #       basic_auth: {username: prometheus, password_file: synod.secret}
 #       static_configs:
 #         - targets: ["10.0.0.1:7001", "10.0.0.2:7001", "10.0.0.3:7001"]

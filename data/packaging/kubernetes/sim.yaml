@@ -2,7 +2,8 @@
 #   kubectl apply -f data/packaging/kubernetes/sim.yaml
 #   kubectl logs -l app=synod-sim --tail=-1 --prefix | grep -e VIOLATION -e held
 # A pod whose seeds hold completes. If an invariant is violated its index fails, its log says how to repeat the run, and
-# the others go on.
+# the others go on. For a larger campaign, such as 100000000 seeds on 1000 pods, change --seeds, and give completions and
+# --shard the same number; parallelism says how many pods run at a time.
 apiVersion: batch/v1
 kind: Job
 metadata:
