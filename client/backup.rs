@@ -53,7 +53,7 @@ pub(crate) fn restore(args: &RestoreArgs) -> Status {
         Ok(format!(
             "The directories of a new cluster are made; its generation is {generation}. Copy them to their machines, write \
              into cluster.toml where the nodes listen, and start all:\n{}A node that joins later needs --generation \
-             {generation}, too.\n",
+             {generation}, too. For nodes of the Debian package see 'synod help machines'.\n",
             ids.iter().zip(&args.data).map(command).collect::<String>()
         ))
     };

@@ -3,6 +3,7 @@
 
 mod queue;
 
+use std::env;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write as _};
 use std::os::unix::fs::OpenOptionsExt;
@@ -14,7 +15,7 @@ use std::time::Duration;
 use env_logger::fmt::Formatter;
 use env_logger::{Builder, Env, Logger, Target, WriteStyle};
 use jiff::Timestamp;
-use log::{Log, Metadata, Record, error, info};
+use log::{Level, Log, Metadata, Record, error, info};
 
 use crate::shell::has_colours_on;
 use queue::{Lost, Queue, Shared};
@@ -36,6 +37,8 @@ pub(crate) fn start(verbose: u8, quiet: &str, for_programs: bool) {
     let mut builder = builder(verbose, quiet);
     if for_programs && !io::stderr().is_terminal() {
         builder.format(line);
+    } else if verbose == 0 && env::var_os("RUST_LOG").is_none() {
+        builder.format(complaint);
     }
     builder.init();
 }
@@ -157,6 +160,12 @@ fn filtered(filters: &str) -> Builder {
     let mut builder = Builder::new();
     builder.parse_filters(filters);
     builder
+}
+
+/// One record for a person who has typed a command and asked for no log: as the shell says what went wrong.
+fn complaint(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
+    let kind = if record.level() == Level::Error { "error" } else { "warning" };
+    writeln!(out, "{kind}: {}", record.args())
 }
 
 /// One record as a line of JSON.

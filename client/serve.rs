@@ -21,6 +21,7 @@ use serde::Deserialize;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1};
 use signal_hook::iterator::Signals;
 use synod::lab::parent::Parent;
+use synod::node::NodeError;
 use synod::protocol::types::NodeId;
 use synod::protocol::{paxos, strong};
 use synod::rpc::access::{Access, Secret};
@@ -133,8 +134,14 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         paxos,
         strong,
     };
-    let node = Node::start(settings, listener).map_err(|error| unavailable(error.to_string()))?;
-    running::run(args, &node, certified, &requests).map_err(|error| unavailable(error.to_string()))
+    let node = Node::start(settings, listener).map_err(|error| failure(&error))?;
+    running::run(args, &node, certified, &requests).map_err(|error| failure(&error))
+}
+
+/// Wrong settings have an exit code of their own, at which a service manager does not start the node again.
+fn failure(error: &NodeError) -> Failure {
+    let status = if matches!(error, NodeError::Settings(_)) { Status::Usage } else { Status::Unavailable };
+    (status, error.to_string())
 }
 
 /// Gives a lab node the defect that `SYNOD_MUTANT` names, so that tests can show that the grader finds it.

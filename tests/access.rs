@@ -247,7 +247,7 @@ fn serve(args: &[&str]) -> Ran {
 fn a_node_is_not_reachable_from_elsewhere_without_credentials() {
     for address in ["0.0.0.0:0", "[::]:0"] {
         let ran = serve(&["--listen", address]);
-        assert_eq!(ran.ended_with(3), Vec::<&str>::new());
+        assert_eq!(ran.ended_with(2), Vec::<&str>::new());
         ran.complains(&["can be reached from other machines", "--credentials", "--cluster-secret", "127.0.0.1"]);
     }
     let keys = Keys::make();

@@ -108,7 +108,7 @@ fn a_node_keeps_to_the_founders_of_its_cluster() {
     alone.args(["--member", &format!("{id}={address}"), "--data"]).arg(dir).env_remove("RUST_LOG");
     let refused = alone.output().unwrap();
     let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("was founded by the nodes"), "{refused:?}");
+    assert!(refused.status.code() == Some(2) && said.contains("was founded by the nodes"), "{refused:?}");
     nodes.start(0);
     until_so("the cluster's key", || nodes.client(0).call::<_, Got>("kv.get", &("color",)).is_ok_and(|got| got.found));
 }

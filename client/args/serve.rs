@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use synod::rpc::client::UNIX;
+
 use super::to_address;
 
 /// One node.
@@ -13,7 +15,7 @@ pub(crate) struct ServeArgs {
     pub(crate) id: u32,
 
     /// Where this node listens; port 0 takes any free port.
-    #[arg(long, value_name = "HOST:PORT", required_unless_present = "cluster", value_parser = to_listen_address)]
+    #[arg(long, value_name = "HOST:PORT", required_unless_present = "cluster", value_parser = to_own_address)]
     pub(crate) listen: Option<String>,
 
     /// Listen on a Unix socket, too, for programs on this machine: who may open the file is an administrator, without
@@ -138,6 +140,16 @@ impl FromStr for MemberArg {
             .filter(|&id| id > 0)
             .ok_or_else(|| format!("the id must be a number from 1 to {}, not '{id}'", u32::MAX))?;
         Ok(Self { id, address: to_address(address)? })
+    }
+}
+
+/// What `--listen` takes. Who knows `--connect unix:PATH` tries that here, too.
+fn to_own_address(text: &str) -> Result<String, String> {
+    match text.strip_prefix(UNIX).filter(|path| to_number(path).is_none()) {
+        Some(path) => {
+            Err(format!("other nodes need HOST:PORT; for a Unix socket beside it, give --listen-unix {path}"))
+        }
+        None => to_listen_address(text),
     }
 }
 

@@ -206,6 +206,13 @@ fn members_are_split() {
 }
 
 #[test]
+fn a_unix_socket_to_listen_on_leads_to_its_option() {
+    let error = parse("serve --id 1 --cluster c.toml --listen unix:/run/synod.sock").unwrap_err().to_string();
+    assert!(error.contains("--listen-unix /run/synod.sock"), "{error}");
+    assert!(parse("serve --id 1 --cluster c.toml --listen unix:7001").is_ok(), "a host may have that name");
+}
+
+#[test]
 fn the_hidden_flag_is_hidden() {
     let mut command = Args::command();
     let serve = command.find_subcommand_mut("serve").unwrap();

@@ -34,7 +34,10 @@ impl LocalSocket {
     /// # Errors
     /// Another process listens there, the path is taken by something else, or the system refuses it.
     pub fn bind(path: &Path, mode: u32) -> Result<Self, NodeError> {
-        let refused = |error: io::Error| NodeError::Settings(format!("cannot listen on {}: {error}", path.display()));
+        let refused = |error: io::Error| {
+            let path = path.display();
+            NodeError::Settings(format!("cannot listen on {path}: {error}; choose another path with --listen-unix"))
+        };
         remove_stale(path)?;
         let listener = UnixListener::bind(path).map_err(refused)?;
         let file = SocketFile { path: path.to_owned(), identity: identity(&fs::metadata(path).map_err(refused)?) };

@@ -126,6 +126,8 @@ impl Writer {
     /// The directory of the file cannot be written.
     pub fn create(path: &Path) -> Result<Self, BackupError> {
         let create = || -> io::Result<NamedTempFile> {
+            // The error below would name a file that the user has never heard of.
+            fs::metadata(folder(path))?;
             let mut file = NamedTempFile::with_prefix_in(".synod-backup", folder(path))?;
             file.write_all(&[0; HEAD_BYTES])?;
             Ok(file)
