@@ -139,8 +139,8 @@ fn memory(out: &mut Exposition, snapshot: &Snapshot) {
         ("forgotten_parts", GAUGE, "Parts of the memory that have yet to be recovered.", memory.forgotten.len() as u64),
         ("damaged_records", GAUGE, "Notes of damaged records that are not repaired.", damaged),
         ("missing_entries", GAUGE, "Damaged entries of the log that are not repaired.", missing),
-        ("incarnations", COUNTER, "How often the node has lost its memory, or a part of it.", memory.incarnation),
-        ("starts", COUNTER, "How often the node was started on its memory.", memory.start),
+        ("incarnations_total", COUNTER, "How often the node has lost its memory, or a part of it.", memory.incarnation),
+        ("starts_total", COUNTER, "How often the node was started on its memory.", memory.start),
         ("alarm", GAUGE, "Whether a leader lacks what is committed here.", u64::from(memory.alarm.is_some())),
     ] {
         out.one(&format!("synod_memory_{name}"), kind, help, &[], value);
