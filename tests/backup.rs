@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
 use rusqlite::{Connection, OpenFlags};
-use synod::api::{Got, KeyHistory, KeyOptions, LockRow, MembersAnswer, Revision, Watched, WriteOptions, Wrote};
+use synod::api::{
+    Got, KeyHistory, KeyOptions, LockRow, MembersAnswer, Revision, StrongStatus, Watched, WriteOptions, Wrote,
+};
 use synod::protocol::faults::{NEWCOMER_SILENT, OTHER_HISTORY};
 use synod::store::backup::{Head, look};
 use synod::xmlrpc::Value;
@@ -130,6 +132,43 @@ fn a_backup_under_load_holds_one_moment_for_a_new_cluster() {
         _ = new.client(0).call::<_, Wrote>("cluster.add", &(port, address_of(port)));
         new.call::<MembersAnswer>(0, "cluster.members", &()).members.len() == 4
     });
+}
+
+/// As a drill does it, night after night: each cluster is made from the backup of the one before.
+#[test]
+fn backups_and_restored_nodes_have_equal_state_hashes() {
+    let (mut nodes, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let file = dir.path().join("backup");
+    let export = |nodes: &Nodes| good(synod(&["export", "--connect", &address_of(nodes.ports.at(0))], &[]));
+    for night in ["monday", "tuesday", "wednesday"] {
+        until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
+        let _: Wrote = nodes.call(0, "kv.put", &(night, "x"));
+        let _: Wrote = nodes.call(0, "files.create", &(night,));
+        // The hash also covers the place in the log, so only those of one place can be compared.
+        let logs = until("a backup and all nodes at one place", || {
+            good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
+            let place = look(&file).unwrap().at.counter;
+            let logs: Vec<StrongStatus> = nodes.all().map(|node| nodes.call(node, "bully.status", &())).collect();
+            logs.iter().all(|log| log.applied == place).then_some(logs)
+        });
+        let verified = good(synod(&["backup", "verify"], &[&file]));
+        for log in logs {
+            assert!(verified.ends_with(&format!("state hash {}\n", log.state_hash)), "{verified}{log:?}");
+        }
+        let before = export(&nodes);
+        nodes = restored(&file);
+        assert_eq!(export(&nodes), before, "{night}");
+    }
+}
+
+#[test]
+fn a_backup_without_a_place_says_so_in_a_line() {
+    let mut command = Command::new(SYNOD);
+    let ran = command.env_remove("RUST_LOG").args(["backup", "/nowhere/monday"]).output().unwrap();
+    assert_eq!(
+        String::from_utf8_lossy(&ran.stderr),
+        "error: /nowhere/monday: No such file or directory (os error 2)\n"
+    );
 }
 
 #[test]
