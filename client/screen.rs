@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::process::{Command, Stdio};
 
 use synod::lab::explain::{WIDTH, wrap};
+use unicode_width::UnicodeWidthStr;
 
 /// The columns and rows; `None` if stdout is no terminal, or one without a size.
 fn size() -> Option<(usize, usize)> {
@@ -22,7 +23,7 @@ pub(crate) fn width() -> usize {
 pub(crate) fn wrapped(line: &str) -> String {
     let is_sentence = || line.trim_start().split(' ').eq(line.split_whitespace());
     match size() {
-        Some((columns, _)) if line.chars().count() > columns && is_sentence() => wrap(line, columns).join("\n"),
+        Some((columns, _)) if line.width() > columns && is_sentence() => wrap(line, columns).join("\n"),
         _ => line.to_owned(),
     }
 }

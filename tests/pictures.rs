@@ -1,6 +1,7 @@
 //! Golden pictures of recorded traces: `UPDATE_GOLDENFILES=1 cargo test` writes them again; review the diff.
 
 mod claims;
+mod elections;
 mod evidence;
 mod explanations;
 
@@ -205,6 +206,31 @@ fn the_legend_has_every_symbol_of_the_picture() {
         }
         assert!(text.lines().filter(|line| line.contains('✓')).all(|line| line.contains('◉')), "{text}");
     }
+}
+
+#[test]
+fn a_majority_has_a_mark_for_each_vote() {
+    for name in RECORDED {
+        let text = terminal::draw(&Picture::of(&recorded(name), Scope::Fitting, 500), 80);
+        for row in text.lines().filter_map(|line| line.strip_suffix("✓ 3 of 5")) {
+            assert_eq!(row.matches(['◉', '●', '✓']).count(), 3, "{name}: {row}");
+        }
+    }
+}
+
+#[test]
+fn the_messages_of_the_log_are_drawn_in_words() {
+    for seed in 0..3 {
+        let (_, trace) = sim::traced(seed, sim::Options { steps: 300, ..sim::Protocol::Log.options() });
+        let rows = Picture::of(&trace, Scope::All, usize::MAX).rows;
+        assert_eq!(rows.iter().map(|row| &row.label).find(|label| label.starts_with("log.")), None);
+    }
+}
+
+#[test]
+fn the_leader_of_a_write_has_its_mark_without_an_election() {
+    let steps = |trace: &Trace| steps::of(trace, &Picture::of(trace, Scope::All, 10));
+    assert!(steps(&trace(&["2>1 log.accept"]))[0].nodes[1].leads);
 }
 
 #[test]

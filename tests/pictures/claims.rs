@@ -89,7 +89,7 @@ const BALLOTS: &[Form] = &[
 ];
 
 const RESULTS: &[Form] = &[
-    ("No majority accepted one ballot, as far as was recorded.", |e, _| e.chosen().is_none()),
+    ("No ballot was accepted by a majority, as far as was recorded.", |e, _| e.chosen().is_none()),
     ("Yet <l> decided <v>.", learned),
     (
         "So <v> is the value of <v>, chosen in <b> as soon as <l> had accepted it. No later ballot can change it: every \
@@ -230,19 +230,21 @@ const STEPS: &[Form] = &[
 ];
 
 static FORMS: LazyLock<Vec<(Regex, Form)>> = LazyLock::new(|| {
-    let compile = |form: Form| {
-        let groups = [
-            (".", r"\."),
-            ("<b>", r"([0-9]+\.[0-9]+)"),
-            ("<n>", "([0-9]+)"),
-            ("<l>", "(no node|[0-9]+(?:(?:, [0-9]+)* and [0-9]+)?)"),
-            ("<v>", "'([^']*)'"),
-        ];
-        let pattern = groups.iter().fold(form.0.to_owned(), |pattern, (short, long)| pattern.replace(short, long));
-        (Regex::new(&format!("^{pattern}(?: |$)")).unwrap(), form)
-    };
+    let compile = |form: Form| (Regex::new(&format!("^{}(?: |$)", pattern(form.0))).unwrap(), form);
     [BALLOTS, RESULTS, QUESTIONS, STEPS].concat().into_iter().map(compile).collect()
 });
+
+/// The regular expression of a form.
+pub(super) fn pattern(form: &str) -> String {
+    let groups = [
+        (".", r"\."),
+        ("<b>", r"([0-9]+\.[0-9]+)"),
+        ("<n>", "([0-9]+)"),
+        ("<l>", "(no node|[0-9]+(?:(?:, [0-9]+)* and [0-9]+)?)"),
+        ("<v>", "'([^']*)'"),
+    ];
+    groups.iter().fold(form.to_owned(), |pattern, (short, long)| pattern.replace(short, long))
+}
 
 #[test]
 fn every_sentence_about_a_random_run_is_true() {
@@ -385,15 +387,15 @@ fn check(evidence: &mut Evidence<'_>, text: &str) -> Checked {
     Ok(forms)
 }
 
-fn node(text: &str) -> u32 {
+pub(super) fn node(text: &str) -> u32 {
     text.parse().unwrap()
 }
 
-fn nodes(list: &str) -> Nodes {
+pub(super) fn nodes(list: &str) -> Nodes {
     list.split([',', ' ']).filter_map(|word| word.parse().ok()).collect()
 }
 
-fn each(list: &str, holds: impl FnMut(u32) -> bool) -> bool {
+pub(super) fn each(list: &str, holds: impl FnMut(u32) -> bool) -> bool {
     !nodes(list).is_empty() && nodes(list).into_iter().all(holds)
 }
 

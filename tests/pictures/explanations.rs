@@ -92,6 +92,7 @@ fn of_the_eventual_board_is_told_which_stamp_beat_which() {
 fn paragraphs_are_wrapped() {
     assert_eq!(wrap("one two three", 7), ["one two", "three"]);
     assert_eq!(wrap("  one two threefour", 6), ["  one", "  two", "  threefour"]);
+    assert_eq!(wrap("日本 one", 7), ["日本", "one"]);
     assert_eq!(wrap("", 5), [""]);
     let list = |nodes: &[u32]| Names::default().list(nodes);
     assert_eq!((list(&[]), list(&[1]), list(&[1, 2, 3])), ("no node".into(), "1".into(), "1, 2 and 3".into()));

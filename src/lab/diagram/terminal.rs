@@ -19,6 +19,7 @@ const LANE: (usize, usize) = (8, 16);
 const WORDS: usize = 22;
 const OWN: char = '◉';
 const SPARE: char = '○';
+const MAJORITY: char = '✓';
 
 /// Renders a picture with this width in columns; each line ends in a line feed.
 #[must_use]
@@ -50,7 +51,7 @@ pub fn legend(picture: &Picture, width: usize) -> Vec<String> {
             Symbol::Message(fate) => String::from_iter(['●', shaft(fate), head(fate, true)]),
             Symbol::Own => OWN.to_string(),
             Symbol::Spare => SPARE.to_string(),
-            Symbol::Majority => "✓".to_owned(),
+            Symbol::Majority => MAJORITY.to_string(),
         };
         let entry = format!("{sign} {meaning}");
         match lines.last_mut().filter(|line| line.chars().count() + 3 + entry.chars().count() <= width) {
@@ -80,7 +81,7 @@ impl Sheet {
     fn row(&self, out: &mut String, picture: &Picture, row: &Row) {
         let mut label = row.label.clone();
         if let Some(quorum) = &row.quorum {
-            label.push_str(&format!(" ✓ {} of {}", quorum.lanes.len(), picture.nodes.len()));
+            label.push_str(&format!(" {MAJORITY} {} of {}", quorum.lanes.len(), picture.nodes.len()));
         }
         label.extend(row.fate().map(|fate| format!("  {fate}")));
         let lanes = self.lanes(picture, row);
@@ -90,6 +91,8 @@ impl Sheet {
         }
         let arrows = || row.arrows().iter().filter(|arrow| arrow.from != arrow.to);
         arrows().for_each(|arrow| self.stroke(&mut cells, arrow));
+        // A vote that an earlier row has drawn keeps this sign, so that "3 of 5" stands beside three marks.
+        row.quorum.iter().flat_map(|quorum| &quorum.lanes).for_each(|&lane| cells[self.x(lane)] = MAJORITY);
         for arrow in arrows() {
             let (from, to) = (self.x(arrow.from), self.x(arrow.to));
             cells[from] = if row.is_spare(arrow) { SPARE } else { '●' };

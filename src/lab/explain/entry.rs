@@ -1,5 +1,7 @@
 //! Explains the last entry of the replicated log: which node took it, which node leads, and which majority accepted it.
 
+use std::collections::BTreeSet;
+
 use super::list;
 use super::story::Number;
 use crate::lab::trace::{Event, Kind, Trace};
@@ -25,19 +27,23 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
 /// The same for the last entry of an epoch.
 pub(super) fn tell_in(trace: &Trace, epoch: Option<Number>) -> Option<Vec<String>> {
     let events = &trace.events;
-    let last = events.iter().filter(carries).rfind(|event| event.ballot() == epoch)?;
+    // The last message may bring old entries to a node that lags.
+    let sent = events.iter().filter(carries).filter(|event| event.ballot() == epoch);
+    let last = sent.max_by_key(|event| event.about.counter)?;
     let (leader, epoch, counter) = (last.node?, last.about.ballot.clone()?, last.about.counter?);
     let of_epoch = |event: &&Event| event.about.ballot.as_ref() == Some(&epoch);
     let covers = |event: &&Event| event.about.counter.is_some_and(|last| last >= counter);
     let sent = events.iter().filter(carries).filter(of_epoch).filter(covers);
-    let mut sent: Vec<u32> = sent.filter_map(|event| event.peer).collect();
+    let sent: Vec<u32> = sent.filter_map(|event| event.peer).collect();
     let accepted = events.iter().filter(|event| event.is(Kind::Receive, "log.accepted") && event.node == Some(leader));
-    let mut accepted: Vec<u32> = accepted.filter(of_epoch).filter(covers).filter_map(|event| event.peer).collect();
-    for nodes in [&mut sent, &mut accepted] {
-        nodes.sort_unstable();
-        nodes.dedup();
-    }
-    let mut told = Vec::new();
+    let accepted = accepted.filter(of_epoch).filter(covers).filter_map(|event| event.peer);
+    // A real node records neither its own vote nor the moment at which an entry is chosen.
+    let is_real = trace.header.seed.is_none();
+    let voters: BTreeSet<u32> = accepted.chain(is_real.then_some(leader)).collect();
+    let is_announced = events
+        .iter()
+        .filter(of_epoch)
+        .any(|event| event.is(Kind::Send, "log.accept") && event.about.committed.is_some_and(|last| last >= counter));
     // Only a call that the leader got since it sent its previous entry can have become this one.
     let first_sent = |counter| {
         events.iter().position(|event| carries(&event) && of_epoch(&event) && event.about.counter >= Some(counter))
@@ -46,30 +52,27 @@ pub(super) fn tell_in(trace: &Trace, epoch: Option<Number>) -> Option<Vec<String
     let start = first_sent(counter.saturating_sub(1)).filter(|&start| start < end).unwrap_or(0);
     let forwarded =
         events[start..end].iter().rfind(|event| event.is(Kind::Receive, "log.forward") && event.node == Some(leader));
-    if let Some(node) = forwarded.and_then(|event| event.peer) {
-        told.push(format!("{node} took the call, and forwarded it to the leader, {leader}."));
-    }
-    let voters: Vec<u32> = std::iter::once(leader).chain(accepted.iter().copied()).collect();
-    let majority = trace.header.nodes.len() / 2 + 1;
-    let end = if voters.len() >= majority {
-        format!(
-            "With its own copy that is {} of {}, a majority: the entry is chosen for good.",
-            voters.len(),
-            trace.header.nodes.len()
-        )
+    let forwarded =
+        forwarded.and_then(|event| event.peer).map(|node| format!(" {node} had forwarded a call to {leader}."));
+    let (count, all) = (voters.len(), trace.header.nodes.len());
+    // The trace also has nodes that are no members, so fewer than half of all may be enough.
+    let verdict = if 2 * count > all && (is_real || is_announced) {
+        format!("That is {count} of {all}, a majority: the entry is chosen for good.")
+    } else if is_announced {
+        format!("{leader} has announced that the entry is chosen.")
     } else {
-        format!("With its own copy that is {} of {}: no majority yet.", voters.len(), trace.header.nodes.len())
+        format!("{leader} has not announced yet that the entry is chosen.")
     };
-    told.push(format!(
-        "The last write: in epoch {epoch} it became entry {counter}: {leader} sent it to {} while it wrote it to its own disk, and {} \
-         accepted it. {end}",
-        list(&sent),
-        list(&accepted)
-    ));
-    told.push(
+    Some(vec![
+        format!(
+            "The last write: in epoch {epoch} it became entry {counter}.{} {leader} sent the entry to {} while it wrote \
+             it to its own disk, and {} accepted it. {verdict}",
+            forwarded.unwrap_or_default(),
+            list(&sent),
+            list(&Vec::from_iter(voters))
+        ),
         "No ballot was asked for: the epoch was promised when the leader was elected, and is good for every entry until \
          there is a higher one."
             .to_owned(),
-    );
-    Some(told)
+    ])
 }

@@ -61,8 +61,7 @@ pub fn is_missing(trace: &Trace) -> bool {
 pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let events = &trace.events;
     if is_missing(trace) {
-        let nodes = trace.header.nodes.len();
-        let waits = format!("No new leader is elected yet. That takes {} of the {nodes} nodes.", nodes / 2 + 1);
+        let waits = "No new leader is elected yet. That takes a majority of the members.".to_owned();
         return Some(vec![missed(&events[lost_at(trace)?..]), waits]);
     }
     let elections = elections(trace);
@@ -110,7 +109,7 @@ fn missed(events: &[Event]) -> String {
         lines.push(format!("{} no longer heard {old}", list(&nodes.into_iter().collect::<Vec<_>>())));
     }
     if lines.is_empty() {
-        return "No node missed a leader: this election was the first, or was held by hand.".to_owned();
+        return "No node is seen to miss a leader before this election.".to_owned();
     }
     format!("How it began: {}.", lines.join("; "))
 }
@@ -118,50 +117,66 @@ fn missed(events: &[Event]) -> String {
 fn won(events: &[Event], leader: u32) -> String {
     let mut ranks: BTreeMap<u32, Rank> = BTreeMap::new();
     for event in events.iter().filter(|event| event.name.as_deref() == Some("bully.election")) {
-        let from = if event.kind == Kind::Send { event.node } else { event.peer };
-        if let Some(from) = from {
-            let epoch = event.about.accepted.as_deref().and_then(parse_ballot);
-            ranks.insert(from, (epoch, event.about.counter.unwrap_or(0), from));
-        }
+        // The events of a crashed candidate may be gone, but the others have received its rank.
+        let from = match event.kind {
+            Kind::Send => event.node,
+            Kind::Receive => event.peer,
+            _ => None,
+        };
+        let Some(from) = from else { continue };
+        let rank = (event.about.accepted.as_deref().and_then(parse_ballot), event.about.counter.unwrap_or(0), from);
+        ranks.entry(from).and_modify(|known| *known = rank.max(*known)).or_insert(rank);
     }
-    let stood: Vec<u32> = ranks.keys().copied().collect();
-    let Some(best) = ranks.get(&leader) else {
+    let stood = list(&Vec::from_iter(ranks.keys().copied()));
+    let Some(best) = ranks.remove(&leader) else {
         return format!("{leader} won; how it stood for election was not recorded.");
     };
-    let equal: Vec<u32> = ranks
-        .values()
-        .filter(|rank| (rank.0, rank.1) == (best.0, best.1) && rank.2 != leader)
-        .map(|rank| rank.2)
-        .collect();
-    let less: Vec<u32> = ranks.values().filter(|rank| (rank.0, rank.1) < (best.0, best.1)).map(|rank| rank.2).collect();
-    let mut why = Vec::new();
-    if !less.is_empty() {
-        why.push(format!("its log went on to entry {}, further than {}'s", best.1, list(&less)));
+    let reason = |(standing, nodes): (Standing, Vec<u32>)| match standing {
+        Standing::OlderEpoch => format!("its log was of a later epoch than that of {}", list(&nodes)),
+        Standing::Shorter => format!("its log went on to entry {}, further than that of {}", best.1, list(&nodes)),
+        Standing::LowerId => format!("{} knew as much, and the highest id breaks the tie", list(&nodes)),
+        Standing::Higher => format!("{} had a higher rank, but {leader} got its epoch first", list(&nodes)),
+    };
+    let others = grouped(ranks.values().map(|&rank| (Standing::of(rank, best), rank.2)));
+    let why: Vec<String> = others.into_iter().map(reason).collect();
+    let why = if why.is_empty() { "no other node stood".to_owned() } else { why.join("; ") };
+    format!("{stood} stood for election. {leader} won: {why}.")
+}
+
+/// How a candidate's rank compares with the winner's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Standing {
+    OlderEpoch,
+    Shorter,
+    LowerId,
+    /// It crashed, was cut off, or was too slow.
+    Higher,
+}
+
+impl Standing {
+    fn of(rank: Rank, winner: Rank) -> Self {
+        match () {
+            () if rank > winner => Self::Higher,
+            () if rank.0 < winner.0 => Self::OlderEpoch,
+            () if rank.1 < winner.1 => Self::Shorter,
+            () => Self::LowerId,
+        }
     }
-    if !equal.is_empty() {
-        why.push(format!("{} knew as much, and the highest id breaks the tie", list(&equal)));
-    }
-    if why.is_empty() {
-        why.push("no node of higher rank that it heard said \"ok\", so it was the bully".to_owned());
-    }
-    format!("{} stood for election. {leader} won: {}.", list(&stood), why.join("; "))
 }
 
 fn promised(events: &[Event], leader: u32, epoch: &str, nodes: usize) -> String {
-    let mut promises: Vec<u32> = vec![leader];
-    for event in events.iter().filter(|event| event.is(Kind::Receive, "log.promise") && event.node == Some(leader)) {
-        if let Some(peer) = event.peer.filter(|_| event.about.ballot.as_deref() == Some(epoch))
-            && !promises.contains(&peer)
-        {
-            promises.push(peer);
-        }
-    }
-    promises.sort_unstable();
+    // The promise of a node that does not vote has a note.
+    let counts = |event: &&Event| {
+        let is_for_epoch = event.node == Some(leader) && event.about.ballot.as_deref() == Some(epoch);
+        event.is(Kind::Receive, "log.promise") && is_for_epoch && event.about.note.is_none()
+    };
+    let voters: BTreeSet<u32> = events.iter().filter(counts).filter_map(|event| event.peer).chain([leader]).collect();
+    // The trace also has nodes that are no members; "2 of 7" would look like a minority.
+    let share = if 2 * voters.len() > nodes { format!(", {} of {nodes}", voters.len()) } else { String::new() };
     format!(
-        "To win is not enough: {leader} asked for epoch {epoch}, and {} promised it, {} of {nodes}. Since then nothing of \
-         an earlier epoch is accepted by them, whichever other node believes itself leader.",
-        list(&promises),
-        promises.len()
+        "To win is not enough: {leader} asked for epoch {epoch}, and {} promised it{share}. Since then nothing of an \
+         earlier epoch is accepted by them, whichever other node believes itself leader.",
+        list(&Vec::from_iter(voters))
     )
 }
 
@@ -190,5 +205,6 @@ fn repaired(events: &[Event], leader: u32, epoch: &str) -> Option<String> {
             plural(entries, "entry", "entries")
         ));
     }
-    (!lines.is_empty()).then(|| format!("What the new epoch had to repair: {}.", lines.join("; ")))
+    let rule = "Each epoch adds one empty entry at its beginning.";
+    (!lines.is_empty()).then(|| format!("What the new epoch had to repair: {}. {rule}", lines.join("; ")))
 }

@@ -4,7 +4,7 @@
 //! [`entry`] a write to the log, [`board`] the operations on an entry of the eventual board, and [`questions`] answers
 //! common questions of learners with their own last run. [`counterfactual`] finds how another value could have won.
 //!
-//! A sentence claims only what the trace shows; `tests/pictures/claims.rs` checks that on random runs.
+//! A sentence claims only what the trace shows; `tests/pictures/claims.rs` and `elections.rs` check that on random runs.
 
 pub mod board;
 pub mod counterfactual;
@@ -13,6 +13,8 @@ pub mod leader;
 pub mod questions;
 pub mod single;
 pub mod story;
+
+use unicode_width::UnicodeWidthStr;
 
 use super::names::Names;
 use super::trace::Trace;
@@ -63,7 +65,7 @@ fn election(trace: &Trace) -> Option<Vec<String>> {
     Some([leader::tell(trace)?, written.and_then(|epoch| entry::tell_in(trace, epoch)).unwrap_or_default()].concat())
 }
 
-/// Breaks a paragraph into lines, but never inside a word. If the paragraph is indented, all its lines are.
+/// Breaks a paragraph into lines of so many columns, but never inside a word. If the paragraph is indented, all its lines are.
 #[must_use]
 pub fn wrap(paragraph: &str, width: usize) -> Vec<String> {
     let indent = paragraph.chars().take_while(|c| *c == ' ').count();
@@ -71,7 +73,7 @@ pub fn wrap(paragraph: &str, width: usize) -> Vec<String> {
     let mut line = " ".repeat(indent);
     let mut is_empty = true;
     for word in paragraph.split_whitespace() {
-        let fits = line.chars().count() + usize::from(!is_empty) + word.chars().count() <= width;
+        let fits = line.width() + usize::from(!is_empty) + word.width() <= width;
         if !is_empty && !fits {
             lines.push(std::mem::replace(&mut line, " ".repeat(indent)));
             is_empty = true;

@@ -153,7 +153,8 @@ fn tell_end(story: &Story) -> String {
     let Some(chosen) = &story.chosen else {
         let learned = grouped(story.knows.iter().filter_map(|&node| Some((story.acceptor(node).decided?, node))));
         let learned = learned.iter().map(|(value, nodes)| format!(" Yet {} decided {}.", list(nodes), quoted(value)));
-        return "No majority accepted one ballot, as far as was recorded.".to_owned() + &learned.collect::<String>();
+        return "No ballot was accepted by a majority, as far as was recorded.".to_owned()
+            + &learned.collect::<String>();
     };
     let (value, number) = (quoted(&chosen.value), shown(chosen.ballot));
     if let Some(other) = story.conflict() {

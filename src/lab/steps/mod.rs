@@ -81,7 +81,7 @@ pub struct Cells {
     pub decided: Option<String>,
     /// Whether it is down.
     pub down: bool,
-    /// Whether it has won the last election in the picture, and is still up.
+    /// Whether it is the last leader that the picture shows, and is still up.
     pub leads: bool,
 }
 
@@ -224,6 +224,10 @@ impl<'a> Walk<'a> {
         }
         if event.is(Kind::Tell, "Coordinates") {
             self.leader = event.node;
+        }
+        // The picture of a write begins after the election, and only a leader sends entries.
+        if event.is(Kind::Receive, "log.accept") && row.arrows().iter().all(|arrow| !row.down.contains(&arrow.from)) {
+            self.leader = self.leader.or(event.peer);
         }
         if event.is(Kind::Tell, "Restarted") {
             self.offered.clear();

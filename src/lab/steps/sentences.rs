@@ -5,7 +5,7 @@ use crate::lab::diagram::{Fate, Tone};
 use crate::lab::explain::quoted;
 use crate::lab::explain::single::tell_value;
 use crate::lab::explain::story::{Acceptor, Number, grouped, is_overruled};
-use crate::lab::trace::Kind;
+use crate::lab::trace::{Facts, Kind};
 
 /// What an acceptor does with a Prepare or an Accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -183,7 +183,7 @@ impl Context<'_> {
             None if self.name() == "Promise" && facts.accepted.is_some() => {
                 why.push("A proposer cannot tell from one promise whether the reported value is chosen.".to_owned());
             }
-            None => why.extend(rule(self.name()).map(str::to_owned)),
+            None => why.extend(rule(self.name(), facts).map(str::to_owned)),
         }
         (what, why.join(" "))
     }
@@ -226,17 +226,25 @@ impl Context<'_> {
 }
 
 /// The rule of the protocol behind a message.
-fn rule(name: &str) -> Option<&'static str> {
+fn rule(name: &str, facts: &Facts) -> Option<&'static str> {
     Some(match name {
         "Promise" => "A proposer uses the promises of the first majority.",
         "Accepted" => "A proposer needs the acceptances of a majority.",
         "Reject" => "A proposer that is refused can only try a higher ballot.",
         "Commit" => "Acceptors do not see each other's votes, so the proposer tells them the result.",
         "bully.election" => "The node with the most recent log wins; the highest id breaks a tie.",
+        "bully.answer" if facts.ballot.is_some() => {
+            "A node that has not missed the leader yet names it to a candidate."
+        }
+        "bully.answer" => "A candidate wins if no node of higher rank takes over.",
         "log.prepare" => "The winner of an election may lead only when a majority has promised its epoch.",
+        "log.accept" if facts.entries == Some(0) => {
+            "Also without new entries the leader tells how far the log is chosen."
+        }
         "log.accept" => "A leader needs no Prepare for an entry: the promise of its epoch covers all of them.",
         "log.accepted" => "An entry is chosen when a majority has it on disk.",
         "log.forward" => "Only the leader adds entries to the log.",
+        "log.confirm" => "A leader may have been replaced unawares, so it asks a majority before each read.",
         _ => return None,
     })
 }

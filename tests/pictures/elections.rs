@@ -1,0 +1,193 @@
+//! What `explain` says of elections and writes is true, in random runs of the log that end at many moments.
+//!
+//! As in [`super::claims`], each clause must match a form, whose check looks its claim up in the raw events.
+//! `SYNOD_EXPLAINED_RUNS` sets the number of endings here too.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use rayon::prelude::*;
+use regex::Regex;
+use synod::lab::explain::{entry, leader};
+use synod::lab::trace::Kind::{self, Crash, Receive, Save, Send, Tell};
+use synod::lab::trace::{Event, Trace, parse_ballot};
+use synod::sim;
+
+use super::claims::{each, node, nodes, pattern};
+use super::evidence::{is, owner};
+use super::recorded;
+
+const ENDINGS: usize = 10;
+
+/// A run, and what the text has named so far.
+struct Run<'a> {
+    trace: &'a Trace,
+    leader: u32,
+    epoch: String,
+    entry: u64,
+}
+
+type Form = (&'static str, fn(&mut Run<'_>, &[&str]) -> bool);
+
+const FORMS: &[Form] = &[
+    ("<n> crashed", |r, w| r.trace.events.iter().any(|it| it.kind == Crash && it.node == Some(node(w[0])))),
+    ("<l> no longer heard <n>", |r, w| {
+        each(w[0], |by| r.at(by, Tell, "Looks").any(|it| it.ballot().is_some_and(|(_, old)| old == node(w[1]))))
+    }),
+    ("(?:<l> stood for election. )?<n> won(?:; how it stood for election was not recorded)?", |r, w| {
+        r.leader = node(w[1]);
+        r.at(r.leader, Tell, "Coordinates").next().is_some()
+            && nodes(w[0]).into_iter().all(|by| !r.ranks(by).is_empty())
+    }),
+    ("its log was of a later epoch than that of <l>", |r, w| r.compare(w[0], |won, other| won.0 > other.0)),
+    ("its log went on to entry <n>, further than that of <l>", |r, w| {
+        r.compare(w[1], |won, other| won.0 == other.0 && won.1 > other.1 && won.1.to_string() == w[0])
+    }),
+    ("<l> knew as much, and the highest id breaks the tie", |r, w| {
+        r.compare(w[0], |won, other| (won.0, won.1) == (other.0, other.1) && won.2 > other.2)
+    }),
+    ("<l> had a higher rank, but <n> got its epoch first", |r, w| {
+        r.leader == node(w[1]) && r.compare(w[0], |won, other| won < other)
+    }),
+    ("To win is not enough: <n> asked for epoch <b>, and <l> promised it(?:, <n> of <n>)?", |r, w| {
+        r.epoch = w[1].to_owned();
+        let votes = |by| r.heard(by, "log.promise").any(|it| it.about.note.is_none());
+        [node(w[0]), owner(w[1])] == [r.leader; 2]
+            && each(w[2], |by| by == r.leader || votes(by))
+            && (w[3].is_empty() || r.is_majority(w[2], &w[3..]))
+    }),
+    ("<n> fetched from <n> what it lacked", |r, w| {
+        r.at(node(w[0]), Send, "log.fetch").any(|it| it.peer == Some(node(w[1])) && is(&it.about.ballot, &r.epoch))
+    }),
+    ("<l> got <n> entr(?:y|ies) of the leader's log, up to entry <n>", |r, w| {
+        each(w[0], |by| {
+            let saved = r.at(by, Save, "log.sync").chain(r.at(by, Save, "log.install"));
+            let mut saved = saved.filter(|it| is(&it.about.ballot, &r.epoch));
+            saved.any(|it| (it.about.entries, it.about.counter) == (w[1].parse().ok(), w[2].parse().ok()))
+        })
+    }),
+    ("Then <n> took over, with epoch <b>", |r, w| {
+        r.at(node(w[0]), Tell, "Coordinates").any(|it| is(&it.about.ballot, w[1]))
+    }),
+    ("The last write: in epoch <b> it became entry <n>", |r, w| {
+        (r.leader, r.epoch, r.entry) = (owner(w[0]), w[0].to_owned(), w[1].parse().unwrap());
+        r.accepts().filter(|it| it.about.entries > Some(0)).filter_map(|it| it.about.counter).max() == Some(r.entry)
+    }),
+    ("<n> had forwarded a call to <n>", |r, w| {
+        r.at(node(w[1]), Receive, "log.forward").any(|it| it.peer == Some(node(w[0])))
+    }),
+    (
+        "<n> sent the entry to <l> while it wrote it to its own disk, and <l> accepted it\
+         (?:. That is <n> of <n>, a majority: the entry is chosen for good)?",
+        |r, w| {
+            let covers = |it: &Event| it.about.counter >= Some(r.entry);
+            let has_accepted = |by: &u32| r.heard(*by, "log.accepted").any(covers);
+            r.leader == node(w[0])
+                && each(w[1], |to| r.accepts().any(|it| it.peer == Some(to) && covers(it)))
+                && nodes(w[2]) == r.trace.header.nodes.iter().copied().filter(has_accepted).collect()
+                && (w[3].is_empty() || (r.is_majority(w[2], &w[3..]) && r.is_announced()))
+        },
+    ),
+    ("<n> has announced that the entry is chosen", |r, w| r.leader == node(w[0]) && r.is_announced()),
+    ("<n> has not announced yet that the entry is chosen", |r, w| r.leader == node(w[0]) && !r.is_announced()),
+    // Headings, rules of the protocol, and what the trace does not show: they name no node and no number.
+    (r"[^\d.;:]+", |_, _| true),
+];
+
+static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
+    FORMS.iter().map(|(form, _)| Regex::new(&format!("^{}[.;:](?: |$)", pattern(form))).unwrap()).collect()
+});
+
+#[test]
+fn every_sentence_about_a_random_election_or_write_is_true() {
+    let runs: u64 = std::env::var("SYNOD_EXPLAINED_RUNS").map_or(400, |runs| runs.parse().unwrap());
+    let check_seed = |seed| {
+        let mut trace = random_run(seed);
+        let (part, mut forms) = (trace.events.len() / ENDINGS, Vec::new());
+        for end in (1..=ENDINGS).rev().map(|parts| parts * part) {
+            trace.events.truncate(end);
+            for text in [leader::tell(&trace), entry::tell(&trace)].into_iter().flatten() {
+                forms.extend(check(&trace, &text.join(" ")).unwrap_or_else(|why| panic!("seed {seed}, {end}: {why}")));
+            }
+        }
+        forms
+    };
+    let checked: Vec<usize> = (0..runs / ENDINGS as u64).into_par_iter().flat_map(check_seed).collect();
+    eprintln!("{runs} endings, {} clauses", checked.len());
+    // Only real nodes record that they miss a leader.
+    let real = recorded("leader_dies");
+    let checked: BTreeSet<usize> =
+        checked.into_iter().chain(check(&real, &leader::tell(&real).unwrap().join(" ")).unwrap()).collect();
+    let unseen = (0..FORMS.len()).filter(|at| !checked.contains(at)).map(|at| FORMS[at].0);
+    // Few runs have two elections without a write between them.
+    let unseen: Vec<&str> = unseen.filter(|form| !form.starts_with("Then")).collect();
+    assert_eq!(unseen, [""; 0], "no run had these clauses");
+}
+
+/// A simulated run of the log. A real node records that it leads; here its first Coordinator message shows that.
+fn random_run(seed: u64) -> Trace {
+    let (_, mut trace) = sim::traced(seed, sim::Options { steps: 1500, ..sim::Protocol::Log.options() });
+    let mut epochs = BTreeSet::new();
+    for event in &mut trace.events {
+        if event.is(Send, "bully.coordinator") && epochs.insert(event.ballot()) {
+            (event.kind, event.name) = (Tell, Some("Coordinates".to_owned()));
+        }
+    }
+    trace
+}
+
+/// The indexes of the forms of a text, or its first wrong clause.
+fn check(trace: &Trace, text: &str) -> Result<Vec<usize>, String> {
+    let (mut run, mut rest, mut forms) = (Run { trace, leader: 0, epoch: String::new(), entry: 0 }, text, Vec::new());
+    while !rest.is_empty() {
+        let found = PATTERNS.iter().enumerate().find_map(|(at, pattern)| Some((at, pattern.captures(rest)?)));
+        let (at, groups) = found.ok_or_else(|| format!("no form for \"{rest}\" in: {text}"))?;
+        let words: Vec<&str> = groups.iter().map(|group| group.map_or("", |group| group.as_str())).collect();
+        if !FORMS[at].1(&mut run, &words[1..]) {
+            return Err(format!("\"{}\" is false in: {text}", words[0]));
+        }
+        forms.push(at);
+        rest = &rest[words[0].len()..];
+    }
+    Ok(forms)
+}
+
+/// The epoch and the length of a candidate's log, and its id.
+type Rank = (Option<(u64, u32)>, u64, u32);
+
+impl Run<'_> {
+    fn at(&self, node: u32, kind: Kind, name: &str) -> impl Iterator<Item = &Event> {
+        self.trace.events.iter().filter(move |it| it.node == Some(node) && it.is(kind, name))
+    }
+
+    /// The messages of the epoch that the leader has received from a node.
+    fn heard(&self, from: u32, name: &str) -> impl Iterator<Item = &Event> {
+        self.at(self.leader, Receive, name).filter(move |it| it.peer == Some(from) && is(&it.about.ballot, &self.epoch))
+    }
+
+    fn accepts(&self) -> impl Iterator<Item = &Event> {
+        self.at(self.leader, Send, "log.accept").filter(|it| is(&it.about.ballot, &self.epoch))
+    }
+
+    fn is_announced(&self) -> bool {
+        self.accepts().any(|it| it.about.committed >= Some(self.entry))
+    }
+
+    /// The ranks with which a node has stood for election.
+    fn ranks(&self, node: u32) -> BTreeSet<Rank> {
+        let rank = |it: &Event| (it.about.accepted.as_deref().and_then(parse_ballot), it.about.counter.unwrap(), node);
+        self.at(node, Send, "bully.election").map(rank).collect()
+    }
+
+    /// Whether each node of a list has stood with a rank that compares so with one of the winner.
+    fn compare(&self, list: &str, holds: impl Fn(Rank, Rank) -> bool) -> bool {
+        let fits = |won: Rank| each(list, |by| self.ranks(by).into_iter().any(|other| holds(won, other)));
+        self.ranks(self.leader).into_iter().any(fits)
+    }
+
+    /// Whether a list is a majority, and the two numbers are its length and that of the cluster.
+    fn is_majority(&self, list: &str, numbers: &[&str]) -> bool {
+        let (count, all) = (nodes(list).len(), self.trace.header.nodes.len());
+        2 * count > all && [count, all].map(|number| number.to_string()) == *numbers
+    }
+}
