@@ -80,7 +80,10 @@ async function playEachRace(page, size) {
   const told = await sentences(page);
   await press(page, 'Single proposer');
   await page.locator('#said.bad').getByText("Your value '<b>tea' was not chosen").waitFor();
-  assert.deepEqual((await sentences(page)).slice(0, told.length), told);
+  const all = await sentences(page);
+  assert.deepEqual(all.slice(0, told.length), told);
+  const position = await page.locator('#position').evaluate((slider) => slider.valueAsNumber);
+  assert.ok(position >= all.findLastIndex((text) => text.startsWith('A client asks')), 'the end of the race is replayed');
 }
 
 describe('the stage at each size', () => {

@@ -199,7 +199,9 @@ export class Stage {
       this.rewind();
     } else if (wasNow) {
       this.isPlaying = true;
-      this.show(seen);
+      // A new proposal brings the late messages of the previous one into the run. The user waits for the new one.
+      const request = [...this.frames].findIndex(({ content }, at) => at >= seen && content.querySelector('.request'));
+      this.show(old.dataset.open === 'true' ? seen : Math.max(seen, request));
     } else if (this.position < this.frames.length) {
       this.mark();
     } else {

@@ -8,7 +8,7 @@ use super::super::html::Html;
 use super::super::panels::short;
 use super::super::trace::Topic;
 use super::super::view::View;
-use crate::lab::diagram::{Fate, Row};
+use crate::lab::diagram::{Fate, Mark, Row, Shape};
 use crate::lab::explain::list;
 use crate::lab::steps::{Cells, LECTURE, Message, Question, Step};
 use crate::protocol::types::NodeId;
@@ -107,7 +107,11 @@ pub(super) fn of_step(steps: &[Step], at: usize, row: &Row, wanted: &BTreeMap<u3
         _ if row.quorum.is_some() => " · majority",
         _ => "",
     };
-    let class = if row.is_key || row.quorum.is_some() || step.question.is_some() { "turning-point" } else { "" };
+    let class = match row.shape {
+        Shape::Marks(Mark::Asked, _) => "turning-point request",
+        _ if row.is_key || row.quorum.is_some() || step.question.is_some() => "turning-point",
+        _ => "",
+    };
     begin_scene(&mut html, class, &format!("{:?}", row.tone).to_lowercase(), &format!("{actor}{}{remark}", row.label));
     for message in &step.messages {
         let fate = match message.fate {
