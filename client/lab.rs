@@ -88,7 +88,7 @@ impl Executor for Lab {
     }
 
     fn conclude(&mut self, command: &Command, text: &str, status: Status) -> Status {
-        text.lines().for_each(|line| self.console.say(line));
+        self.console.page(text.lines().map(str::to_owned).collect());
         self.console.end(&command.to_string(), status)
     }
 

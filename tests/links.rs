@@ -100,8 +100,8 @@ fn a_partition_from_the_shell_and_back() {
     let majority = format!("{p2}, {p3}, {p4} hear only each other: a majority.");
     let lines = session.tell(&format!("partition {p0},{p1} | {p2},{p3},{p4}"), &majority);
     assert_eq!(lines, [format!("{p0}, {p1} hear only each other."), majority]);
-    let lines = session.tell("faults", &format!("{p4} → {p1}: cut"));
-    assert_eq!(lines.len(), 12, "{lines:?}");
+    let lines = session.tell("faults", &format!("{p0} and {p1} ↔ {p2}, {p3} and {p4}: cut, for "));
+    assert_eq!(lines.len(), 1, "{lines:?}");
     session.tell("put color blue", "Key 'color'");
     assert_eq!(session.tell("heal", "12 links"), ["12 links are mended."]);
     let all_well = "Nothing is broken: all links work, nothing is held, and all nodes are up.";

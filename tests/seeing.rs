@@ -255,6 +255,9 @@ fn slides_have_their_size_their_theme_and_their_text() {
     assert!(light.pixels()[0].red() == 255 && dark.pixels()[0].red() < 40);
     // Digits are equally wide, so only drawn text can make these differ.
     assert!(light != png("--size 640x360 --names 9000,9001,9002,9003,9004"));
+    let (ran, _) = draw("race.png", "--size 640x360 --names 日,b,c,d,e");
+    assert!(ran.stdout.contains("The font lacks") && ran.stderr.is_empty(), "{ran:?}");
+    assert!(!draw("race.png", "--size 640x360").0.stdout.contains("The font lacks"));
     let text = |name, options| String::from_utf8_lossy(&draw(name, options).1).into_owned();
     let pdf = text("race.pdf", "--size 1280x720");
     assert!(pdf.starts_with("%PDF") && pdf.contains("/MediaBox [0 0 960 540]") && pdf.contains("DejaVuSans"));

@@ -22,8 +22,8 @@ use synod::sim::museum::{self, EXHIBITS, Exhibit};
 
 use crate::args::{ExploreArgs, MuseumArgs};
 use crate::command::seeing;
-use crate::output;
 use crate::shell::Status;
+use crate::{output, screen};
 
 /// The largest file that the page can open: traces of seeds have megabytes.
 const MAX_FILE_BYTES: usize = 64 << 20;
@@ -58,6 +58,7 @@ pub(crate) fn run(args: &ExploreArgs) -> Status {
 /// `synod museum`
 pub(crate) fn print_museum(args: &MuseumArgs) -> Status {
     match seeing::museum::text(args.exhibit) {
+        Ok(text) if screen::page(&Vec::from_iter(text.lines().map(str::to_owned))) => Status::Done,
         Ok(text) => output::print(&text, ""),
         Err(why) => fail(Status::Unavailable, &why),
     }

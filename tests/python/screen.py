@@ -32,7 +32,7 @@ def shown(command, columns, rows=500, pager="sed s/^/paged:/"):
 
 
 diagram, explain = f"diagram --from '{TRACE}'", f"explain --from '{TRACE}'"
-for command in diagram, explain:
+for command in diagram, explain, "museum value-not-adopted":
     lines = shown(command, 120)
     assert 80 < max(map(len, lines)) <= 120, lines
     assert shown(command, 120, rows=4) == ["paged:" + line for line in lines]

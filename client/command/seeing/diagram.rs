@@ -13,7 +13,8 @@ use synod::lab::trace::Trace;
 use super::{from, from_file, unwritten};
 use crate::command::words::quote;
 use crate::command::{Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, shown, word_of};
-use crate::{render, screen};
+use crate::render::Drawing;
+use crate::screen;
 
 /// Rows of a picture in the terminal, and in a file.
 const TERMINAL_ROWS: usize = 400;
@@ -176,9 +177,12 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     let size = request.size.or_else(|| matches!(format.as_str(), "png" | "pdf").then_some(SLIDE));
     let picture = request.picture(&trace, if size.is_some() { TERMINAL_ROWS } else { FILE_ROWS })?;
     let slide = size.map(|size| svg::slide(&picture, request.theme, size));
+    let mut lacks_characters = false;
     let bytes = match (format.as_str(), &slide) {
-        ("png", Some(slide)) => render::png(&slide.svg),
-        ("pdf", Some(slide)) => render::pdf(&slide.svg),
+        ("png" | "pdf", Some(slide)) => Drawing::of(&slide.svg).and_then(|drawing| {
+            lacks_characters = drawing.lacks_characters;
+            if format == "png" { drawing.png() } else { drawing.pdf() }
+        }),
         ("svg", Some(slide)) => Ok(slide.svg.clone().into()),
         ("svg", None) => Ok(svg::themed(&picture, request.theme).into()),
         ("html" | "htm", _) if request.theme == Theme::Dark => {
@@ -198,6 +202,10 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
         .map_err(|error| unwritten(file, &error))?;
     lab.console.put("file", json!(file));
     lab.console.say(format!("{file} is written."));
+    if lacks_characters {
+        lab.console
+            .tell("The font lacks some of its characters, which are boxes; a file that ends in .svg shows them.");
+    }
     if slide.is_some_and(|slide| slide.is_crowded) {
         let rows = picture.rows.len();
         lab.console

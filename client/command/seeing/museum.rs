@@ -1,11 +1,12 @@
 //! `museum`: common mistakes, and the runs in which they do harm. `synod museum` prints the same.
 
-use synod::lab::diagram::terminal::{self, WIDTH};
+use synod::lab::diagram::terminal;
 use synod::lab::explain::wrap;
 use synod::sim::Protocol;
 use synod::sim::museum::{self, EXHIBITS, Exhibit};
 
 use crate::command::{Command, Definition, Work};
+use crate::screen;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "museum [mistake]",
@@ -59,8 +60,8 @@ fn show(exhibit: &Exhibit) -> Result<String, String> {
     Ok(format!(
         "{text}\n{}{}\n\nWhy it breaks\n{}\nWhat the paper says, in our words\n{}\n\
          Step through it: synod explore --museum {}\n",
-        terminal::draw(&picture, WIDTH),
-        terminal::legend(&picture, WIDTH).join("\n"),
+        terminal::draw(&picture, screen::width()),
+        terminal::legend(&picture, screen::width()).join("\n"),
         indented("  ", exhibit.explanation),
         indented("  ", exhibit.paper),
         exhibit.name
@@ -70,5 +71,5 @@ fn show(exhibit: &Exhibit) -> Result<String, String> {
 /// A paragraph whose first line begins with `first`, and whose other lines are indented as far.
 fn indented(first: &str, paragraph: &str) -> String {
     let indent = first.chars().count();
-    format!("{first}{}\n", wrap(paragraph, WIDTH - indent).join(&format!("\n{:indent$}", "")))
+    format!("{first}{}\n", wrap(paragraph, screen::width().saturating_sub(indent)).join(&format!("\n{:indent$}", "")))
 }
