@@ -4,7 +4,8 @@
 //! [`entry`] a write to the log, [`board`] the operations on an entry of the eventual board, and [`questions`] answers
 //! common questions of learners with their own last run. [`counterfactual`] finds how another value could have won.
 //!
-//! A sentence claims only what the trace shows; `tests/pictures/claims.rs` and `elections.rs` check that on random runs.
+//! A sentence claims only what the trace shows; `tests/pictures/claims.rs` and `elections.rs` check that on
+//! random runs.
 
 pub mod board;
 pub mod counterfactual;
