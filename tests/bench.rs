@@ -129,10 +129,10 @@ fn its_own_nodes_and_their_directory_are_gone_at_the_end() {
 
 #[test]
 fn no_write_is_lost_or_doubled_with_the_leader() {
-    for how in ["kill", "stop"] {
+    for (how, rounds) in [("kill", 2), ("stop", 2), ("transfer", 1), ("term", 1)] {
         let ports = Ports::take(3);
-        let port = ports.first().to_string();
-        let words = ["failover", "--rounds", "2", "--clients", "4", "--how", how, "--base-port", &port, "--json"];
+        let (port, count) = (ports.first().to_string(), rounds.to_string());
+        let words = ["failover", "--rounds", &count, "--clients", "4", "--how", how, "--base-port", &port, "--json"];
         let ran = Ran::of(&mut synod(&words), "");
         let printed: Json = serde_json::from_str(ran.ended_with(0)[0]).unwrap();
         assert_eq!(
@@ -140,11 +140,11 @@ fn no_write_is_lost_or_doubled_with_the_leader() {
             [Some(0), Some(0), Some(0)],
             "{how}: {printed}"
         );
-        assert_eq!((&printed["states_equal"], &printed["rounds"]), (&true.into(), &2.into()), "{how}: {printed}");
+        assert_eq!((&printed["states_equal"], &printed["rounds"]), (&true.into(), &rounds.into()), "{how}: {printed}");
         assert!(acknowledged(&printed) > 0, "{how}: {printed}");
         let gaps: Vec<f64> = printed["gaps_ms"].as_array().unwrap().iter().filter_map(Json::as_f64).collect();
         let worst = printed["worst_gap_ms"].as_f64().unwrap();
-        assert!(gaps.len() == 2 && gaps.iter().all(|&gap| 0.0 < gap && gap <= worst), "{how}: {printed}");
+        assert!(gaps.len() == rounds && gaps.iter().all(|&gap| 0.0 < gap && gap <= worst), "{how}: {printed}");
     }
 }
 

@@ -225,6 +225,10 @@ pub(crate) enum How {
     Kill,
     /// SIGSTOP: its connections stay open, but it says nothing; later SIGCONT.
     Stop,
+    /// cluster.transfer: it hands its place over to the next node.
+    Transfer,
+    /// SIGTERM: it hands its place over and ends; later it is started again.
+    Term,
 }
 
 fn to_seconds(text: &str) -> Result<f64, String> {

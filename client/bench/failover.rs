@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use log::warn;
 use rustix::process::Signal;
-use synod::api::WriteOptions;
-use synod::api::{Got, Wrote};
+use synod::api::{Got, StrongStatus, WriteOptions, Wrote};
 use synod::protocol::faults::{RESTARTED, STOPPED, UNAVAILABLE, UNKNOWN};
 use synod::protocol::types::Ballot;
+use synod::rpc::client::CallError;
 use synod::xmlrpc::{Fault, Limits, from_response};
 
 use super::site::{Caller, Nodes, Site};
@@ -130,6 +130,8 @@ fn lose_leader(
     match args.how {
         How::Kill => site.kill(leader)?,
         How::Stop => site.signal(leader, Signal::STOP)?,
+        How::Transfer => transfer(&site.nodes, leader)?,
+        How::Term => site.signal(leader, Signal::TERM)?,
     }
     let gone = gap_after_loss(site, leader, epoch, meter, interrupted);
     // In any case, or it could not be told to end.
@@ -139,7 +141,11 @@ fn lose_leader(
     let (successor, gap) = gone?;
     meter.restart();
     let started = Instant::now();
-    if args.how == How::Kill {
+    if args.how == How::Term {
+        // It has ended by now, and its process is still to be collected.
+        site.kill(leader)?;
+    }
+    if matches!(args.how, How::Kill | How::Term) {
         site.start_again(leader)?;
     }
     wait_until_caught_up(&site.nodes, leader, interrupted)?;
@@ -151,6 +157,17 @@ fn lose_leader(
         back_ms: ms(back),
         back_gap_ms: ms(meter.longest()),
     })
+}
+
+/// Has the node after the leader lead.
+fn transfer(nodes: &Nodes, leader: usize) -> Result<(), Failure> {
+    let next = (leader + 1) % nodes.count();
+    let port = nodes.port(next);
+    match nodes.client(next).call::<_, StrongStatus>("cluster.transfer", &(port.number(),)) {
+        // These clients wait only briefly. Whether the node leads is seen next.
+        Ok(_) | Err(CallError::NoAnswer(_)) => Ok(()),
+        Err(error) => Err(Failure::Unavailable(format!("handing over to node {port}: {error}"))),
+    }
 }
 
 /// Waits until there is another leader and the load has run for a while again.

@@ -122,7 +122,17 @@ pub(super) fn round(args: &FailoverArgs, number: usize, round: &Round) {
     if args.json {
         return;
     }
-    let how = if args.how == How::Kill { "killed" } else { "stopped" };
+    let how = match args.how {
+        How::Kill => "killed",
+        How::Stop => "stopped",
+        How::Term => "told to end",
+        How::Transfer => {
+            let Round { leader, successor, gap_ms, .. } = round;
+            return line(format_args!(
+                "round {number}: {leader} handed over, {successor} leads; longest gap {gap_ms:.0} ms"
+            ));
+        }
+    };
     line(format_args!(
         "round {number}: {} was {how}, {} leads; longest gap {:.0} ms; it is back and has caught up {:.0} ms after its \
          start (longest gap {:.0} ms)",
