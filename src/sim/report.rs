@@ -71,6 +71,20 @@ pub struct Tally {
     pub grants: u64,
     /// Writes refused because of their fencing token.
     pub fenced: u64,
+    /// Transactions whose clients were told which branch was done.
+    pub transactions: u64,
+    /// Runs with such transactions whose history was checked.
+    pub histories_with_transactions: u64,
+    /// Sessions whose clients were told that they are open.
+    pub sessions: u64,
+    /// Sessions that a leader ended because their time was over.
+    pub sessions_expired: u64,
+    /// Items of a queue whose clients were told that they are acknowledged.
+    pub items_done: u64,
+    /// Changes of keys that watchers were told.
+    pub changes_watched: u64,
+    /// Lists of keys at an earlier revision that were answered.
+    pub past_lists: u64,
     /// Operations in histories that are linearizable.
     pub linearized: u64,
     /// Objects whose histories exceeded the checker's budget.
@@ -138,6 +152,13 @@ impl Tally {
                 ("snapshots installed", self.installs),
                 ("locks granted", self.grants),
                 ("refused by token", self.fenced),
+                ("transactions answered", self.transactions),
+                ("histories with transactions", self.histories_with_transactions),
+                ("sessions opened", self.sessions),
+                ("sessions expired", self.sessions_expired),
+                ("queue items done", self.items_done),
+                ("changes watched", self.changes_watched),
+                ("lists of the past", self.past_lists),
                 ("operations linearized", self.linearized),
                 ("histories undecided", self.undecided),
                 ("answered: applied", self.answered_chosen),
@@ -197,6 +218,13 @@ impl AddAssign for Tally {
         self.installs += other.installs;
         self.grants += other.grants;
         self.fenced += other.fenced;
+        self.transactions += other.transactions;
+        self.histories_with_transactions += other.histories_with_transactions;
+        self.sessions += other.sessions;
+        self.sessions_expired += other.sessions_expired;
+        self.items_done += other.items_done;
+        self.changes_watched += other.changes_watched;
+        self.past_lists += other.past_lists;
         self.linearized += other.linearized;
         self.undecided += other.undecided;
         self.changes_asked += other.changes_asked;

@@ -312,7 +312,7 @@ impl Clients {
 
     /// Watchers, and who lists keys, ask a node that has come to rest.
     pub(super) fn look(&mut self, services: &Services) {
-        self.watchers.look(services, self.ticks, &mut self.seen);
+        self.watchers.look(services, self.ticks, &mut self.seen, &mut self.tally);
     }
 
     // The answers to clients.
@@ -438,6 +438,7 @@ impl Clients {
                 // The leader's own. Those about learners are checked where administrators ask for them.
                 Ok(Command { action: Action::Expire | Action::Learner { .. }, .. }) => Ok(()),
                 Ok(Command { action: Action::SessionExpire { id }, author, .. }) => {
+                    self.tally.sessions_expired += 1;
                     self.expired(generation, author, id)
                 }
                 _ => ensure(false, rule::PROPOSED, what),
@@ -465,6 +466,7 @@ impl Clients {
                 Some(Answer::Conflict { version })
             }
             (Wish::Transfer(_), Reply::Txn { succeeded, results, .. }) => {
+                self.tally.transactions += 1;
                 Some(Answer::Transacted { succeeded: *succeeded, results: transactions::answers(results) })
             }
             (Wish::Delete { .. }, Reply::Deleted { version: Some(_), .. }) => Some(Answer::Done),
@@ -474,6 +476,10 @@ impl Clients {
                 Reply::Lock { standing: Standing::Held { token, .. }, .. },
             ) => {
                 client.tokens.insert(*lock, *token);
+                None
+            }
+            (Wish::Acknowledge { .. }, Reply::Released { .. }) => {
+                self.tally.items_done += 1;
                 None
             }
             _ => None,
@@ -540,6 +546,7 @@ impl Clients {
         if self.generations.len() > 1 {
             return Ok(());
         }
+        self.tally.histories_with_transactions = u64::from(self.tally.transactions > 0);
         is_linearizable(std::mem::take(&mut self.seen), rule::LINEARIZABLE, &mut self.tally)
     }
 }

@@ -9,6 +9,7 @@ use crate::protocol::service::kv::history::KvSeen;
 use crate::protocol::service::kv::query::Range;
 use crate::protocol::service::kv::{KvChange, KvEntry, KvEvent};
 use crate::protocol::service::reply::Refusal;
+use crate::sim::report::Tally;
 
 /// The keys that each watcher wants. All keys of the clients begin with "k".
 const WATCHED: [&[&str]; 3] = [&["k"], &["k0"], &["k2", "k1"]];
@@ -26,13 +27,20 @@ pub(super) struct Watchers {
 
 impl Watchers {
     /// The next of them asks a node.
-    pub(super) fn look(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>) {
+    pub(super) fn look(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>, tally: &mut Tally) {
         self.turn += 1;
         let process = FIRST + self.turn % (WATCHED.len() as u64 + 1);
         let (op, answer) = match (process - FIRST) as usize {
             number if number < WATCHED.len() => self.watch(number, services),
             _ => list(services, self.turn / 4 % 8),
         };
+        match (&op, &answer) {
+            (_, Answer::Changed { changes, .. }) => tally.changes_watched += changes.len() as u64,
+            (Op::ListKeys { at: Some(at), .. }, Answer::Keys { .. }) if *at < services.applied().counter => {
+                tally.past_lists += 1;
+            }
+            _ => {}
+        }
         seen.push(Event::Invoke { process, time_ns, op });
         seen.push(Event::Return { process, time_ns, answer, revision: None });
     }

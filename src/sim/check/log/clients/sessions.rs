@@ -111,6 +111,7 @@ impl Clients {
         let (generation, since) = (who.generation, open.clocks.clone());
         match (&open.wish, reply) {
             (Wish::Bound(Bound::Open { ttl_ms }), Reply::Opened { at }) => {
+                self.tally.sessions += 1;
                 client.session = Some(Session { generation, id: at.counter, ttl_ms: *ttl_ms, since });
             }
             (Wish::Bound(Bound::Close { .. }), _) | (Wish::Bound(_), Reply::Refused(Refusal::NoSession { .. })) => {
