@@ -1,6 +1,6 @@
 //! What ends by itself: keys with a time, and sessions with all that lives by them, also when their leader dies.
 
-use synod::api::{Got, ListedSessions, LockAnswer, Renewed, RenewedAll, WriteOptions, Wrote};
+use synod::api::{Got, ListedSessions, LockAnswer, LockRow, Renewed, RenewedAll, WriteOptions, Wrote};
 use synod::protocol::faults::{BAD_OPTION, NO_SESSION};
 
 use crate::support::nodes::{Nodes, fault};
@@ -60,4 +60,21 @@ fn a_session_outlives_its_leader() {
     assert!(nodes.call::<Got>(left, "kv.get", &("k",)).found);
     nodes.call::<Wrote>(left, "session.close", &(id,));
     assert!(!nodes.call::<Got>(left, "kv.get", &("k",)).found);
+}
+
+#[test]
+fn times_that_are_shown_go_on_while_nothing_is_written() {
+    const TTL_MS: u64 = 600_000;
+    let nodes = Nodes::service(3);
+    nodes.call::<Wrote>(0, "kv.put", &("k", 1, WriteOptions { ttl_ms: Some(TTL_MS), ..WriteOptions::default() }));
+    nodes.call::<LockAnswer>(0, "lock.acquire", &("l", "me", TTL_MS));
+    for node in nodes.all() {
+        let lock = || nodes.call::<Vec<LockRow>>(node, "lock.list", &()).remove(0);
+        let key = || nodes.call::<Got>(node, "kv.get", &("k",)).expires_in_ms.unwrap();
+        let (first, left) = (lock(), key());
+        until_so("time to pass", || {
+            let now = lock();
+            now.held_for_ms > first.held_for_ms && now.expires_in_ms < first.expires_in_ms && key() < left
+        });
+    }
 }

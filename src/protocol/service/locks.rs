@@ -75,6 +75,8 @@ pub struct LockInfo {
     pub session: Option<u64>,
     /// The entry that granted it.
     pub at: Position,
+    /// The log time of that entry, unless the grant comes from a snapshot.
+    pub since_ms: Option<u64>,
     /// The waiting owners, in order. If there are several grants, the oldest has them.
     pub queue: Vec<Arc<str>>,
 }
@@ -86,6 +88,9 @@ struct Grant {
     terms: Terms,
     expires_ms: u64,
     at: Position,
+    /// Only to be shown, so no part of the state that all nodes have alike.
+    #[serde(skip)]
+    since_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -394,7 +399,7 @@ impl Locks {
             self.common.items.take(&name, token);
         }
         self.changed.push(Arc::clone(&name));
-        self.keep(name, Grant { owner, token, terms, expires_ms, at: now.at });
+        self.keep(name, Grant { owner, token, terms, expires_ms, at: now.at, since_ms: Some(now.time_ms) });
         Standing::Held { token, expires_ms }
     }
 

@@ -100,6 +100,8 @@ pub struct Strong {
     applied: u64,
     now_ticks: u64,
     time_ms: u64,
+    /// The tick in which the last entry was applied.
+    applied_ticks: u64,
     calls: BTreeMap<RequestId, Call>,
     reads: BTreeMap<RequestId, Read>,
     /// How old the state is at most.
@@ -153,6 +155,7 @@ impl Strong {
             applied: 0,
             now_ticks: 0,
             time_ms: 0,
+            applied_ticks: 0,
             calls: BTreeMap::new(),
             reads: BTreeMap::new(),
             age: Age::default(),
@@ -416,7 +419,7 @@ impl Strong {
             let reply = self.services.apply(at, bytes, &mut self.changes);
             let changes = matches!(command, Command::Members(_));
             let reply = if changes { Reply::Members { at } } else { reply };
-            self.applied = slot;
+            (self.applied, self.applied_ticks) = (slot, self.now_ticks);
             if let Some((appended, origin)) = self.slots.remove(&slot) {
                 if let Some((node, ..)) =
                     self.added.filter(|(_, of, added)| (*of, *added) == (epoch, slot) && appended == epoch)
@@ -482,6 +485,14 @@ impl Strong {
     #[must_use]
     pub const fn services(&self) -> &Services {
         &self.services
+    }
+
+    /// The log time that an entry would have now. A follower estimates it, so it is only for times that are shown: the time
+    /// of the state stands still between entries.
+    #[must_use]
+    pub(crate) fn shown_time_ms(&self) -> u64 {
+        let estimate = self.services.time_ms() + (self.now_ticks - self.applied_ticks) * TICK_MS;
+        if self.log.leads().is_some() { self.time_ms } else { estimate }
     }
 
     /// How many ticks this node has counted.

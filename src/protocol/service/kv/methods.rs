@@ -145,7 +145,7 @@ impl Method for Get {
                 None => got,
                 Some(Life::Session(id)) => Got { session: Some(id), ..got },
                 Some(Life::Until(ends_ms)) => {
-                    Got { expires_in_ms: Some(ends_ms.saturating_sub(services.time_ms())), ..got }
+                    Got { expires_in_ms: Some(ends_ms.saturating_sub(strong.shown_time_ms())), ..got }
                 }
             })
         })

@@ -14,7 +14,7 @@ use crate::protocol::service::queues::methods::ItemRow;
 use crate::protocol::strong::Strong;
 
 /// Adds to an answer what the state has to say: to a grant its item, and to one that is none who holds the lock.
-pub(super) fn told(strong: &Strong, name: &str, owner: &str, answer: LockAnswer) -> LockAnswer {
+pub(super) fn told(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
     let services = strong.services();
     if let Some(token) = answer.token {
         return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::of(id, item)), ..answer };
@@ -22,14 +22,31 @@ pub(super) fn told(strong: &Strong, name: &str, owner: &str, answer: LockAnswer)
     // Who waits for an item waits for no holder.
     let is_holder = |lock: &LockInfo| lock.token > 0 && lock.share != Share::Items;
     let Some(lock) = services.lock(name).into_iter().find(is_holder) else { return answer };
-    let deadlock = answer.position.and_then(|_| deadlock(&services.locks_list(), owner));
-    LockAnswer { holder: Some(lock.owner.to_string()), held_for_ms: held_for_ms(strong, &lock), deadlock, ..answer }
+    LockAnswer { holder: Some(lock.owner.to_string()), held_for_ms: held_for_ms(strong, &lock), ..answer }
 }
 
-/// For how long a lock has been held, in log time; `None` if this node's log no longer has the entry that granted it.
+/// The same for a client that has waited, which is also told if that was in a circle.
+pub(super) fn told_after_waiting(strong: &Strong, name: &str, owner: &str, answer: LockAnswer) -> LockAnswer {
+    let answer = told(strong, name, answer);
+    if answer.holder.is_none() {
+        return answer;
+    }
+    let mut locks = strong.services().locks_list();
+    // If its time to wait is over, it is no longer in the queue.
+    if let Some(first) = locks.iter_mut().find(|lock| &*lock.name == name) {
+        first.queue.push(Arc::from(owner));
+    }
+    LockAnswer { deadlock: deadlock(&locks, owner), ..answer }
+}
+
+/// For how long a lock has been held, in log time; `None` if this node has the grant from a snapshot, and its log no longer
+/// has the entry that made it.
 pub(in crate::protocol::service) fn held_for_ms(strong: &Strong, lock: &LockInfo) -> Option<u64> {
-    let Command::Service(bytes) = &strong.log().memory().entries.get(lock.at.counter)?.command else { return None };
-    Some(strong.services().time_ms().saturating_sub(proposed_time(bytes)?))
+    let logged = || match &strong.log().memory().entries.get(lock.at.counter)?.command {
+        Command::Service(bytes) => proposed_time(bytes),
+        _ => None,
+    };
+    Some(strong.shown_time_ms().saturating_sub(lock.since_ms.or_else(logged)?))
 }
 
 /// The owners that wait for each other in a circle, beginning with this one. Only a lock that one holds alone, or that any
@@ -74,7 +91,7 @@ mod tests {
     fn lock(name: &str, owner: &str, queue: &[&str]) -> LockInfo {
         let queue = queue.iter().copied().map(Arc::from).collect();
         let (name, owner, at) = (Arc::from(name), Arc::from(owner), Position::default());
-        LockInfo { name, share: Share::Alone, owner, token: 1, expires_ms: 0, session: None, at, queue }
+        LockInfo { name, share: Share::Alone, owner, token: 1, expires_ms: 0, session: None, at, since_ms: None, queue }
     }
 
     #[test]

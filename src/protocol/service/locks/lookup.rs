@@ -126,7 +126,7 @@ impl Locks {
         if let (true, Some((_, next))) = (rows.is_empty(), self.waiting(name).next()) {
             let (owner, at) = (Arc::from(""), Position::default());
             let terms = Terms { span: Span::Time(0), share: next.terms.share };
-            rows.push(LockInfo::of(name, &Grant { owner, token: 0, terms, expires_ms: 0, at }));
+            rows.push(LockInfo::of(name, &Grant { owner, token: 0, terms, expires_ms: 0, at, since_ms: None }));
         }
         if let Some(first) = rows.first_mut() {
             first.queue = self.waiting(name).map(|(_, waiter)| Arc::clone(&waiter.owner)).collect();
@@ -136,7 +136,7 @@ impl Locks {
 }
 
 impl LockInfo {
-    fn of(name: &Arc<str>, Grant { owner, token, terms, expires_ms, at }: &Grant) -> Self {
+    fn of(name: &Arc<str>, Grant { owner, token, terms, expires_ms, at, since_ms }: &Grant) -> Self {
         Self {
             name: Arc::clone(name),
             share: terms.share,
@@ -145,6 +145,7 @@ impl LockInfo {
             expires_ms: *expires_ms,
             session: terms.span.session(),
             at: *at,
+            since_ms: *since_ms,
             queue: Vec::new(),
         }
     }

@@ -302,7 +302,7 @@ impl LockRow {
         let services = strong.services();
         let expires_in_ms = match lock.session {
             Some(id) => services.sessions().ttl_ms(id),
-            None => lock.expires_ms.saturating_sub(services.time_ms()),
+            None => lock.expires_ms.saturating_sub(strong.shown_time_ms()),
         };
         Self {
             name: lock.name.to_string(),

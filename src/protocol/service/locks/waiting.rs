@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::holders::told;
+use super::holders::{told, told_after_waiting};
 use super::methods::{LockAnswer, lock_answer};
 use super::terms::Share;
 use crate::protocol::ask::{Ask, Done};
@@ -104,7 +104,7 @@ impl Wanted {
         let written = options.write(place, caller, self.action(0, session), lock_answer)?;
         let Plan::Ask { ask, deadline_ticks, then } = written else { return Ok(written) };
         let tell = move |host: Option<&Host>, refused: LockAnswer, done: Done| match host.and_then(Host::strong) {
-            Some(strong) if done.readable().is_ok() => told(strong, &self.name, &self.owner, refused),
+            Some(strong) if done.readable().is_ok() => told(strong, &self.name, refused),
             // Also without that it is certain that the lock was not free.
             _ => refused,
         };
@@ -186,7 +186,7 @@ impl Waiting {
         let left = Arc::clone(&waiting);
         let look = move |host: &Host, last: bool| {
             let strong = host.strong()?;
-            let answer = told(strong, &name, &owner, standing(strong.services(), &queued, last)?);
+            let answer = told_after_waiting(strong, &name, &owner, standing(strong.services(), &queued, last)?);
             let waiting = waiting.lock().take();
             Some(match (&answer, waiting) {
                 // The call is over and its place is not: a leader was missing, for instance.

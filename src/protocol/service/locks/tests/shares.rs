@@ -235,6 +235,7 @@ impl Lists {
                 expires_ms,
                 session: None,
                 at: Position::default(),
+                since_ms: None,
                 queue: Vec::new(),
             };
             let held = self.holders(name).into_iter();
@@ -254,8 +255,8 @@ impl Lists {
 
     /// Compares the state of a node with this one.
     fn check(&self, node: &Node) {
-        let rows = node.services.locks_list().into_iter();
-        assert_eq!(rows.map(|row| LockInfo { at: Position::default(), ..row }).collect::<Vec<_>>(), self.rows());
+        let timeless = |row| LockInfo { at: Position::default(), since_ms: None, ..row };
+        assert_eq!(node.services.locks_list().into_iter().map(timeless).collect::<Vec<_>>(), self.rows());
         for name in NAMES {
             let items = node.services.queue_list(name, 0, 99).entries.into_iter();
             let items: Vec<Lies> =
