@@ -1,7 +1,7 @@
 //! What clients of a real cluster saw, recorded while nodes are killed, and checked; and `synod check` on files.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
@@ -114,6 +114,15 @@ pub(crate) fn did_not_return(error: &CallError, pending: Pending<'_, '_>) -> boo
         pending.unknown(error.to_string());
     }
     is_definite
+}
+
+/// `synod check` must find that some order explains all that was recorded.
+#[track_caller]
+pub(crate) fn is_valid(recorder: &Recorder) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    recorder.write_to(BufWriter::new(&file)).unwrap();
+    let ran = checked(file.path(), &[]);
+    assert!(ran.code == Some(0) && ran.stdout.starts_with("valid: "), "{}{}", ran.stdout, ran.stderr);
 }
 
 fn checked(path: &Path, args: &[&str]) -> Ran {

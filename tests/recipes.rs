@@ -7,18 +7,19 @@ use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
-use synod::api::{ItemRow, LeaderAnswer, ListedItems, LockAnswer, LockOptions, WriteOptions, Wrote};
-use synod::history::{Answer, Op, Options, Post, Process, Recorder, check};
+use synod::api::{Got, ItemRow, LeaderAnswer, ListedItems, LockAnswer, LockOptions, LockRow, WriteOptions, Wrote};
+use synod::history::{Answer, Op, Post, Process, Recorder};
 use synod::protocol::faults::{FENCED, NOT_HOLDER};
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 use tempfile::TempDir;
 
-use crate::histories::did_not_return;
+use crate::histories::{did_not_return, is_valid};
 use crate::python::script;
+use crate::support::http::get;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::process::{Process as Child, Running};
-use crate::support::shell::Place;
+use crate::support::shell::{Place, Shell};
 use crate::support::{until, until_so};
 
 fn together(count: u64) -> LockOptions {
@@ -41,6 +42,20 @@ fn a_call_that_would_wait_is_not_taken_for_the_holder_before_it() {
     }
     let _: Wrote = nodes.call(0, "lock.release", &("l", "web1", first));
     assert_eq!(acquire(60_000).token, Some(first + 1));
+}
+
+#[test]
+fn a_call_that_has_waited_in_vain_is_told_of_a_deadlock() {
+    let nodes = Nodes::service(1);
+    let acquire = |name, owner, wait_ms| nodes.call::<LockAnswer>(0, "lock.acquire", &(name, owner, 600_000, wait_ms));
+    assert!(acquire("a", "ann", 0).granted && acquire("b", "bob", 0).granted);
+    assert_eq!(acquire("a", "bob", 20).deadlock, None);
+    // The place of a client with a request id outlasts its call.
+    let keeps = WriteOptions { request: Some("ann/1".to_owned()), deadline_ms: Some(100), ..WriteOptions::default() };
+    until_so("ann to wait", || {
+        nodes.client(0).call::<_, LockAnswer>("lock.acquire", &("b", "ann", 600_000, 600_000, &keeps)).is_ok()
+    });
+    assert_eq!(acquire("a", "bob", 20).deadlock, Some(vec!["bob".to_owned(), "ann".to_owned()]));
 }
 
 #[test]
@@ -104,14 +119,19 @@ fn who_was_stopped_for_too_long_writes_no_more() {
     assert_eq!(late.code, NOT_HOLDER.code, "{late}");
 }
 
+/// What `holder.py` can take, and how many hold it at the same time.
+const RECIPES: [(&str, usize); 7] =
+    [("queue", 1), ("election", 1), ("semaphore", 2), ("barrier", 2), ("reader", 1), ("writer", 1), ("service", 1)];
+
 /// What is guarded here is a file that the cluster does not know, as with Jepsen's tests of locks: `locks` has the same for a
 /// lock. Clients write it, and are stopped until others have what they had. When they go on, they still believe to have it.
+/// The cluster refuses their writes, too.
 #[test]
 fn who_was_stopped_for_too_long_does_not_write_a_file_elsewhere() {
     let nodes = Nodes::service(3);
     let _: Wrote = nodes.call(0, "queue.put", &("queue", "work"));
     thread::scope(|scope| {
-        for (recipe, holders) in [("queue", 1), ("election", 1), ("semaphore", 2)] {
+        for (recipe, holders) in RECIPES {
             let nodes = &nodes;
             scope.spawn(move || stop_holders(nodes, recipe, holders));
         }
@@ -134,11 +154,13 @@ fn stop_holders(nodes: &Nodes, recipe: &str, holders: usize) {
         until(recipe, || fs::read_to_string(&said).ok()?.strip_suffix('\n')?.parse::<u64>().ok())
     };
     let (mut running, mut tokens) = (Vec::new(), Vec::new());
-    for number in 0..2 * holders {
-        running.push(start(number));
-        tokens.push(has_written(number));
-        if number < holders {
-            running[number].process.signal("STOP");
+    for round in [0..holders, holders..2 * holders] {
+        running.extend(round.clone().map(start));
+        tokens.extend(round.clone().map(has_written));
+        // Those of one round come in any order.
+        tokens[round.clone()].sort_unstable();
+        if round.start == 0 {
+            running.iter().for_each(|holder| holder.process.signal("STOP"));
         }
     }
     assert!(tokens.is_sorted_by(|one, next| one < next), "{recipe}: {tokens:?}");
@@ -150,8 +172,7 @@ fn stop_holders(nodes: &Nodes, recipe: &str, holders: usize) {
     }
     let written = fs::read_to_string(path("register")).unwrap();
     let mut written: Vec<u64> = written.lines().map(|line| line.parse().unwrap()).collect();
-    // The last ones write in any order.
-    written[2 * holders..].sort_unstable();
+    written.chunks_mut(holders).for_each(<[u64]>::sort_unstable);
     assert_eq!(written, [&tokens[..], &tokens[holders..]].concat(), "{recipe}");
 }
 
@@ -218,9 +239,7 @@ fn no_item_is_lost_or_done_twice_while_nodes_are_killed() {
     });
     let unique: BTreeSet<&String> = finished.iter().collect();
     assert_eq!(unique.len(), finished.len(), "an item was acknowledged twice");
-    let history = recorder.history().unwrap();
-    let report = check(&history, Options::default()).unwrap();
-    assert!(report.is_valid(), "{:#?}", report.witnesses().map(ToString::to_string).collect::<Vec<_>>());
+    is_valid(&recorder);
 }
 
 /// Puts an item, at whichever node takes it.
@@ -302,13 +321,55 @@ fn the_shell_elects_and_registers() {
     shell.tell("election campaign boss ann 600", "'ann' leads 'boss' for 600 s");
     let second = place.shell().commands(["election campaign boss bob 600"]);
     assert!(second.ended_with(1)[1].starts_with("'ann' leads 'boss', with token"), "{}", second.stdout);
+    shell.tell("election observe boss 0", "'ann' leads 'boss', with token");
     shell.tell("election resign boss ann", "'ann' has resigned");
     shell.tell("election leader boss", "No candidate leads");
     let opened = shell.tell("session open 600", "Session ");
     let id = opened[0].split(' ').nth(1).unwrap();
     shell.tell(&format!("service register mail first host:25 {id}"), "Instance 'first'");
     assert!(shell.tell("service list mail", "└").concat().contains("host:25"));
+    shell.tell(&format!("session lock {id} mail"), "Lock 'mail' is held as long as session");
+    assert!(shell.tell("locks", "└").concat().contains(&format!("with session {id}")));
     shell.tell(&format!("session close {id}"), "Session ");
+    shell.tell("locks", "No lock is held.");
     shell.tell("service list mail", "Service 'mail' has no instances.");
     shell.leave();
+}
+
+#[test]
+fn shells_meet_at_a_barrier() {
+    let nodes = Nodes::service(1);
+    let start = || Shell::connect(nodes.ports.at(0)).start("lock start --together 2 -- echo go");
+    let first = start();
+    until_so("a party that waits", || {
+        nodes.call::<Vec<LockRow>>(0, "lock.list", &()).first().is_some_and(|lock| lock.token == 0)
+    });
+    for party in [start(), first] {
+        assert!(party.finish().good().contains(&"go"));
+    }
+}
+
+#[test]
+fn the_shell_and_the_page_count_and_look_back() {
+    let nodes = Nodes::service(1);
+    let shell = || Shell::connect(nodes.ports.at(0));
+    let first = nodes.call::<Wrote>(0, "kv.put", &("n", 1)).counter;
+    assert_eq!(
+        shell().commands(["incr n", "incr n -5", &format!("get n at {first}"), "get n within 60"]).good(),
+        ["2", "-3", "1", "-3"]
+    );
+    let watched = shell().commands([format!("watch n 0.1 since {first}")]);
+    assert!(watched.good().len() == 2 && watched.stdout.contains("'-3'"), "{}", watched.stdout);
+    shell().commands(["put --ttl 600 otp 1234"]).good();
+    assert!(nodes.call::<Got>(0, "kv.get", &("otp",)).expires_in_ms.is_some());
+    let panel = get(nodes.ports.at(0), "/panel/changes", &[]).body;
+    assert!(panel.find("1234").is_some_and(|newest| Some(newest) < panel.find(">-3<")), "{panel}");
+
+    let next = first + 1;
+    let ran = shell().commands([&format!("compact {next}"), "limits history_ms 600000", "limits"]);
+    let last = *ran.good().last().unwrap();
+    assert!(last.contains(&format!("from counter {next} on")) && last.ends_with("for 600000 ms."), "{last}");
+    for command in [format!("get n at {first}"), format!("watch n 0.1 since {first}")] {
+        shell().commands([command]).ended_with(1);
+    }
 }

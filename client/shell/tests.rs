@@ -272,7 +272,7 @@ fn completion() {
     check_completion("BOARD m|", 6, &["modify "]);
     check_completion("board post |", 11, &[]);
     check_completion("files |", 6, &["history"]);
-    check_completion("limits |", 7, &["keys ", "bytes ", "value "]);
+    check_completion("limits |", 7, &["keys ", "bytes ", "value ", "history_ms ", "history_bytes "]);
     check_completion("limits keys |", 12, &[]);
     check_completion("members |", 8, &["add ", "learn ", "promote ", "remove "]);
     check_completion("members promote |", 16, &["8000", "8001", "8002"]);
@@ -305,6 +305,8 @@ fn completion() {
     check_completion("get co|", 4, &["coat", "color"]);
     check_completion("put |", 4, &["coat ", "color ", "\"two words\" "]);
     check_completion("put color |", 10, &[]);
+    check_completion("put --ttl 5 col|", 12, &["color "]);
+    check_completion("history col|", 8, &["color"]);
     check_completion("append |", 7, &["notes "]);
     check_completion("read n|", 5, &["notes"]);
     check_completion("unlock |", 7, &["printer"]);

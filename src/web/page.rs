@@ -30,7 +30,7 @@ pub(super) static PAGES: [Page; 8] = [
         title: "Boards",
         rows: &[&[Panel::Strong, Panel::Eventual], &[Panel::Cluster], &[Panel::Faults]],
     },
-    Page { path: "/keys", title: "Keys", rows: &[&[Panel::Keys]] },
+    Page { path: "/keys", title: "Keys", rows: &[&[Panel::Keys], &[Panel::Changes]] },
     Page { path: "/files", title: "Files", rows: &[&[Panel::Files]] },
     Page { path: "/locks", title: "Locks", rows: &[&[Panel::Locks], &[Panel::Elections]] },
     Page { path: "/services", title: "Services", rows: &[&[Panel::Services], &[Panel::Sessions, Panel::Queues]] },

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::nodes::{Caller, Nodes};
 use crate::api::LinkRow;
-use crate::api::{Consistency, ReadOptions};
+use crate::api::{Consistency, EventRow, LimitsAnswer, ReadOptions, Watched};
 use crate::api::{FileRow, KeyRow, Listed, ListedSessions, LockRow, PostRow, SessionRow};
 use crate::api::{InstanceRow, Status};
 use crate::api::{ListedQueues, Member, MembersAnswer, QueueRow, RingAnswer};
@@ -51,6 +51,8 @@ pub(super) struct Services {
     pub(super) endpoints: (Vec<KeyRow>, bool),
     pub(super) keys: Vec<KeyRow>,
     pub(super) more_keys: bool,
+    /// Of keys, in the last [`ROWS`] entries; the oldest first.
+    pub(super) changes: Vec<EventRow>,
     pub(super) learners: Vec<Member>,
 }
 
@@ -64,7 +66,13 @@ impl Services {
         let sessions: ListedSessions = nodes.here(caller, "session.list", &(limited(),))?;
         let queues: ListedQueues = nodes.here(caller, "queue.names", &(limited(),))?;
         let endpoints: Listed = nodes.here(caller, "kv.list", &(SERVICES, limited()))?;
+        let limits: LimitsAnswer = nodes.here(caller, "kv.limits", &(local(),))?;
+        let since = limits.freshness.applied.unwrap_or(0).saturating_sub(ROWS.into());
+        let since = since.max(limits.history.map_or(0, |history| history.oldest));
+        // They may be forgotten meanwhile, and the rest of the page is worth showing without them.
+        let changes = nodes.here(caller, "kv.watch", &("", since, 0)).map(|watched: Watched| watched.events);
         Ok(Self {
+            changes: changes.unwrap_or_default(),
             posts: nodes.here(caller, "board.strong.list", &(newest,))?,
             files: nodes.here(caller, "files.list", &(local(),))?,
             locks: nodes.here(caller, "lock.list", &(local(),))?,

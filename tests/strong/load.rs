@@ -16,13 +16,14 @@ use synod::api::{
     CompareRow, EventRow, FileAnswer, Got, KeyOptions, LimitsAnswer, Listed, OperationRow, Revision, TxnAnswer,
     TxnResult, WatchOptions, Watched, WriteOptions, Wrote,
 };
-use synod::history::{Answer, Change, Held, Op, Options, Process, Recorder, Row, check};
+use synod::history::{Answer, Change, Held, Op, Process, Recorder, Row};
 use synod::protocol::faults::{FORGOTTEN, RESTARTED, STOPPED, UNAVAILABLE, UNKNOWN};
 use synod::protocol::types::Value;
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
 use super::{get, hurried, is_definite};
+use crate::histories::is_valid;
 use crate::support::nodes::Nodes;
 use crate::support::{PATIENCE, until, until_so};
 
@@ -54,7 +55,7 @@ struct Kept {
 impl Load {
     /// Has so many clients at work while `act` does its harm, then compares what they were told with what is there.
     #[track_caller]
-    pub(super) fn during(mut self, nodes: &mut Nodes, clients: usize, act: impl FnOnce(&mut Nodes, &Self)) {
+    pub(super) fn during(self, nodes: &mut Nodes, clients: usize, act: impl FnOnce(&mut Nodes, &Self)) {
         let all: Vec<Vec<Client>> =
             (0..clients).map(|_| nodes.all().map(|node| hurried(nodes, node)).collect()).collect();
         let load = &self;
@@ -79,7 +80,7 @@ impl Load {
     }
 
     #[track_caller]
-    fn judge(&mut self, nodes: &Nodes, kept: &[Kept]) {
+    fn judge(&self, nodes: &Nodes, kept: &[Kept]) {
         let all: Vec<usize> = nodes.all().collect();
         for Kept { key, puts, files } in kept {
             let expected = (*puts > 0).then(|| (puts.to_string(), *puts));
@@ -90,9 +91,7 @@ impl Load {
                 assert_eq!(read.text, lines.join("\n"), "{name}");
             }
         }
-        let history = self.recorder.history().unwrap();
-        let report = check(&history, Options::default()).unwrap();
-        assert!(report.is_valid(), "{:#?}", report.witnesses().map(ToString::to_string).collect::<Vec<_>>());
+        is_valid(&self.recorder);
         assert!(kept.iter().all(|kept| kept.puts > 0), "each client was acknowledged something");
     }
 }
@@ -250,11 +249,7 @@ impl<'a> Writer<'a> {
         let pending = self.process.invoke(Op::Watch { prefixes: WATCHED.map(str::to_owned).to_vec(), since });
         match client.call::<_, Watched>("kv.watch", &(WATCHED[0], since, 50, options)) {
             Ok(Watched { events, next, .. }) => {
-                let change = |event: EventRow| Change {
-                    revision: event.counter,
-                    row: Row { key: event.key, value: event.value.as_ref().map(shown), version: event.version },
-                };
-                pending.returned(Answer::Changed { changes: events.into_iter().map(change).collect(), next });
+                pending.returned(Answer::Changed { changes: events.into_iter().map(change_of).collect(), next });
                 self.watched = next;
             }
             Err(CallError::Fault(fault)) if fault.code == FORGOTTEN.code => {
@@ -303,6 +298,11 @@ impl<'a> Writer<'a> {
         lines.push(line);
         self.load.acknowledged.fetch_add(1, Ordering::Relaxed);
     }
+}
+
+/// What a watcher was told, for a history.
+pub(crate) fn change_of(EventRow { counter, key, value, version, .. }: EventRow) -> Change {
+    Change { revision: counter, row: Row { key, value: value.as_ref().map(shown), version } }
 }
 
 /// The answer to an operation of a transaction: a put or a get.

@@ -9,6 +9,7 @@ use synod::rpc::client::Client;
 
 use super::load::{Load, Over};
 use super::{all_but, leader, leader_among, states_become_equal, wait_until_caught_up};
+use crate::histories::is_valid;
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::until_so;
 
@@ -70,8 +71,8 @@ impl Worker<'_> {
     }
 }
 
-/// Has clients at work while leaders are lost, and returns what they have recorded. Each step is given what its client
-/// remembers, and says whether it has brought anything.
+/// Has clients at work while leaders are lost, and checks and returns what they have recorded. Each step is given what its
+/// client remembers, and says whether it has brought anything.
 #[track_caller]
 pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>, &mut S) -> bool + Sync) -> History {
     let recorder = Recorder::new();
@@ -105,6 +106,7 @@ pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>,
             until_so("the clients to go on", || done.load(Ordering::Relaxed) >= enough);
         });
     });
+    is_valid(&recorder);
     recorder.history().unwrap()
 }
 

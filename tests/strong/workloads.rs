@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use synod::api::{CompareRow, FileAnswer, Got, OperationRow, Renewed, TxnAnswer, WriteOptions, Wrote};
-use synod::history::{Answer, Element, History, Op, Options, Pending, check};
+use synod::history::{Answer, Element, Op, Pending};
 use synod::protocol::faults::NO_SESSION;
 use synod::protocol::types::Value;
 use synod::protocol::values::shown;
@@ -18,13 +18,6 @@ use super::losses::{Worker, work};
 use crate::histories::did_not_return;
 use crate::support::nodes::Nodes;
 use crate::support::{until, until_so};
-
-#[track_caller]
-fn is_valid(history: &History) {
-    let report = check(history, Options::default()).unwrap();
-    let witnesses: Vec<String> = report.witnesses().map(ToString::to_string).collect();
-    assert!(report.is_valid(), "{}, undecided: {:?}", witnesses.join("\n"), report.undecided().collect::<Vec<_>>());
-}
 
 /// Each element is sent once. Whatever the client was told of it must be true in the end.
 #[test]
@@ -112,7 +105,6 @@ fn append(worker: &mut Worker<'_>, known: &mut Known) -> bool {
 fn transactions_that_append_to_lists_are_in_one_order() {
     let mut nodes = Nodes::lab(3);
     let history = work(&mut nodes, append);
-    is_valid(&history);
     let refused = |answer: &Answer| matches!(answer, Answer::Lists { refused: true, .. });
     let all = history.objects().values().flatten();
     assert!(
@@ -213,7 +205,6 @@ fn answered<A, T>(
 fn sessions_end_with_their_keys_and_not_before_their_time() {
     let mut nodes = Nodes::lab(3);
     let history = work(&mut nodes, live);
-    is_valid(&history);
     let gone = |answer: &Answer| *answer == Answer::NotHeld || *answer == Answer::Absent;
     let all = history.objects().values().flatten();
     assert!(all.filter_map(|operation| operation.answer()).any(gone), "no session has ended");

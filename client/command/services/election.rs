@@ -1,6 +1,6 @@
 //! `election`: who leads among clients.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 use synod::api::{LeaderAnswer, LockAnswer};
@@ -9,6 +9,9 @@ use super::unlock::release;
 use crate::command::values::decimal_seconds;
 use crate::command::{Arguments, Command, Definition, Ended, Kind, Lab, Status, UsageError, one_line, word_of};
 
+/// How long one call waits for another leader: within this time, the shell notices Ctrl-C.
+const WAIT: Duration = Duration::from_millis(500);
+
 pub(crate) const COMMAND: Definition = Definition {
     usage: "election campaign|resign|leader ...",
     summary: "who leads among clients",
@@ -16,6 +19,7 @@ pub(crate) const COMMAND: Definition = Definition {
         ("election campaign <name> <who> <s>", "lead for a time, if no other does"),
         ("election resign <name> <who>", "lead no longer"),
         ("election leader <name>", "show who leads"),
+        ("election observe <name> <s>", "show each leader, for a time"),
     ],
     help: "\
 Programs elect one of themselves this way. It has nothing to do with the
@@ -27,26 +31,36 @@ and 'locks' shows the candidates that wait.
 Examples:
   election campaign scheduler ann 60
   election leader scheduler
+  election observe scheduler 2
   election resign scheduler ann",
     parse,
     complete: |typed| match typed.words {
         [_, verb] if verb.is("leader") => typed.known(2, Kind::Lock),
         [_, _] => typed.known_and_more(2, Kind::Lock),
-        _ => typed.first(&["campaign ", "resign ", "leader "]),
+        _ => typed.first(&["campaign ", "resign ", "leader ", "observe "]),
     },
     missing: |definition, words| {
-        let verbs = [("campaign", "<name> <who> <s>"), ("resign", "<name> <who>"), ("leader", "<name>")];
+        let verbs = [
+            ("campaign", "<name> <who> <s>"),
+            ("resign", "<name> <who>"),
+            ("leader", "<name>"),
+            ("observe", "<name> <s>"),
+        ];
         definition.missing_behind_verb(words, &verbs)
     },
     ..Definition::COMMON
 };
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let verb = words.keyword(&["campaign", "resign", "leader"])?;
+    let verb = words.keyword(&["campaign", "resign", "leader", "observe"])?;
     let name = words.text("election's name")?;
     let spelling = format!("election {verb} {}", word_of(&name));
     if verb == "leader" {
         return Ok(Command::new(spelling, name, leader));
+    }
+    if verb == "observe" {
+        let time = words.seconds()?;
+        return Ok(Command::new(format!("{spelling} {}", decimal_seconds(time)), (name, time), observe));
     }
     let candidate = words.text("candidate")?;
     let spelling = format!("{spelling} {}", word_of(&candidate));
@@ -80,12 +94,37 @@ fn resign(lab: &mut Lab, (name, candidate): &(String, String)) -> Ended {
 fn leader(lab: &mut Lab, name: &String) -> Ended {
     let answer = lab.caller.read::<_, LeaderAnswer>("election.leader", |options| (name, options))?.answer;
     lab.console.put_all(json!(answer));
-    let name = one_line(name);
-    match answer.leader.zip(answer.token) {
-        Some((leader, token)) => {
-            lab.console.say(format!("'{}' leads '{name}', with token {token}.", one_line(&leader)))
+    say_leader(lab, name, &answer);
+    Ok(Status::Done)
+}
+
+fn observe(lab: &mut Lab, (name, time): &(String, Duration)) -> Ended {
+    let (until, mut seen) = (Instant::now() + *time, Vec::<LeaderAnswer>::new());
+    let status = loop {
+        let left = until.saturating_duration_since(Instant::now());
+        // The first call says at once who leads.
+        let (token, wait) = seen.last().map_or((None, Duration::ZERO), |last| (last.token, left.min(WAIT)));
+        let params = (name, token.unwrap_or(0), wait.as_millis() as u64);
+        let answer: LeaderAnswer = lab.caller.ask("election.observe", &params)?.answer;
+        if seen.is_empty() || answer.token != token {
+            say_leader(lab, name, &answer);
+            seen.push(answer);
         }
+        if lab.is_interrupted() {
+            break Status::Refused;
+        }
+        if left.is_zero() || lab.console.is_reader_gone() {
+            break Status::Done;
+        }
+    };
+    lab.console.put("leaders", json!(seen));
+    Ok(status)
+}
+
+fn say_leader(lab: &mut Lab, name: &str, answer: &LeaderAnswer) {
+    let name = one_line(name);
+    match answer.leader.as_ref().zip(answer.token) {
+        Some((leader, token)) => lab.console.say(format!("'{}' leads '{name}', with token {token}.", one_line(leader))),
         None => lab.console.tell(format!("No candidate leads '{name}'.")),
     }
-    Ok(Status::Done)
 }

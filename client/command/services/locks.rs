@@ -9,8 +9,9 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "locks",
     summary: "list the locks that are held",
     help: "\
-One line for each holder of a lock: the token, when it ends unless it is
-renewed, and, in the first line of the lock, who waits for it.
+One line for each holder of a lock: the token, for how long it has had it,
+when it ends unless it is renewed, and, in the first line of the lock, who
+waits for it.
 
 Example:
   locks",
@@ -26,11 +27,15 @@ fn locks(lab: &mut Lab, (): &()) -> Ended {
         let (name, queue) = (one_line(&lock.name), queue.join(", "));
         // Clients may wait for each other, or for an item of a queue.
         if lock.token == 0 {
-            return [name, "-".to_owned(), "-".to_owned(), "-".to_owned(), queue];
+            return [name, "-".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned(), queue];
         }
-        let ends = format!("in {:.1} s", lock.expires_in_ms as f64 / 1000.0);
-        [name, one_line(&lock.owner), lock.token.to_string(), ends, queue]
+        let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1000.0);
+        let held = lock.held_for_ms.map_or_else(|| "long".to_owned(), seconds);
+        let ends = lock
+            .session
+            .map_or_else(|| format!("in {}", seconds(lock.expires_in_ms)), |id| format!("with session {id}"));
+        [name, one_line(&lock.owner), lock.token.to_string(), held, ends, queue]
     });
-    lab.console.table(["lock", "holder", "token", "ends", "waiting"], &[2], rows, "No lock is held.");
+    lab.console.table(["lock", "holder", "token", "held for", "ends", "waiting"], &[2], rows, "No lock is held.");
     Ok(Status::Done)
 }

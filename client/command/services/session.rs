@@ -3,21 +3,23 @@
 use std::time::Duration;
 
 use serde_json::json;
-use synod::api::{ListedSessions, ReadOptions, Renewed, SessionRow, WriteOptions, Wrote};
+use synod::api::{ListedSessions, LockAnswer, ReadOptions, Renewed, SessionRow, WriteOptions, Wrote};
 
 use super::{all_pages, place_of, put_wrote, wrote_key};
 use crate::command::values::decimal_seconds;
 use crate::command::{
-    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Literal, Status, UsageError, and, one_line, word_of,
+    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Literal, Status, UsageError, and, one_line,
+    word_of,
 };
 
 pub(crate) const COMMAND: Definition = Definition {
-    usage: "session open|renew|put|close [...]",
+    usage: "session open|put|lock|close|... [...]",
     summary: "what ends with a client",
     forms: &[
         ("session open <s> [name]", "open a session"),
         ("session renew <id>", "let it live for its time again"),
         ("session put <id> <key> <v>", "set a key that ends with it"),
+        ("session lock <id> <name>", "take a lock that ends with it"),
         ("session close <id>", "end it, with its keys and locks"),
         ("session show", "list the open sessions"),
     ],
@@ -33,23 +35,31 @@ renew it.
 Examples:
   session open 60 worker
   session put 12 workers/7 ready
+  session lock 12 nightly
   session close 12",
     parse,
     complete: |typed| match typed.words {
         [_, verb] if verb.is("renew") || verb.is("close") => typed.known(2, Kind::Session),
-        [_, verb] if verb.is("put") => typed.known_and_more(2, Kind::Session),
+        [_, verb] if verb.is("put") || verb.is("lock") => typed.known_and_more(2, Kind::Session),
         [_, verb, _] if verb.is("put") => typed.known_and_more(3, Kind::Key),
-        _ => typed.first(&["open ", "renew ", "put ", "close ", "show"]),
+        [_, verb, _] if verb.is("lock") => typed.known(3, Kind::Lock),
+        _ => typed.first(&["open ", "renew ", "put ", "lock ", "close ", "show"]),
     },
     missing: |definition, words| {
-        let verbs = [("open", "<s> [name]"), ("renew", "<id>"), ("put", "<id> <key> <v>"), ("close", "<id>")];
+        let verbs = [
+            ("open", "<s> [name]"),
+            ("renew", "<id>"),
+            ("put", "<id> <key> <v>"),
+            ("lock", "<id> <name>"),
+            ("close", "<id>"),
+        ];
         definition.missing_behind_verb(words, &verbs)
     },
     ..Definition::COMMON
 };
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    Ok(match words.keyword(&["open", "renew", "put", "close", "show"])? {
+    Ok(match words.keyword(&["open", "renew", "put", "lock", "close", "show"])? {
         "open" => {
             let (ttl, name) = (words.seconds()?, words.optional_text("name")?);
             let spelling = format!("session open {}{}", decimal_seconds(ttl), and(name.as_deref().map(word_of)));
@@ -64,6 +74,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             let value = words.rest_of_line("value")?;
             let spelling = format!("session put {id} {} {value}", word_of(&key));
             Command::new(spelling, (id, key, value), put).beginning_a_run()
+        }
+        "lock" => {
+            let (id, name) = (words.number("session's id")?, words.text("lock's name")?);
+            Command::new(format!("session lock {id} {}", word_of(&name)), (id, name), lock).beginning_a_run()
         }
         "close" => {
             let id = words.number("session's id")?;
@@ -98,6 +112,22 @@ fn put(lab: &mut Lab, (id, key, value): &(u64, String, Literal)) -> Ended {
     let bound = |options| WriteOptions { session: Some(*id), ..options };
     let done: Answered<Wrote> = lab.caller.guarded("kv.put", |options| (key, &value, bound(options)))?;
     wrote_key(lab, key, &value, &done);
+    Ok(Status::Done)
+}
+
+fn lock(lab: &mut Lab, (id, name): &(u64, String)) -> Ended {
+    let owner = lab.caller.name().to_owned();
+    let params = |options| (name, &owner, 0, 0, WriteOptions { session: Some(*id), ..options });
+    // Each session is a client of its own.
+    let answer = lab.caller.fork().until(&lab.interrupted).write::<_, LockAnswer>("lock.acquire", params)?.answer;
+    lab.console.put_all(json!({ "owner": owner, "lock": answer }));
+    let name = one_line(name);
+    let Some(token) = answer.token else {
+        let holder =
+            answer.holder.map_or_else(|| "another owner".to_owned(), |holder| format!("'{}'", one_line(&holder)));
+        return Err(Failed::refused(format!("lock '{name}' was not granted: {holder} holds it; try again")));
+    };
+    lab.console.say_good(format!("Lock '{name}' is held as long as session {id} lives, with token {token}."));
     Ok(Status::Done)
 }
 

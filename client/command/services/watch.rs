@@ -26,6 +26,10 @@ const WAIT: Duration = Duration::from_millis(500);
 pub(crate) const COMMAND: Definition = Definition {
     usage: "watch <prefix> [seconds]",
     summary: "show changes of keys as they come",
+    forms: &[
+        ("watch <prefix> [seconds]", "show changes of keys as they come"),
+        ("watch <prefix> [s] since <counter>", "begin with those after an entry"),
+    ],
     help: "\
 Shows what happens from now on to the keys that begin with the prefix; \"\" is
 every key. At the prompt the changes appear above it while you go on typing,
@@ -34,12 +38,15 @@ for that many seconds, or 10 if you do not say. Ctrl-C ends it early.
 
 Examples:
   watch color
-  watch \"\" 2.5",
+  watch \"\" 2.5
+  watch color since 17",
     parse: |words| {
         let prefix = words.text("prefix")?;
-        let time = if words.is_at_end() { None } else { Some(words.seconds()?) };
-        let spelling = format!("watch {}{}", word_of(&prefix), and(time.map(decimal_seconds)));
-        Ok(Command::new(spelling, (prefix, time), |lab, (prefix, time)| lab.watch(prefix, *time)))
+        let time = if words.peek().is_none_or(|word| word.is("since")) { None } else { Some(words.seconds()?) };
+        let since = if words.takes("since") { Some(words.number("counter")?) } else { None };
+        let rest = and(time.map(decimal_seconds)) + &and(since.map(|counter| format!("since {counter}")));
+        let spelling = format!("watch {}{rest}", word_of(&prefix));
+        Ok(Command::new(spelling, (prefix, time, since), |lab, (prefix, time, since)| lab.watch(prefix, *time, *since)))
     },
     complete: |typed| typed.known(1, Kind::Key),
     ..Definition::COMMON
@@ -110,9 +117,15 @@ enum Seen {
 }
 
 impl Follow {
-    fn begin(caller: Caller, prefix: &str) -> Result<Self, Failed> {
+    fn begin(caller: Caller, prefix: &str, since: Option<u64>) -> Result<Self, Failed> {
         let mut follow = Self { caller, prefix: prefix.to_owned(), since: String::new() };
-        follow.since = follow.now()?.to_string();
+        let Some(since) = since else {
+            follow.since = follow.now()?.to_string();
+            return Ok(follow);
+        };
+        // Who names a beginning is refused if that is not kept, and does not go on from elsewhere.
+        follow.since = since.to_string();
+        follow.caller.ask::<_, Watched>("kv.watch", &(prefix, &follow.since, 0))?;
         Ok(follow)
     }
 
@@ -160,9 +173,9 @@ impl Follow {
 }
 
 impl Lab {
-    fn watch(&mut self, prefix: &str, time: Option<Duration>) -> Ended {
+    fn watch(&mut self, prefix: &str, time: Option<Duration>, since: Option<u64>) -> Ended {
         let caller = self.caller.fork();
-        let follow = Follow::begin(caller, prefix)?;
+        let follow = Follow::begin(caller, prefix, since)?;
         match self.watches.printer.clone() {
             Some(printer) => Ok(self.watch_above(follow, time, printer)),
             None => self.watch_here(follow, time.unwrap_or(DEFAULT_TIME)),

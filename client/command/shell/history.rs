@@ -3,7 +3,7 @@
 use synod::api::{EventRow, KeyHistory, KeyOptions, Revision};
 
 use crate::command::services::watch::{json_of, line_of};
-use crate::command::{Command, Definition, Ended, Lab, Status, Work, one_line, word_of};
+use crate::command::{Command, Definition, Ended, Kind, Lab, Status, Work, one_line, word_of};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "history [key]",
@@ -23,6 +23,7 @@ Examples:
         let Some(key) = words.optional_text("key")? else { return Ok(Command::of_shell("history", Work::History)) };
         Ok(Command::new(format!("history {}", word_of(&key)), key, |lab, key| changes(lab, key)))
     },
+    complete: |typed| typed.known(1, Kind::Key),
     ..Definition::COMMON
 };
 

@@ -232,6 +232,8 @@ fn locks_and_leaders() {
         "session put 12 workers/7 ready",
         "session close 12",
         "session show",
+        "lock a --together 3 -- echo hi",
+        r#"put "--ttl" 5"#,
     ]);
 }
 

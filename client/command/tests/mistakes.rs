@@ -295,7 +295,7 @@ fn members_and_what_has_no_leader() {
     check_errors(
         "limits [keys|bytes|value <n>]",
         &[
-            ("limits 5", "after 'limits' comes 'keys' or 'bytes' or 'value'"),
+            ("limits 5", "after 'limits' comes 'keys' or 'bytes' or 'value' or 'history_ms' or 'history_bytes'"),
             ("limits keys", "the limit is missing"),
             ("limits keys many", "the limit must be a number such as 3, not 'many'"),
         ],

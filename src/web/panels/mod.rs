@@ -33,12 +33,13 @@ pub(super) enum Panel {
     Services,
     Files,
     Keys,
+    Changes,
     Lookup,
     Ring,
 }
 
 impl Panel {
-    pub(super) const ALL: [Self; 18] = [
+    pub(super) const ALL: [Self; 19] = [
         Self::Stage,
         Self::Controls,
         Self::Xray,
@@ -55,6 +56,7 @@ impl Panel {
         Self::Services,
         Self::Files,
         Self::Keys,
+        Self::Changes,
         Self::Lookup,
         Self::Ring,
     ];
@@ -97,6 +99,9 @@ impl Panel {
             }
             Self::Files => ("files", "Files", ""),
             Self::Keys => ("keys", "Keys", ""),
+            Self::Changes => {
+                ("changes", "Last changes", "The newest first. The changes of one transaction have the same revision.")
+            }
             Self::Lookup => (
                 "lookup",
                 "Three ways to find a key",
@@ -131,6 +136,7 @@ pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Html {
         Panel::Sessions => tables::sessions(view),
         Panel::Files => tables::files(view),
         Panel::Keys => tables::keys(view),
+        Panel::Changes => tables::changes(view),
         Panel::Elections => tables::elections(view),
         Panel::Queues => tables::queues(view),
         Panel::Services => tables::services(view),

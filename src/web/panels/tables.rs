@@ -1,4 +1,4 @@
-//! The panels of locks, elections, sessions, queues, services, files and keys.
+//! The panels of locks, elections, sessions, queues, services, files, keys and their changes.
 
 use std::fmt::Display;
 
@@ -12,15 +12,20 @@ const ROWS_SHOWN: usize = ROWS as usize;
 
 pub(super) fn locks(view: &View) -> Html {
     let locks = &view.services.locks;
-    let columns = ["Lock", "Owner", "Token", "Held for", "Time left", "Waiting"];
+    let columns = ["Lock", "For", "Owner", "Token", "Held for", "Time left", "Waiting"];
     table("Locks that are held", "No lock is held.", &columns, locks.len(), |html| {
         let mut last = "";
         for lock in locks.iter().take(ROWS_SHOWN) {
             // A lock may have several holders, or none yet.
             let key = if lock.name == last { format!("{last} {}", lock.token) } else { lock.name.clone() };
             last = &lock.name;
-            let left = seconds(lock.expires_in_ms);
-            row(html, &key, &lock.name, &[&lock.owner, &lock.token, &held_for(lock), &left, &waiting(lock)]);
+            let left = lock.session.map_or_else(|| seconds(lock.expires_in_ms), |id| format!("as session {id}"));
+            row(
+                html,
+                &key,
+                &lock.name,
+                &[&share(lock), &lock.owner, &lock.token, &held_for(lock), &left, &waiting(lock)],
+            );
         }
     })
 }
@@ -55,6 +60,20 @@ pub(super) fn keys(view: &View) -> Html {
     table("Keys and their values", "There are no keys.", &["Key", "Value", "Version"], count, |html| {
         for entry in keys.iter().take(ROWS_SHOWN) {
             row(html, &entry.key, &short(&entry.key), &[&short(&shown(&entry.value)), &entry.version]);
+        }
+    })
+}
+
+pub(super) fn changes(view: &View) -> Html {
+    let changes = &view.services.changes;
+    let (columns, none) = (["Revision", "Key", "Value", "Version"], "No key has changed lately.");
+    table("The last changes of keys", none, &columns, changes.len(), |html| {
+        for (at, change) in changes.iter().rev().take(ROWS_SHOWN).enumerate() {
+            let value = change.value.as_ref().map_or_else(|| "(deleted)".to_owned(), |value| short(&shown(value)));
+            // A transaction may change one key twice.
+            let place = changes.iter().rev().take(at).filter(|later| later.counter == change.counter).count();
+            let key = format!("{} {place}", change.counter);
+            row(html, &key, &change.counter, &[&short(&change.key), &value, &change.version]);
         }
     })
 }
@@ -95,6 +114,17 @@ pub(super) fn services(view: &View) -> Html {
 
 fn seconds(ms: u64) -> String {
     format!("{:.1} s", ms as f64 / 1000.0)
+}
+
+/// Who may hold a lock at the same time.
+fn share(lock: &LockRow) -> String {
+    match (lock.shared, lock.holders, lock.together, lock.item) {
+        (Some(_), ..) => "readers".to_owned(),
+        (_, Some(count), ..) => format!("up to {count}"),
+        (.., Some(count), _) => format!("{count} together"),
+        (.., Some(id)) => format!("item {id}"),
+        _ => "one".to_owned(),
+    }
 }
 
 fn held_for(lock: &LockRow) -> String {

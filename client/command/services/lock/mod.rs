@@ -55,7 +55,9 @@ Before the '--' of a program there may be:
 
 With '--shared' all who say so may hold the lock at the same time, like the
 readers of a file; who says nothing holds it alone. With '--holders 3' three
-may hold it at the same time, and all must say the same number.
+may hold it at the same time, and all must say the same number. With
+'--together 3' the lock is a barrier: the program begins when three wait for
+it, and the next three get the lock when these have all ended.
 
 With '--steal' an administrator takes the lock from its holder, before all
 that wait for it.
@@ -70,6 +72,7 @@ Examples:
   lock printer --steal
   lock printer -- echo printing
   lock report --shared -- cat report.txt
+  lock start --together 1 -- echo go
   lock backup --wait 0 --exit-code 75 -- echo saving
   lock nightly 10 -- sh -c 'echo token $SYNOD_LOCK_TOKEN'",
     parse,
@@ -106,14 +109,16 @@ enum Share {
     Alone,
     Shared,
     Holders(u64),
+    Together(u64),
 }
 
 impl Share {
     /// The options of a call that asks for the lock.
     fn options(self, WriteOptions { request, token, deadline_ms, .. }: WriteOptions) -> LockOptions {
         let holders = if let Self::Holders(count) = self { Some(count) } else { None };
+        let together = if let Self::Together(count) = self { Some(count) } else { None };
         let shared = (self == Self::Shared).then_some(true);
-        LockOptions { request, token, deadline_ms, shared, holders, ..LockOptions::default() }
+        LockOptions { request, token, deadline_ms, shared, holders, together, ..LockOptions::default() }
     }
 }
 
@@ -124,12 +129,13 @@ impl fmt::Display for Share {
             Self::Alone => Ok(()),
             Self::Shared => write!(f, " --shared"),
             Self::Holders(count) => write!(f, " --holders {count}"),
+            Self::Together(count) => write!(f, " --together {count}"),
         }
     }
 }
 
-/// `<name> [owner] [seconds] [--steal|--shared|--holders <n>] [--<option> <value>…] [-- <program> <argument>…]`: a bare number is the time, a
-/// quoted one the owner.
+/// `<name> [owner] [seconds] [--steal|--shared|--holders <n>|--together <n>] [--<option> <value>…] [-- <program>
+/// <argument>…]`: a bare number is the time, a quoted one the owner.
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let name = words.text("lock's name")?;
     let (mut owner, mut ttl, mut program) = (None, None, Vec::new());
@@ -149,6 +155,8 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             share = Share::Shared;
         } else if words.takes("--holders") {
             share = Share::Holders(words.number("number of holders")?);
+        } else if words.takes("--together") {
+            share = Share::Together(words.number("number of parties")?);
         } else if manner.takes(words)? {
         } else if ttl.is_none() && is_time(&word) {
             ttl = Some(time_to_live(words)?);
@@ -159,7 +167,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             return Err(words.error(&text));
         }
     }
-    if program.is_empty() && manner != Manner::default() {
+    if program.is_empty() && (manner != Manner::default() || matches!(share, Share::Together(_))) {
         return Err(words.error("these options are for a program: give one behind '--'"));
     }
     if steals && share != Share::Alone {
