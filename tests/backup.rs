@@ -11,11 +11,14 @@ use rusqlite::{Connection, OpenFlags};
 use synod::api::{
     Got, KeyHistory, KeyOptions, LockRow, MembersAnswer, Revision, StrongStatus, Watched, WriteOptions, Wrote,
 };
+use synod::history::{Answer, Op, Recorder};
 use synod::protocol::faults::{NEWCOMER_SILENT, OTHER_HISTORY};
 use synod::store::backup::{Head, look};
 use synod::xmlrpc::Value;
 use tempfile::TempDir;
 
+use crate::histories::is_valid;
+use crate::strong::load::change_of;
 use crate::support::nodes::{Nodes, SYNOD, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
@@ -243,6 +246,36 @@ fn the_past_of_keys_is_in_a_backup() {
     assert_eq!(new.call::<Got>(1, "kv.get", &("k", at)).version, first.version);
     let refused = fault(new.client(0).call::<_, Watched>("kv.watch", &("k", place, 0)));
     assert_eq!(refused.code, OTHER_HISTORY.code, "{refused}");
+}
+
+/// A watcher that has not come beyond the backup goes on with its counter, and misses nothing.
+#[test]
+fn a_watch_goes_on_after_a_restore() {
+    let (old, dir, recorder) = (Nodes::service(1), TempDir::new().unwrap(), Recorder::new());
+    let (file, mut writer, mut watcher) = (dir.path().join("backup"), recorder.process(), recorder.process());
+    let mut put = |nodes: &Nodes, value: &str| {
+        let pending = writer.invoke(Op::Put { key: "k".to_owned(), value: value.to_owned() });
+        let wrote: Wrote = nodes.call(0, "kv.put", &("k", value));
+        pending.returned_at(Answer::Written { version: wrote.version.unwrap() }, Some(wrote.counter));
+        wrote.counter
+    };
+    let (mut since, mut told) = (0, 0);
+    let mut watch = |nodes: &Nodes, last: u64| {
+        while since < last {
+            let pending = watcher.invoke(Op::Watch { prefixes: vec!["k".to_owned()], since });
+            let Watched { events, next, .. } = nodes.call(0, "kv.watch", &("k", since, 1000));
+            (since, told) = (next, told + events.len());
+            pending.returned(Answer::Changed { changes: events.into_iter().map(change_of).collect(), next });
+        }
+    };
+    until_so("a history", || old.client(0).call::<_, KeyHistory>("kv.history", &("k",)).is_ok());
+    watch(&old, put(&old, "seen"));
+    put(&old, "only in the backup");
+    good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
+    let new = restored(&file);
+    watch(&new, put(&new, "after the restore"));
+    assert_eq!(told, 3);
+    is_valid(&recorder);
 }
 
 #[test]
