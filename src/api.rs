@@ -26,7 +26,7 @@ pub use crate::protocol::strong::backup::Piece;
 pub use crate::protocol::strong::methods::{AddOptions, ChangeOptions, Member, MembersAnswer};
 pub use crate::protocol::strong::status::StrongStatus;
 pub use crate::rpc::lab::{
-    Cleared, GateRow, Healed, Held, LinkRow, MAX_EVENTS, NextRow, Released, Switched, TracePage,
+    Cleared, GateRow, Healed, Held, LinkGroup, LinkRow, MAX_EVENTS, NextRow, Released, Switched, TracePage,
 };
 pub use crate::rpc::node::{ClockRow, InstanceRow, ProcessState, RestartOptions, Restarted, Status};
 pub use crate::rpc::system::{FaultRow, Version};

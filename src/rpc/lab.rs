@@ -1,5 +1,6 @@
 //! The lab's methods: gates that hold messages, links that fail on demand, and the trace of events.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 
 use super::handle::Handle;
+use crate::lab::explain::list;
 use crate::lab::gates;
 use crate::lab::links::{MAX_DELAY, Standing};
 use crate::lab::trace;
@@ -331,6 +333,45 @@ impl LinkRow {
         let delay = self.delay_ms.map(|ms| format!("{ms} ms late"));
         let loss = self.drop_percent.map(|percent| format!("{percent}% lost"));
         delay.into_iter().chain(loss).collect::<Vec<_>>().join(", ")
+    }
+}
+
+/// Links that fail alike, for people: a partition is one group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LinkGroup {
+    /// Such as `8000 and 8001 ↔ 8002`.
+    pub links: String,
+    /// See [`LinkRow::fault`].
+    pub fault: String,
+    /// The time until the last of them works again, in milliseconds.
+    pub ttl_ms: u64,
+}
+
+impl LinkGroup {
+    /// Groups failing links, each given with its sender.
+    #[must_use]
+    pub fn of(failing: &[(u32, &LinkRow)]) -> Vec<Self> {
+        let mut receivers: BTreeMap<(String, u32), Vec<u32>> = BTreeMap::new();
+        for (from, link) in failing {
+            receivers.entry((link.fault(), *from)).or_default().push(link.to.number());
+        }
+        let mut senders: BTreeMap<(String, Vec<u32>), Vec<u32>> = BTreeMap::new();
+        for ((fault, from), to) in receivers {
+            senders.entry((fault, to)).or_default().push(from);
+        }
+        let mut groups = Vec::new();
+        for ((fault, to), from) in &senders {
+            let is_mutual = senders.get(&(fault.clone(), from.clone())) == Some(to);
+            if is_mutual && from > to {
+                continue;
+            }
+            let links = format!("{} {} {}", list(from), if is_mutual { "↔" } else { "→" }, list(to));
+            let own =
+                failing.iter().filter(|(node, link)| from.contains(node) && to.contains(&link.to.number()));
+            let ttl_ms = own.map(|(_, link)| link.ttl_ms).max().unwrap_or(0);
+            groups.push(Self { links, fault: fault.clone(), ttl_ms });
+        }
+        groups
     }
 }
 

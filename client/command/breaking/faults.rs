@@ -1,11 +1,9 @@
 //! `faults`: lists what is broken.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use synod::api::{GateRow, LinkRow};
-use synod::lab::names::Names;
+use synod::api::{GateRow, LinkGroup, LinkRow};
 use synod::rpc::client::CallError;
 
 use crate::command::{Command, Definition, Ended, Failed, Lab, Status};
@@ -51,7 +49,7 @@ fn faults(lab: &mut Lab, (): &()) -> Ended {
                 "from": port.number(), "to": link.to.number(), "cut": link.cut, "delay_ms": link.delay_ms,
                 "drop_percent": link.drop_percent, "ttl_ms": link.ttl_ms,
             }));
-            failing.push((port.number(), link));
+            failing.push((port, link));
         }
         for GateRow { method, to, held } in gates {
             let messages = if held == 1 { "message waits" } else { "messages wait" };
@@ -59,37 +57,15 @@ fn faults(lab: &mut Lab, (): &()) -> Ended {
             rows.push(json!({ "from": port.number(), "to": to.number(), "holds": method, "held": held }));
         }
     }
-    let lines = [link_lines(&failing), lines].concat();
+    let groups = LinkGroup::of(&failing.iter().map(|(from, link)| (from.number(), link)).collect::<Vec<_>>());
+    let line = |LinkGroup { links, fault, ttl_ms }| format!("{links}: {fault}, for {} more.", time(ttl_ms));
+    let lines: Vec<String> = groups.into_iter().map(line).chain(lines).collect();
     if lines.is_empty() {
         lab.console.say_good("Nothing is broken: all links work, nothing is held, and all nodes are up.");
     }
     lab.console.put("faults", json!(rows));
     lines.into_iter().for_each(|line| lab.console.say(line));
     Ok(Status::Done)
-}
-
-/// The failing links, each with its sender. Those that fail alike share a line, so that a partition is one line.
-fn link_lines(failing: &[(u32, LinkRow)]) -> Vec<String> {
-    let mut receivers: BTreeMap<(String, u32), Vec<u32>> = BTreeMap::new();
-    for (from, link) in failing {
-        receivers.entry((link.fault(), *from)).or_default().push(link.to.number());
-    }
-    let mut senders: BTreeMap<(String, Vec<u32>), Vec<u32>> = BTreeMap::new();
-    for ((fault, from), to) in receivers {
-        senders.entry((fault, to)).or_default().push(from);
-    }
-    let (names, mut lines) = (Names::default(), Vec::new());
-    for ((fault, to), from) in &senders {
-        let is_mutual = senders.get(&(fault.clone(), from.clone())) == Some(to);
-        if is_mutual && from > to {
-            continue;
-        }
-        let own = failing.iter().filter(|(node, link)| from.contains(node) && to.contains(&link.to.number()));
-        let left = time(own.map(|(_, link)| link.ttl_ms).max().unwrap_or(0));
-        let arrow = if is_mutual { '↔' } else { '→' };
-        lines.push(format!("{} {arrow} {}: {fault}, for {left} more.", names.list(from), names.list(to)));
-    }
-    lines
 }
 
 fn time(ms: u64) -> String {

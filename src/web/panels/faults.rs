@@ -1,24 +1,22 @@
 //! The panel of a lab's faults: the failing links, and the forms that cut and heal links.
 
-use std::collections::BTreeMap;
-
 use super::super::html::Html;
 use super::super::view::View;
 use super::begin_form;
 use super::tables::{row, table};
-use crate::api::LinkRow;
-use crate::lab::explain::list;
+use crate::api::{LinkGroup, LinkRow};
 use crate::protocol::types::NodeId;
 
 pub(super) fn draw(view: &View, token: &str) -> Html {
     let mut html = Html::new();
     let is_member = |node: NodeId| view.here.members.iter().any(|member| member.node == node);
     let between_members = |(from, row): &(NodeId, &LinkRow)| is_member(*from) && is_member(row.to);
-    let failing: Vec<(NodeId, &LinkRow)> = view
+    let failing: Vec<(u32, &LinkRow)> = view
         .links
         .iter()
         .flat_map(|(from, rows)| rows.iter().map(|row| (*from, row)))
         .filter(between_members)
+        .map(|(from, row)| (from.number(), row))
         .collect();
     html.raw("<div class=\"verdict-line\">");
     if failing.is_empty() {
@@ -75,27 +73,12 @@ fn choice(html: &mut Html, view: &View, name: &'static str, label: &'static str)
 }
 
 /// The failing links. Those that fail alike share a row, so that a partition is one row.
-fn links(html: &mut Html, failing: &[(NodeId, &LinkRow)]) {
-    let mut receivers: BTreeMap<(String, u32), Vec<u32>> = BTreeMap::new();
-    for (from, link) in failing {
-        receivers.entry((link.fault(), from.number())).or_default().push(link.to.number());
-    }
-    let mut senders: BTreeMap<(String, Vec<u32>), Vec<u32>> = BTreeMap::new();
-    for ((fault, from), to) in receivers {
-        senders.entry((fault, to)).or_default().push(from);
-    }
-    html.push(&table("Links that fail", "", &["Links", "Fault", "Ends by itself"], senders.len(), |html| {
-        for ((fault, to), from) in &senders {
-            let is_mutual = senders.get(&(fault.clone(), from.clone())) == Some(to);
-            if is_mutual && from > to {
-                continue;
-            }
-            let name = format!("{} {} {}", list(from), if is_mutual { "↔" } else { "→" }, list(to));
-            let own =
-                failing.iter().filter(|(node, link)| from.contains(&node.number()) && to.contains(&link.to.number()));
+fn links(html: &mut Html, failing: &[(u32, &LinkRow)]) {
+    let groups = LinkGroup::of(failing);
+    html.push(&table("Links that fail", "", &["Links", "Fault", "Ends by itself"], groups.len(), |html| {
+        for LinkGroup { links, fault, ttl_ms } in &groups {
             // In whole minutes, so that the panel does not change with every renewal.
-            let minutes = own.map(|(_, link)| link.ttl_ms.div_ceil(60_000)).max().unwrap_or(0);
-            row(html, &name, &name, &[fault, &format!("within {minutes} min")]);
+            row(html, links, links, &[fault, &format!("within {} min", ttl_ms.div_ceil(60_000))]);
         }
     }));
 }
