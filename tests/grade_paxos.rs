@@ -102,7 +102,7 @@ fn a_correct_server_passes_the_cases_that_the_guide_lists() {
 
 #[test]
 fn correct_servers_pass_in_every_style() {
-    let cases = some(&["b-wins", "highest", "commit-missed"]);
+    let cases = some(&["b-wins", "highest", "commit-missed", "five-clients"]);
     for style in ["Parallel", "Thrifty", "SingleThreaded"] {
         passes(&python(TEXTBOOK, 3, &format!("styles.py {style}")), cases, &[]);
     }
@@ -160,6 +160,13 @@ fn a_proposer_s_own_acceptor_must_keep_its_promise() {
 }
 
 #[test]
+fn three_servers_have_five_clients_at_once() {
+    let cases = grade(&python(TEXTBOOK, 3, "wrong.py ConstantBallot"), &["five-clients"]);
+    assert_eq!(failed(&cases), [("five-clients", "ballots")].into());
+    assert!(cases[0]["schedule"].to_string().contains("Another client"), "{cases:#?}");
+}
+
+#[test]
 fn a_restart_is_not_blamed_for_what_happens_without_it() {
     let cases = grade(&python(TEXTBOOK, 3, "wrong.py AcceptsBelowPromise"), &["promise-kept"]);
     assert_eq!(failed(&cases), [("promise-kept", "acceptance")].into());
@@ -173,9 +180,21 @@ fn a_server_that_refuses_every_client_earns_nothing_by_it() {
 
 #[test]
 fn a_lab_file_that_does_not_fit_is_named_as_the_cause() {
-    for key in ["ballots = 'int'", "accept = { call = 'accept(ballot, value)', yes = 'true', no = 'false' }"] {
+    for key in [
+        "ballots = 'int'",
+        "path = '/elsewhere'",
+        "accept = { call = 'accept(ballot, value)', yes = 'true', no = 'false' }",
+    ] {
         let cases = grade(&python(&format!("{TEXTBOOK}\n{key}"), 3, "right.py"), &["single"]);
         assert_eq!(failed(&cases), [("single", "dialect")].into(), "{key}");
+    }
+}
+
+#[test]
+fn malformed_xml_is_named_as_the_cause() {
+    for style in ["Mislabels", "MislabelsAnswers"] {
+        let cases = grade(&python(TEXTBOOK, 3, &format!("styles.py {style}")), &["file", "kinds"]);
+        assert_eq!(failed(&cases), [("kinds", "dialect")].into(), "{style}: {cases:#?}");
     }
 }
 
@@ -189,7 +208,7 @@ fn a_broken_reset_costs_one_case() {
 fn own_nodes_get_full_points() {
     passes(
         &own_nodes(runs().map_or(3, |_| 5), ""),
-        some(&["kinds", "b-wins", "livelock", "promise-kept", "commit-missed", "reset"]),
+        some(&["kinds", "b-wins", "livelock", "promise-kept", "commit-missed", "five-clients", "reset"]),
         &[],
     );
 }
@@ -223,6 +242,8 @@ fn init_writes_a_file_that_grades_running_servers() {
     };
     let _servers = [0, 1, 2].map(start);
     until_so("the servers listen", || addresses.iter().all(|address| TcpStream::connect(address).is_ok()));
+    let lost = Command::new(SYNOD).args(["grade", "init", &format!("{}/elsewhere", addresses[0])]).output().unwrap();
+    assert!(lost.stdout.is_empty() && String::from_utf8_lossy(&lost.stderr).contains("status 404"), "{lost:?}");
     let lab = Command::new(SYNOD).args(["grade", "init"]).args(&addresses).output().unwrap().stdout;
     let cases = ["file", "single", "instances", "a-wins", "one-down", "majority-down"];
     passes(&String::from_utf8(lab).unwrap(), &cases, &cases[3..]);

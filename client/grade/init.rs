@@ -9,6 +9,8 @@ use super::dialect::pattern::Reply;
 use super::dialect::{SAMPLES, decode, default_path, encode};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Begins the text of the fault that stands for a response without XML-RPC.
+const NO_XML_RPC: &str = "HTTP status";
 
 /// The keys that name a method, each with the usual words for it, the most likely first.
 const WORDS: [(&str, &[&str]); 7] = [
@@ -16,9 +18,9 @@ const WORDS: [(&str, &[&str]); 7] = [
     ("accept", &["accept", "phase2"]),
     ("propose", &["propose", "submit", "request"]),
     ("read", &["decided", "read", "chosen", "get"]),
-    ("commit", &["commit", "decide", "learn", "update", "write"]),
+    ("commit", &["commit", "decide", "learn", "update", "write", "announce"]),
     ("learn", &["learn", "catch"]),
-    ("reset", &["reset", "restart", "clear"]),
+    ("reset", &["reset", "restart", "clear", "wipe"]),
 ];
 
 /// The text of a lab file for the servers at these URLs.
@@ -113,7 +115,14 @@ impl Server {
             |name: &str| self.call(name).map(|reply| reply.err().map(|fault| fault.string.replace(name, ""))).ok();
         let unknown = failure("no_such_method");
         let names = WORDS.iter().filter(|(key, _)| !["reset", "learn"].contains(key)).flat_map(|(_, words)| *words);
-        Ok(names.filter(|name| failure(name) != unknown).map(|name| (*name).to_owned()).collect())
+        let found: Vec<_> = names.filter(|name| failure(name) != unknown).map(|name| (*name).to_owned()).collect();
+        match unknown.flatten().filter(|why| found.is_empty() && why.starts_with(NO_XML_RPC)) {
+            Some(why) => {
+                let Self { address, path } = self;
+                Err(format!("{address} answers every call of {path} with {why}; write http://HOST:PORT/PATH"))
+            }
+            None => Ok(found),
+        }
     }
 
     fn call(&self, method: &str) -> Result<Reply, String> {
@@ -123,7 +132,7 @@ impl Server {
             .send(*address, TIMEOUT)
             .map_err(|error| format!("{address} does not answer: {error}; start the servers first"))?;
         // Some libraries answer an unknown method with an HTTP error instead of a fault.
-        let fault = synod::xmlrpc::Fault { code: 0, string: format!("HTTP {}", response.status) };
+        let fault = synod::xmlrpc::Fault { code: 0, string: format!("{NO_XML_RPC} {}", response.status) };
         Ok(decode(&response).unwrap_or(Err(fault)))
     }
 }

@@ -290,12 +290,16 @@ fn unique_ballots(lab: &Lab) -> Schedules {
     Ok(vec![all.end(), duel(lab, 1).end(), restarted.end()])
 }
 
-/// The proposers take turns. Of three servers, two get a second client while the third still has its first.
+/// All clients call before any call is delivered, so two of three servers have two clients. The proposers take turns.
 fn five_clients(lab: &Lab) -> Schedules {
     let all = lab.except(&[]);
     let turns = all.iter().chain(&all).map(|&node| Step::Send(None, lab.route(node, &all, Delivered)));
-    let script = (1..=lab.count).fold(Script::new(lab), Script::propose).then(turns);
-    Ok(vec![(1..=WORDS.len() - lab.count).fold(script, |script, node| script.finish(node).propose(node)).end()])
+    let further = lab.count..WORDS.len();
+    let joins =
+        further.clone().zip(all.iter().rev()).map(|(client, &node)| Step::Join(node, lab.dialect.value(client)));
+    // Both ballots of B go first, so that both reach phase 2.
+    let of_b = further.map(|_| Step::Send(Some(Prepare), lab.route(lab.count, &all, Delivered)));
+    Ok(vec![(1..=lab.count).fold(Script::new(lab), Script::propose).then(joins).then(of_b).then(turns).end()])
 }
 
 pub(super) fn instances(lab: &Lab) -> Schedules {

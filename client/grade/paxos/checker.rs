@@ -113,7 +113,12 @@ impl Checker {
         if !self.proposed.contains(value) {
             self.report(self.validity, format!("{sent}, but no client has proposed that value here."));
         } else if let Some(earlier) = earlier {
-            self.report(rules::BALLOTS, format!("{sent}, after it had sent {earlier} in the same ballot."));
+            // Two threads may send them in either order; the evidence stays the same.
+            let (one, other) = (value.min(&earlier), value.max(&earlier));
+            self.report(
+                rules::BALLOTS,
+                format!("Server {node} sent Accept for both {one} and {other} in ballot {ballot}."),
+            );
         } else if promisers + 1 < self.majority {
             let needed = self.majority - 1;
             self.report(

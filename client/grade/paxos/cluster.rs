@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::Deserialize;
-use synod::xmlrpc::{self, Fault, Limits, Value};
+use synod::xmlrpc::{self, DecodeError, Fault, Limits, Value};
 
 use super::Lab;
 use super::schedule::Phase;
@@ -41,6 +41,8 @@ pub(super) struct Cluster<'a> {
 
 pub(super) enum Event {
     Message(Message),
+    /// A server has sent a call of Paxos that is no XML-RPC: the sender, the phase and the reason.
+    Malformed(usize, Phase, DecodeError),
     /// The end of one of the grader's own calls.
     Response(Ticket, Option<Response>),
 }
@@ -191,7 +193,7 @@ struct Item {
 impl Router {
     fn handle(self: &Arc<Self>, call: Call) {
         let route = |item, request| self.route(call.from, call.to, item, request);
-        let (item, batch) = parse(&call.request).unwrap_or_default();
+        let (item, batch) = parse(&call.request).map_err(|error| self.complain(&call, error)).unwrap_or_default();
         let response = if batch.is_empty() {
             route(item, call.request.clone()).recv().ok()
         } else {
@@ -208,12 +210,22 @@ impl Router {
         }
     }
 
+    /// An unreadable call passes unseen. If it is one of Paxos, a rule of the paper would get the blame for that.
+    fn complain(&self, call: &Call, error: DecodeError) {
+        let body = String::from_utf8_lossy(&call.request.body);
+        let is_named =
+            |phase: &Phase| phase.call(&self.dialect).is_some_and(|call| body.contains(&format!(">{}<", call.method)));
+        if let Some(phase) = Phase::ALL.into_iter().find(is_named) {
+            _ = self.events.send(Event::Malformed(call.from, phase, error));
+        }
+    }
+
     fn route(self: &Arc<Self>, from: usize, to: usize, item: Item, request: Request) -> oneshot::Receiver<Response> {
         let (answer, answered) = oneshot::channel();
         let is_among = |names: &Option<Names>| names.as_ref().is_some_and(|names| names.0.is_match(&item.method));
         let is_called = |phase: &Phase| phase.call(&self.dialect).is_some_and(|call| call.method == item.method);
         let links = self.links.lock();
-        match [Phase::Prepare, Phase::Accept, Phase::Commit].into_iter().find(is_called) {
+        match Phase::ALL.into_iter().find(is_called) {
             _ if links.down.contains(&from) || links.down.contains(&to) => {}
             Some(phase) if links.is_holding => {
                 _ = self.events.send(Event::Message(Message { from, to, phase, params: item.params, request, answer }));
@@ -241,6 +253,8 @@ impl Router {
 }
 
 impl Phase {
+    const ALL: [Self; 3] = [Self::Prepare, Self::Accept, Self::Commit];
+
     pub(super) const fn call(self, dialect: &Dialect) -> Option<&Signature> {
         match self {
             Self::Prepare => Some(&dialect.prepare.call),
@@ -251,14 +265,14 @@ impl Phase {
 }
 
 /// The call of a request, or the calls of a `system.multicall`.
-fn parse(request: &Request) -> Option<(Item, Vec<Item>)> {
-    let text = xmlrpc::text(&request.body, &Limits::default()).ok()?;
-    let call = xmlrpc::Call::parse(&text, &Limits::default()).ok()?;
+fn parse(request: &Request) -> Result<(Item, Vec<Item>), DecodeError> {
+    let text = xmlrpc::text(&request.body, &Limits::default())?;
+    let call = xmlrpc::Call::parse(&text, &Limits::default())?;
     let method = call.method().to_owned();
     if method == "system.multicall" {
-        return call.params().ok().map(|(batch,)| (Item::default(), batch));
+        return call.params().map(|(batch,)| (Item::default(), batch));
     }
-    Some((Item { method, params: Value::Array(call.params().ok()?) }, Vec::new()))
+    Ok((Item { method, params: Value::Array(call.params()?) }, Vec::new()))
 }
 
 /// The response to a `system.multicall`.

@@ -52,6 +52,8 @@ pub(super) struct Run<'a, 'c> {
     pub(super) past: Vec<(Seen, Request)>,
     /// The latest client of each server.
     pub(super) clients: BTreeMap<usize, Client>,
+    /// The further clients that wait, and their servers.
+    pub(super) joined: BTreeMap<Ticket, usize>,
     /// Lost calls, by sender and receiver. HTTP libraries repeat a call once when its connection closes; that
     /// repetition is lost, too.
     pub(super) lost: BTreeSet<(usize, usize, Broadcast)>,
@@ -93,7 +95,7 @@ impl<'a, 'c> Run<'a, 'c> {
     pub(super) fn new(cluster: &'c mut Cluster<'a>, demand: Option<Demand>) -> Self {
         let lab = cluster.lab;
         let (checker, recorder) = (Checker::new(lab.majority()), Recorder::new(lab.count));
-        let (held, past, clients, lost, responses, refused, latency) = Default::default();
+        let (held, past, clients, joined, lost, responses, refused, latency) = Default::default();
         let mut run = Self {
             lab,
             cluster,
@@ -102,6 +104,7 @@ impl<'a, 'c> Run<'a, 'c> {
             held,
             past,
             clients,
+            joined,
             lost,
             responses,
             refused,
@@ -121,7 +124,7 @@ impl<'a, 'c> Run<'a, 'c> {
         self.checker.demands_unique_ballots = self.demand == Some(Demand::UniqueBallots);
         self.checker.has_refusals = self.lab.dialect.prepare.no.is_some();
         self.checker.sees_all = self.cluster.has_links();
-        (self.past, self.clients, self.lost) = Default::default();
+        (self.past, self.clients, self.joined, self.lost) = Default::default();
         self.decree += 1;
     }
 
@@ -134,6 +137,10 @@ impl<'a, 'c> Run<'a, 'c> {
             }
             match self.cluster.poll()? {
                 Some(Event::Message(message)) => self.on_message(message),
+                Some(Event::Malformed(node, phase, why)) => {
+                    let evidence = format!("Server {node} sent {phase:?} in a form that is not XML-RPC: {why}.");
+                    self.checker.report(rules::DIALECT, evidence);
+                }
                 Some(Event::Response(ticket, response)) => self.on_response(ticket, response),
                 None => {}
             }
@@ -161,11 +168,15 @@ impl<'a, 'c> Run<'a, 'c> {
 
     // Clients.
 
-    pub(super) fn call_propose(&mut self, node: usize, value: Value) -> Result<(), Stop> {
+    pub(super) fn send_propose(&mut self, node: usize, value: Value) -> Result<Ticket, Stop> {
         let shown = show(&value);
         self.record(node, Kind::Call, "propose", Some(&shown));
         self.checker.proposed.insert(shown);
-        let ticket = self.cluster.call(node, &self.lab.dialect.propose.call, Some(value.clone()))?;
+        self.cluster.call(node, &self.lab.dialect.propose.call, Some(value))
+    }
+
+    pub(super) fn call_propose(&mut self, node: usize, value: Value) -> Result<(), Stop> {
+        let ticket = self.send_propose(node, value.clone())?;
         let prepares = BTreeMap::new();
         self.clients
             .insert(node, Client { value, answer: None, has_succeeded: false, ticket, prepares, was_refused: false });
@@ -174,45 +185,68 @@ impl<'a, 'c> Run<'a, 'c> {
 
     pub(super) fn is_proposing(&self, node: usize) -> bool {
         self.clients.get(&node).is_some_and(|client| client.answer.is_none())
+            || self.joined.values().any(|called| *called == node)
     }
 
     fn on_response(&mut self, ticket: Ticket, response: Option<Response>) {
-        let Some((&node, client)) = self.clients.iter_mut().find(|(_, client)| client.ticket == ticket) else {
+        let latest = self.clients.iter().find(|(_, client)| client.ticket == ticket).map(|(&node, _)| node);
+        let Some(node) = latest.or_else(|| self.joined.remove(&ticket)) else {
             self.responses.insert(ticket, response);
             return;
         };
         let reply = response.as_ref().and_then(decode);
         let granted = reply.as_ref().and_then(|reply| self.lab.dialect.propose.granted(reply, &Bindings::new()));
-        let answer = show_reply(reply.as_ref());
-        (client.answer, client.has_succeeded) = (Some(answer.clone()), granted.is_some());
+        let value = granted.as_ref().and_then(|names| self.recognise(names.get("value")?));
+        let outcome = if granted.is_some() { "success" } else { "no success" };
+        self.record(node, Kind::Tell, "Answered", Some(value.as_deref().unwrap_or(outcome)));
+        if let Some(response) = response.filter(|_| reply.is_none() && self.is_unprepared()) {
+            let (path, status) = (&self.lab.dialect.path, response.status);
+            let evidence = format!(
+                "Server {node} answered its client with HTTP status {status} and no XML-RPC. The client called the \
+                 path {path}; `path` in the lab file sets it."
+            );
+            self.checker.report(rules::DIALECT, evidence);
+        }
+        if latest.is_some() {
+            self.on_answer(node, &show_reply(reply.as_ref()), granted.is_some());
+        }
+        if granted.is_some() {
+            self.checker.decides(node, "answered its client with", value.as_deref());
+        }
+    }
+
+    /// Checks that a server has done its work before it answered its latest client.
+    fn on_answer(&mut self, node: usize, answer: &str, has_succeeded: bool) {
+        let Some(client) = self.clients.get_mut(&node) else { return };
+        (client.answer, client.has_succeeded) = (Some(answer.to_owned()), has_succeeded);
         let attempts = client.prepares.values().copied().max().unwrap_or(0);
         let gave_up_early = client.was_refused && attempts < FEWEST_ATTEMPTS && self.checker.sees_all;
-        let is_unprepared = self.checker.sees_all && self.checker.ballots() == 0;
-        let method = &self.lab.dialect.prepare.call.method;
-        let unprepared =
-            format!("Server {node} answered its client {answer} without calling {method} on another server.");
-        let Some(names) = granted else {
-            self.record(node, Kind::Tell, "Answered", Some("no success"));
-            let are_all_up = (1..=self.lab.count).all(|node| self.cluster.is_up(node));
-            if is_unprepared && are_all_up {
-                self.checker.report(rules::PREPARE, unprepared);
-            } else if self.demand == Some(Demand::Success) {
+        let are_all_up = (1..=self.lab.count).all(|node| self.cluster.is_up(node));
+        let must_prepare = if has_succeeded { self.demand == Some(Demand::Success) } else { are_all_up };
+        if must_prepare && self.is_unprepared() {
+            let method = &self.lab.dialect.prepare.call.method;
+            let evidence =
+                format!("Server {node} answered its client {answer} without calling {method} on another server.");
+            return self.checker.report(rules::PREPARE, evidence);
+        }
+        match self.demand.filter(|_| !has_succeeded) {
+            Some(Demand::Success) => {
                 let evidence = format!("Server {node} was the only proposer, but answered its client {answer}.");
                 self.checker.report(rules::PROGRESS, evidence);
-            } else if self.demand == Some(Demand::Retries) && gave_up_early && !self.checker.may_be_chosen(None) {
+            }
+            Some(Demand::Retries) if gave_up_early && !self.checker.may_be_chosen(None) => {
                 let evidence = format!(
                     "Server {node} gave up after attempt {attempts}, before any value was chosen: it answered {answer}."
                 );
                 self.checker.report(rules::RETRY, evidence);
             }
-            return;
-        };
-        let value = names.get("value").and_then(|value| self.recognise(value));
-        self.record(node, Kind::Tell, "Answered", Some(value.as_deref().unwrap_or("success")));
-        if is_unprepared && self.demand == Some(Demand::Success) {
-            self.checker.report(rules::PREPARE, unprepared);
+            _ => {}
         }
-        self.checker.decides(node, "answered its client with", value.as_deref());
+    }
+
+    /// Whether it is certain that no server has sent a Prepare.
+    fn is_unprepared(&self) -> bool {
+        self.checker.sees_all && self.checker.ballots() == 0
     }
 
     /// The grader's value that this is, also if it was cut out of a text. Anything else stands for "no value": groups
@@ -304,12 +338,17 @@ impl<'a, 'c> Run<'a, 'c> {
         )?;
         self.latency += began.elapsed();
         let response = self.responses.remove(&ticket).flatten();
-        if let (Some(reply), (Phase::Prepare | Phase::Accept, Some(ballot))) =
-            (response.as_ref().and_then(decode), &seen.broadcast)
+        if let (Some(response), (phase @ (Phase::Prepare | Phase::Accept), Some(ballot))) = (&response, &seen.broadcast)
         {
-            let (name, facts) = self.on_vote(seen, ballot, &reply, is_heard);
-            let sent = self.recorder.send(seen.to, seen.from, name, facts);
-            if is_heard { self.recorder.receive(sent) } else { self.recorder.lose(sent) }
+            if let Some(reply) = decode(response) {
+                let (name, facts) = self.on_vote(seen, ballot, &reply, is_heard);
+                let sent = self.recorder.send(seen.to, seen.from, name, facts);
+                if is_heard { self.recorder.receive(sent) } else { self.recorder.lose(sent) }
+            } else if response.status == 200 {
+                // Any other status is a failed call, which Paxos tolerates.
+                let evidence = format!("Server {} answered {phase:?} in a form that is not XML-RPC.", seen.to);
+                self.checker.report(rules::DIALECT, evidence);
+            }
         }
         Ok(response.filter(|_| is_heard))
     }
@@ -318,13 +357,14 @@ impl<'a, 'c> Run<'a, 'c> {
     fn on_vote(&mut self, seen: &Seen, ballot: &Ballot, reply: &Reply, is_heard: bool) -> (&'static str, Facts) {
         let (dialect, phase) = (&self.lab.dialect, seen.broadcast.0);
         let method = if phase == Phase::Prepare { &dialect.prepare } else { &dialect.accept };
+        let facts = self.facts(Some(ballot), None);
         if !method.describes(reply, &seen.names) {
             let (node, reply) = (seen.to, show_reply(Some(reply)));
             let evidence =
                 format!("Server {node} answered {phase:?} with {reply}, which is neither yes nor no by the lab file.");
             self.checker.report(rules::DIALECT, evidence);
+            return ("Answer", facts);
         }
-        let facts = self.facts(Some(ballot), None);
         let Some(names) = method.granted(reply, &seen.names) else {
             if is_heard {
                 self.refused.push(ballot.clone());

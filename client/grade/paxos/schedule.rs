@@ -47,6 +47,8 @@ pub(super) struct Route {
 pub(super) enum Step {
     /// A client calls a server that is idle.
     Propose(usize, Value),
+    /// A client calls a server that may have a client already.
+    Join(usize, Value),
     /// Routes the server's next broadcast, if that is of this phase; `None` stands for any phase.
     Send(Option<Phase>, Route),
     /// Routes the server's Prepares until it sends Accept. The grader cannot know whose first ballot is higher.
@@ -106,7 +108,8 @@ impl Step {
     pub(super) fn rotate(&mut self, count: usize) {
         let next = |node: &mut usize| *node = *node % count + 1;
         match self {
-            Self::Propose(node, _) | Self::Late(node, _) | Self::Restart(node) | Self::Down(node) => next(node),
+            Self::Propose(node, _) | Self::Join(node, _) | Self::Late(node, _) => next(node),
+            Self::Restart(node) | Self::Down(node) => next(node),
             Self::Send(_, route) | Self::Prepare(route) | Self::Finish(route) => {
                 next(&mut route.from);
                 route.fates.iter_mut().for_each(|(node, _)| next(node));
@@ -150,6 +153,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Propose(node, value) => write!(f, "A client proposes {} to server {node}.", show(value)),
+            Self::Join(node, value) => write!(f, "Another client proposes {} to server {node}.", show(value)),
             Self::Send(Some(phase), route) => write!(f, "Server {} sends {phase:?}: {route}.", route.from),
             Self::Send(None, route) => write!(f, "Server {} sends its next calls: {route}.", route.from),
             Self::Prepare(route) => write!(f, "Server {} sends Prepare until it has a majority: {route}.", route.from),

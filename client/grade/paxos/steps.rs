@@ -37,6 +37,7 @@ impl Run<'_, '_> {
     pub(super) fn step(&mut self, step: &Step) -> Result<(), Abort> {
         match step {
             Step::Propose(node, value) => self.propose(*node, value)?,
+            Step::Join(node, value) => self.join(*node, value)?,
             Step::Send(phase, route) => {
                 if phase.is_none() || self.next_phase(route.from) == *phase {
                     self.broadcast(route)?;
@@ -76,6 +77,17 @@ impl Run<'_, '_> {
         }
         self.call_propose(node, value.clone())?;
         if self.cluster.is_holding() { self.rest(node) } else { Ok(()) }
+    }
+
+    /// The server may begin a second ballot, let the client wait for the first one, or refuse the client.
+    fn join(&mut self, node: usize, value: &Value) -> Result<(), Abort> {
+        if !self.is_proposing(node) {
+            return self.propose(node, value);
+        }
+        let (ballots, ticket) = (self.checker.ballots(), self.send_propose(node, value.clone())?);
+        self.joined.insert(ticket, node);
+        self.wait(GRACE, |run| run.checker.ballots() > ballots || !run.joined.contains_key(&ticket))?;
+        Ok(())
     }
 
     fn rest(&mut self, node: usize) -> Result<(), Abort> {
@@ -184,6 +196,7 @@ impl Run<'_, '_> {
 
     fn restart(&mut self, node: usize) -> Result<(), Abort> {
         self.clients.remove(&node);
+        self.joined.retain(|_, called| *called != node);
         self.cluster.servers.kill(node);
         // Its last calls may still be in the proxies.
         self.wait(GRACE / 5, |_| false)?;

@@ -7,6 +7,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
+from xmlrpc.client import Transport, dumps
 from xmlrpc.server import SimpleXMLRPCServer
 
 from right import NO, Paxos, granted
@@ -164,6 +165,21 @@ class Member(Paxos):
 
 class WrongMember(Member, AcceptsBelowPromise):
     pass
+
+
+class Mislabels(Paxos):
+    """Sends UTF-8 and declares ASCII, as Perl's RPC::XML does unless it is told otherwise."""
+
+    def call(self, node, method, *params):
+        body = dumps(params, method).replace("?>", " encoding='us-ascii'?>", 1).encode()
+        return Transport().request(self.addresses[node], "/RPC2", body)[0]
+
+
+class MislabelsAnswers(Paxos):
+    class server(Paxos.server):
+        def _marshaled_dispatch(self, *request):
+            answer = super()._marshaled_dispatch(*request)
+            return answer.replace(b"?>", b" encoding='us-ascii'?>", 1) if b"accepted_value" in answer else answer
 
 
 def parse(ballot):
