@@ -22,13 +22,10 @@ async function shoot(name) {
   await page.screenshot({ path: join(WORK, `explore-${name}.png`), fullPage: true });
 }
 
-/** Takes screenshots and runs axe, in light and in dark. */
+/** Takes a screenshot and runs axe. */
 async function inspect(name) {
-  for (const colorScheme of ['light', 'dark']) {
-    await page.emulateMedia({ colorScheme });
-    await shoot(`${name}-${colorScheme}`);
-    await assertAccessible(page);
-  }
+  await shoot(name);
+  await assertAccessible(page);
 }
 
 /** Clicks the buttons with these names. */
@@ -127,6 +124,43 @@ async function searchAndMuseum(name) {
   await says('#checked', /invariants hold$/);
 }
 
+async function keyboardAndPlay() {
+  await press('Call');
+  await page.locator('#network .token').last().click();
+  await idle();
+  await says('#sentence', /8001 receives Prepare/);
+  await page.locator('#flights button').first().focus();
+  for (const key of ['Enter', 'Enter', 'ArrowLeft', 'ArrowLeft', 'ArrowRight']) {
+    await page.keyboard.press(key);
+    await idle();
+  }
+  await says('#where', /Step 3 of 4/);
+  await page.clock.pauseAt(Date.now() + 3_600_000);
+  await press('Play', 'Pause');
+  await page.clock.fastForward(5000);
+  await idle();
+  await says('#where', /Step 3 of 4/);
+  await press('Play');
+  await playToEnd();
+  await says('#where', /Step 4 of 4/);
+}
+
+async function saveAndOpen() {
+  await page.fill('#argument', '<img src=x>');
+  await press('Call', 'Deliver all');
+  const [download] = await Promise.all([page.waitForEvent('download'), page.click('a[download]')]);
+  await begin('tpc', 3);
+  await open(await download.path());
+  await open({ name: 'wrong.run', mimeType: 'text/plain', buffer: Buffer.from('synod-run 1\ncluster log 3\ncrash 1') });
+  await says('#error', /line 3: 1 is none of the 3 nodes/);
+  await page.reload();
+  await idle();
+  assert.deepEqual(await decided(), Array(5).fill("'<img src=x>'"));
+  assert.equal(await page.locator('img, image').count(), 0);
+  const foreign = { method: 'POST', body: '{"action":"look"}', headers: { Origin: 'http://example.org' } };
+  assert.equal((await fetch(`${url}act`, foreign)).status, 403);
+}
+
 describe('synod explore', () => {
   before(async () => {
     program = spawn(process.env.SYNOD, ['explore'], { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -139,34 +173,18 @@ describe('synod explore', () => {
   });
 
   for (const [size, viewport] of Object.entries(SIZES)) {
-    explore(`each action on a ${size}, light and dark`, { viewport }, async () => {
-      await messagesAndNodes();
-      await inspect(size);
-      await timeAndBranches();
-      await searchAndMuseum(size);
-    });
-  }
-
-  explore('the keyboard, the drawing, and Play', {}, async () => {
-    await press('Call');
-    await page.locator('#network .token').last().click();
-    await idle();
-    await says('#sentence', /8001 receives Prepare/);
-    await page.locator('#flights button').first().focus();
-    for (const key of ['Enter', 'Enter', 'ArrowLeft', 'ArrowLeft', 'ArrowRight']) {
-      await page.keyboard.press(key);
-      await idle();
+    for (const colorScheme of ['light', 'dark']) {
+      const [name, options] = [`${size}-${colorScheme}`, { viewport, colorScheme }];
+      explore(`each action: ${name}`, options, async () => {
+        await messagesAndNodes();
+        await inspect(name);
+        await timeAndBranches();
+        await searchAndMuseum(name);
+      });
+      explore(`the keyboard, the drawing, and Play: ${name}`, options, keyboardAndPlay);
+      explore(`a run is saved and opened, a wrong file changes nothing, and values are text: ${name}`, options, saveAndOpen);
     }
-    await says('#where', /Step 3 of 4/);
-    await page.clock.pauseAt(Date.now() + 3_600_000);
-    await press('Play', 'Pause');
-    await page.clock.fastForward(5000);
-    await idle();
-    await says('#where', /Step 3 of 4/);
-    await press('Play');
-    await playToEnd();
-    await says('#where', /Step 4 of 4/);
-  });
+  }
 
   explore('the other protocols', {}, async () => {
     const expected = { bully: /leads/, log: /v1/, eventual: /'red'/, register: /1\.8000/, overlay: /x=1/, tpc: /160/ };
@@ -190,22 +208,6 @@ describe('synod explore', () => {
     await playToEnd();
     assert.equal(await page.locator('#nodes .is-leads').count(), 2);
     await says('#checked', /invariants hold/);
-  });
-
-  explore('a run is saved and opened, a wrong file changes nothing, and values are text', {}, async () => {
-    await page.fill('#argument', '<img src=x>');
-    await press('Call', 'Deliver all');
-    const [download] = await Promise.all([page.waitForEvent('download'), page.click('a[download]')]);
-    await begin('tpc', 3);
-    await open(await download.path());
-    await open({ name: 'wrong.run', mimeType: 'text/plain', buffer: Buffer.from('synod-run 1\ncluster log 3\ncrash 1') });
-    await says('#error', /line 3: 1 is none of the 3 nodes/);
-    await page.reload();
-    await idle();
-    assert.deepEqual(await decided(), Array(5).fill("'<img src=x>'"));
-    assert.equal(await page.locator('img, image').count(), 0);
-    const foreign = { method: 'POST', body: '{"action":"look"}', headers: { Origin: 'http://example.org' } };
-    assert.equal((await fetch(`${url}act`, foreign)).status, 403);
   });
 
   explore('a failure of synod sim opens at its violation', {}, async () => {
