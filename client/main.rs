@@ -26,6 +26,7 @@ mod place;
 #[cfg(test)]
 mod record;
 mod recover;
+#[cfg(feature = "slides")]
 mod render;
 mod report;
 mod screen;

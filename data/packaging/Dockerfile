@@ -3,7 +3,7 @@
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /synod
 COPY . .
-RUN cargo build --locked --profile dist --bin synod && cp target/dist/synod /usr/local/bin/
+RUN cargo build --locked --profile dist --no-default-features --bin synod && cp target/dist/synod /usr/local/bin/
 
 FROM debian:bookworm-slim
 # curl is for the health check.

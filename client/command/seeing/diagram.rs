@@ -13,7 +13,6 @@ use synod::lab::trace::Trace;
 use super::{from, from_file, unwritten};
 use crate::command::words::quote;
 use crate::command::{Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, shown, word_of};
-use crate::render::Drawing;
 use crate::screen;
 
 /// Rows of a picture in the terminal, and in a file.
@@ -165,6 +164,20 @@ impl Lab {
     }
 }
 
+/// The file, and whether the font lacks some of its characters.
+#[cfg(feature = "slides")]
+fn render(svg: &str, format: &str) -> Result<(Vec<u8>, bool), String> {
+    let drawing = crate::render::Drawing::of(svg)?;
+    Ok((if format == "png" { drawing.png() } else { drawing.pdf() }?, drawing.lacks_characters))
+}
+
+#[cfg(not(feature = "slides"))]
+fn render(_: &str, _: &str) -> Result<(Vec<u8>, bool), String> {
+    Err("this program was built for servers, without PNG and PDF; write .svg or .html, or use the program that cargo \
+         builds"
+        .to_owned())
+}
+
 fn run(lab: &mut Lab, request: &Request) -> Ended {
     let format = request.format()?;
     let trace = lab.trace_of(request.source.as_deref())?;
@@ -179,9 +192,9 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     let slide = size.map(|size| svg::slide(&picture, request.theme, size));
     let mut lacks_characters = false;
     let bytes = match (format.as_str(), &slide) {
-        ("png" | "pdf", Some(slide)) => Drawing::of(&slide.svg).and_then(|drawing| {
-            lacks_characters = drawing.lacks_characters;
-            if format == "png" { drawing.png() } else { drawing.pdf() }
+        ("png" | "pdf", Some(slide)) => render(&slide.svg, &format).map(|(bytes, lacks)| {
+            lacks_characters = lacks;
+            bytes
         }),
         ("svg", Some(slide)) => Ok(slide.svg.clone().into()),
         ("svg", None) => Ok(svg::themed(&picture, request.theme).into()),
