@@ -366,8 +366,7 @@ impl LinkGroup {
                 continue;
             }
             let links = format!("{} {} {}", list(from), if is_mutual { "↔" } else { "→" }, list(to));
-            let own =
-                failing.iter().filter(|(node, link)| from.contains(node) && to.contains(&link.to.number()));
+            let own = failing.iter().filter(|(node, link)| from.contains(node) && to.contains(&link.to.number()));
             let ttl_ms = own.map(|(_, link)| link.ttl_ms).max().unwrap_or(0);
             groups.push(Self { links, fault: fault.clone(), ttl_ms });
         }
