@@ -440,7 +440,7 @@ describe('the live page', () => {
       for (const [title, panel, text, method, params] of [
         ['Keys', 'keys', '<colour>blue', 'kv.put', { key: '<colour>', value: 'blue' }],
         ['Files', 'files', 'notes.txt', 'files.create', { name: 'notes.txt' }],
-        ['Locks', 'locks', 'printerann', 'lock.acquire', { name: 'printer', owner: 'ann', ttl_ms: ttl }],
+        ['Locks', 'locks', 'printeroneann', 'lock.acquire', { name: 'printer', owner: 'ann', ttl_ms: ttl }],
         ['Locks', 'elections', 'chairbob', 'election.campaign', { name: 'chair', candidate: 'bob', ttl_ms: ttl }],
         ['Services', 'sessions', '60 s', 'session.open', { ttl_ms: ttl }],
         ['Services', 'queues', 'mails1', 'queue.put', { name: 'mails', value: 'hello' }],
