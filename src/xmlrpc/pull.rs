@@ -146,23 +146,38 @@ impl<'de> Pull<'de> {
 
     /// Consumes the next token if it is a short tag of XML-RPC within the root, as most are; `Some(None)` for an end tag.
     fn short_tag(&mut self) -> Option<Option<Tag>> {
-        let innermost = self.open.last().filter(|_| !self.empty)?;
-        let (bytes, tag) = match self.text.as_bytes().get(self.next..)? {
-            [b'<', b'/', rest @ ..] => {
-                let closed = short_name(rest).filter(|closed| closed.word == innermost.word)?;
-                self.open.pop();
-                (closed.name.len() + 3, None)
-            }
-            [b'<', rest @ ..] => {
-                let opened = short_name(rest)?;
-                let found = (opened.name.len() + 2, Some(tag(opened.name)?));
-                self.open.push(opened);
-                found
-            }
-            _ => return None,
-        };
-        (self.at, self.next) = (self.next, self.next + bytes);
-        Some(tag)
+        if self.closes_short(self.next) {
+            return Some(None);
+        }
+        let [b'<', rest @ ..] = self.text.as_bytes().get(self.next..)? else { return None };
+        let opened = short_name(rest).filter(|_| !self.empty && !self.open.is_empty())?;
+        let tag = tag(opened.name)?;
+        (self.at, self.next) = (self.next, self.next + opened.name.len() + 2);
+        self.open.push(opened);
+        Some(Some(tag))
+    }
+
+    /// Consumes this short start tag if it comes next, within the root. Where the grammar says which tag is due, that is one
+    /// comparison with a constant, and a branch of its own that the processor predicts.
+    #[inline(always)]
+    pub(super) fn opens_short(&mut self, markup: &str) -> bool {
+        let rest = self.text.as_bytes().get(self.next..).filter(|rest| rest.starts_with(markup.as_bytes()));
+        let opened = rest.filter(|_| !self.empty && !self.open.is_empty()).and_then(|rest| short_name(&rest[1..]));
+        let Some(opened) = opened else { return false };
+        self.open.push(opened);
+        (self.at, self.next) = (self.next, self.next + markup.len());
+        true
+    }
+
+    /// Consumes all up to the end of the short end tag of the innermost element, if that tag begins at this offset.
+    #[inline(always)]
+    fn closes_short(&mut self, at: usize) -> bool {
+        let Some([b'<', b'/', rest @ ..]) = self.text.as_bytes().get(at..) else { return false };
+        let innermost = self.open.last().filter(|_| !self.empty).map(|innermost| innermost.word);
+        let Some(closed) = short_name(rest).filter(|closed| Some(closed.word) == innermost) else { return false };
+        self.open.pop();
+        (self.at, self.next) = (at, at + closed.name.len() + 3);
+        true
     }
 
     fn any_token(&mut self) -> Result<Token<'de>, DecodeError> {
@@ -315,7 +330,14 @@ impl<'de> Pull<'de> {
     }
 
     /// The text of an element without child elements; consumes its end tag.
+    #[inline]
     pub(super) fn text(&mut self) -> Result<Cow<'de, str>, DecodeError> {
+        // Most texts are in one piece, and stay as they are.
+        let (text, begin) = (self.text, self.next);
+        let end = begin + memchr2(b'<', b'&', &text.as_bytes()[begin..]).unwrap_or(0);
+        if !self.has_return && self.closes_short(end) {
+            return Ok(Cow::Borrowed(&text[begin..end]));
+        }
         match self.text_to_tag()? {
             (text, None) => Ok(text),
             (_, Some(_)) => Err(self.unexpected("text")),
@@ -349,7 +371,11 @@ impl<'de> Pull<'de> {
     }
 
     /// Consumes an end tag, and white space before it.
+    #[inline]
     pub(super) fn close(&mut self) -> Result<(), DecodeError> {
+        if self.closes_short(self.next) {
+            return Ok(());
+        }
         match self.tag()? {
             None => Ok(()),
             Some(_) => Err(self.unexpected("an end tag")),
@@ -357,7 +383,11 @@ impl<'de> Pull<'de> {
     }
 
     /// Consumes a start tag, and white space before it.
+    #[inline(always)]
     pub(super) fn expect(&mut self, wanted: Tag, name: &str) -> Result<(), DecodeError> {
+        if self.opens_short(name) {
+            return Ok(());
+        }
         match self.tag()? {
             Some(tag) if tag == wanted => Ok(()),
             _ => Err(self.unexpected(name)),
@@ -365,7 +395,14 @@ impl<'de> Pull<'de> {
     }
 
     /// Consumes a start tag, or else an end tag; returns whether it was the start tag.
+    #[inline(always)]
     pub(super) fn next_is(&mut self, wanted: Tag, name: &str) -> Result<bool, DecodeError> {
+        if self.opens_short(name) {
+            return Ok(true);
+        }
+        if self.closes_short(self.next) {
+            return Ok(false);
+        }
         match self.tag()? {
             Some(tag) if tag != wanted => Err(self.unexpected(name)),
             tag => Ok(tag.is_some()),

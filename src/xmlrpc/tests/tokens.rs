@@ -1,11 +1,13 @@
 //! The tokens are those of quick-xml: `pull.rs` splits plain markup in the same way.
 
+use std::iter;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
-use super::pull::{Pull, Token};
+use super::pull::{Pull, Tag, Token};
 use super::*;
 
 /// A piece of a document. Adjacent texts are joined, because their boundaries do not matter.
@@ -93,6 +95,54 @@ proptest! {
             if let Some(theirs) = theirs(&document) {
                 prop_assert_eq!(ours(&document), theirs, "{}", document);
             }
+        }
+    }
+}
+
+/// What a step of the grammar reads: by its shortcut for plain markup, or from the tokens alone.
+fn step(pull: &mut Pull<'_>, step: u8, has_shortcuts: bool) -> Result<String, DecodeError> {
+    let is_value = |pull: &mut Pull<'_>| match pull.tag()? {
+        Some(tag) if tag != Tag::Value => Err(pull.unexpected("<value>")),
+        tag => Ok(tag.is_some()),
+    };
+    Ok(match (step, has_shortcuts) {
+        (0, true) => pull.next_is(Tag::Value, "<value>")?.to_string(),
+        (0, false) => is_value(pull)?.to_string(),
+        (1, true) => pull.expect(Tag::Value, "<value>").map(|()| String::new())?,
+        (1, false) => is_value(pull)?.then(String::new).ok_or_else(|| pull.unexpected("<value>"))?,
+        (2, true) => pull.close().map(|()| String::new())?,
+        (2, false) => pull.tag()?.is_none().then(String::new).ok_or_else(|| pull.unexpected("an end tag"))?,
+        (3, true) => pull.text()?.into_owned(),
+        (3, false) => match pull.text_to_tag()? {
+            (text, None) => text.into_owned(),
+            (_, Some(_)) => return Err(pull.unexpected("text")),
+        },
+        _ => format!("{:?}", pull.token()?),
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(3000))]
+
+    /// Before each token, every step is tried; what is left to read afterwards must be equal, too.
+    #[test]
+    fn shortcuts_read_what_the_tokens_say(pieces in vec(prop::sample::select(vec![
+        "<value>", "</value>", "<value>", "</value>", "<value/>", "<value >", "</value >", "<values>", "<name>", "</name>", "<name/>",
+        "text", " ", "\r\n", "ü", "&amp;", "<!-- c -->", "<![CDATA[x]]>", "<", "</",
+    ]), 0..10)) {
+        let document = pieces.concat();
+        for (before, tried) in (0..=pieces.len()).flat_map(|before| (0..4).map(move |tried| (before, tried))) {
+            let read = |has_shortcuts| {
+                let mut pull = Pull::new(&document, &Limits::default());
+                let steps = iter::repeat_n(4, before).chain([tried]).chain(iter::repeat_n(4, pieces.len()));
+                let mut steps = steps.map(|next| step(&mut pull, next, has_shortcuts).map_err(|error| error.to_string()));
+                let mut read = Vec::new();
+                while read.last().is_none_or(Result::is_ok) && let Some(next) = steps.next() {
+                    read.push(next);
+                }
+                read
+            };
+            prop_assert_eq!(read(true), read(false), "{}", &document);
         }
     }
 }
