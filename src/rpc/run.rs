@@ -165,7 +165,8 @@ impl Drop for Recipient {
 }
 
 fn reply(deferred: DeferredReply, i8: I8, answer: Outcome) {
-    let mut out = Vec::with_capacity(512);
+    // Room for most answers, and a size of which the allocator still keeps some for each thread.
+    let mut out = Vec::with_capacity(1000);
     let encoded = answer.and_then(|answer| answer.respond(i8, &mut out).map_err(cannot_encode));
     if let Err(fault) = encoded {
         out.clear();

@@ -27,7 +27,7 @@ use super::kv::limits::KvLimitsChange;
 use super::limits::Limits;
 use super::locks::Share;
 use super::reply::{Refusal, Resource};
-use super::txn::Txn;
+use super::txn;
 use crate::protocol::types::NodeId;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
@@ -293,9 +293,9 @@ pub enum Action<'a> {
         /// Those of the history, and what it forgets.
         history: HistoryChange,
     },
-    /// Compares, and does several writes or none: see [`txn`](super::txn).
+    /// Compares, and does several writes or none: see [`txn`].
     Txn {
-        /// The encoded [`Txn`].
+        /// The encoded [`Txn`](txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
         /// The token that must still hold its lock.
@@ -539,7 +539,9 @@ impl<'a> Action<'a> {
             }
             Self::KvLimit { change } => change.check(),
             Self::KvHistory { limits, history } => limits.check().and_then(|()| history.check()),
-            Self::Txn { body, .. } => Txn::check(body, limits),
+            Self::Txn { body, .. } if body.len() > txn::MOST_BYTES => {
+                Err(Refusal::TooLarge { what: Resource::Txn, bytes: body.len() as u64, most: txn::MOST_BYTES as u64 })
+            }
             _ => Ok(()),
         }
     }

@@ -136,12 +136,13 @@ impl Kv {
     }
 
     /// Whether there is room for all these keys and values, even if no key exists.
-    pub(super) fn has_room_for(&self, puts: &[(&str, &str)]) -> bool {
-        let KvLimits { keys, bytes, value_bytes } = self.limits;
-        let new: usize = puts.iter().map(|(key, value)| key.len() + value.len()).sum();
-        self.len() + puts.len() as u64 <= keys
-            && self.bytes + new as u64 <= bytes
-            && puts.iter().all(|(_, value)| value.len() as u64 <= value_bytes)
+    pub(super) fn has_room_for<'a>(&self, mut puts: impl Iterator<Item = (&'a str, &'a str)>) -> bool {
+        let KvLimits { keys: most_keys, bytes: most_bytes, value_bytes } = self.limits;
+        let (mut keys, mut bytes) = (self.len(), self.bytes);
+        puts.all(|(key, value)| {
+            (keys, bytes) = (keys + 1, bytes + (key.len() + value.len()) as u64);
+            keys <= most_keys && bytes <= most_bytes && value.len() as u64 <= value_bytes
+        })
     }
 
     /// Writes a value; with `wanted`, only if the key has that version, where 0 means no key. The key stays from then on.
@@ -236,6 +237,11 @@ impl Kv {
     /// The version of a key, without a copy of its value.
     pub(super) fn version(&self, key: &str) -> Option<u64> {
         self.entries.get(key).as_ref().map(Row::version)
+    }
+
+    /// Makes the next searches for these keys faster, and changes nothing.
+    pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a str>) {
+        self.entries.prefetch(keys);
     }
 
     /// The tables, for snapshots.

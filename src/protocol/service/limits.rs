@@ -103,7 +103,9 @@ impl Limits {
 
 fn name_of(what: Resource, name: &str, most: usize) -> Result<(), Refusal> {
     size(what, name, most as u64)?;
-    if name.is_empty() || name.chars().any(char::is_control) {
+    // Each node checks each name. Most are ASCII, which needs no decoding, and no branch for each byte.
+    let is_plain = name.bytes().fold(true, |is_plain, byte| is_plain & matches!(byte, b' '..=b'~'));
+    if name.is_empty() || !is_plain && name.chars().any(char::is_control) {
         return Err(Refusal::BadName { what });
     }
     Ok(())

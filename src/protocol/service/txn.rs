@@ -9,12 +9,14 @@
 //!
 //! All changes of a transaction have the same counter. So a watcher gets them in one answer: see [`journal`](super::journal).
 
+use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use super::Services;
 use super::command::{Action, Command, Fence};
 use super::limits::Limits;
 use super::locks::Settled;
+use super::pieces::encode;
 use super::reply::{Notice, Refusal, Reply, Resource};
 use crate::protocol::values::MAX_VALUE_BYTES;
 
@@ -88,34 +90,40 @@ impl<'a> Txn<'a> {
     /// Encodes the transaction for its [`Action`].
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        // Appending to a vector cannot fail; see `Command::encode`.
-        postcard::to_stdvec(self).unwrap_or_default()
+        let bytes = postcard::serialize_with_flavor(self, Size::default()).unwrap_or_default();
+        let mut body = Vec::with_capacity(bytes);
+        encode(self, &mut body);
+        body
     }
 
-    pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
+    fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
         match postcard::take_from_bytes(bytes) {
             Ok((txn, [])) => Ok(txn),
             _ => Err(Refusal::Malformed),
         }
     }
 
-    /// Checks what does not depend on the services' state.
-    pub(super) fn check(bytes: &'a [u8], limits: &Limits) -> Result<(), Refusal> {
-        if bytes.len() > MOST_BYTES {
-            let (bytes, most) = (bytes.len() as u64, MOST_BYTES as u64);
-            return Err(Refusal::TooLarge { what: Resource::Txn, bytes, most });
-        }
-        let Self { compare, then, otherwise } = Self::decode(bytes)?;
+    /// Checks what does not depend on the services' state. [`Command::check`] looks only at the size of the encoded
+    /// transaction, so that no node decodes it twice.
+    fn check(&self, limits: &Limits) -> Result<(), Refusal> {
+        let Self { compare, then, otherwise } = self;
         let longest = compare.len().max(then.len()).max(otherwise.len());
         if longest > MOST {
             return Err(Refusal::TxnTooLong { count: longest as u64, most: MOST as u64 });
         }
         compare.iter().try_for_each(|comparison| comparison.check(limits))?;
-        then.iter().chain(&otherwise).try_for_each(|operation| operation.check(limits))
+        then.iter().chain(otherwise).try_for_each(|operation| operation.check(limits))
     }
 }
 
-impl Comparison<'_> {
+impl<'a> Comparison<'a> {
+    const fn key(&self) -> Option<&'a str> {
+        match *self {
+            Self::Value { key, .. } | Self::Version { key, .. } | Self::Exists { key, .. } => Some(key),
+            Self::Lock { .. } => None,
+        }
+    }
+
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
         match self {
             Self::Value { key, .. } | Self::Version { key, .. } | Self::Exists { key, .. } => {
@@ -126,7 +134,17 @@ impl Comparison<'_> {
     }
 }
 
-impl Operation<'_> {
+impl<'a> Operation<'a> {
+    const fn key(&self) -> Option<&'a str> {
+        match *self {
+            Self::Get { key }
+            | Self::Write(Action::KvPut { key, .. } | Action::KvDelete { key, .. } | Action::KvIncr { key, .. }) => {
+                Some(key)
+            }
+            Self::Write(_) => None,
+        }
+    }
+
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
         match self {
             Self::Get { key } => limits.name(Resource::Key, key),
@@ -151,7 +169,12 @@ impl Services {
         settled: &mut Vec<Settled>,
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
-        let Txn { compare, then, otherwise } = Txn::decode(body)?;
+        let txn = Txn::decode(body)?;
+        txn.check(&self.limits)?;
+        let Txn { compare, then, otherwise } = txn;
+        self.state
+            .kv
+            .prefetch(compare.iter().filter_map(Comparison::key).chain(then.iter().filter_map(Operation::key)));
         let succeeded = mutant!(TxnComparesNothing) || compare.iter().all(|comparison| self.holds(comparison));
         let operations = if succeeded || mutant!(TxnNeverOtherwise) { then } else { otherwise };
         // A single operation changes nothing if it is refused.
@@ -181,15 +204,13 @@ impl Services {
 
     /// Whether certainly none of these operations is refused: they put and delete keys, and there is room for all values.
     fn takes_all(&self, operations: &[Operation<'_>]) -> bool {
-        let mut puts = Vec::with_capacity(operations.len());
-        for operation in operations {
-            match *operation {
-                Operation::Write(Action::KvPut { key, value, .. }) => puts.push((key, value)),
-                Operation::Write(Action::KvDelete { .. }) => {}
-                _ => return false,
-            }
-        }
-        self.state.kv.has_room_for(&puts)
+        let puts = operations.iter().filter_map(|operation| match *operation {
+            Operation::Write(Action::KvPut { key, value, .. }) => Some((key, value)),
+            _ => None,
+        });
+        let is_plain =
+            |operation| matches!(operation, &Operation::Write(Action::KvPut { .. } | Action::KvDelete { .. }));
+        operations.iter().all(is_plain) && self.state.kv.has_room_for(puts)
     }
 
     fn holds(&self, comparison: &Comparison<'_>) -> bool {

@@ -48,6 +48,11 @@ impl Entries {
         block.find(low, key).row
     }
 
+    /// Makes the next searches for these keys faster, and changes nothing.
+    pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a str>) {
+        self.tree.prefetch(keys);
+    }
+
     /// Gives a key the entry that `next` makes of its row, if it has one. After an error the rows are as before.
     pub(super) fn put<T, E>(
         &mut self,

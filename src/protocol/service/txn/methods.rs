@@ -9,6 +9,7 @@ use crate::protocol::rules::{Concerns, Object, Space, Use};
 use crate::protocol::service::calls::WriteOptions;
 use crate::protocol::service::command::Action;
 use crate::protocol::service::kv::KvEntry;
+use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::{Position, Reply, Wrote};
 use crate::protocol::types::Value;
 use crate::protocol::values::check_size;
@@ -135,7 +136,9 @@ impl Method for Transact {
         let mut compare = Vec::with_capacity(self.compare.len());
         self.compare.iter().try_for_each(|row| row.add_to(&mut compare))?;
         let (then, otherwise) = (operations(&self.then)?, operations(self.otherwise.as_deref().unwrap_or_default())?);
-        let body = Txn { compare, then, otherwise }.encode();
+        let txn = Txn { compare, then, otherwise };
+        txn.check(&Limits::default()).map_err(|refusal| refusal.fault())?;
+        let body = txn.encode();
         self.options.lasting()?;
         let action = Action::Txn { body: &body, fence: self.options.fence()? };
         self.options.command(place, caller, action, TxnAnswer::of)

@@ -1,14 +1,17 @@
 //! Some neighbouring rows, in the bytes of one allocation. They exist only in memory, so their form may change.
 //!
-//! The tree knows the *low key* of a block: none of its keys is lower. A row has, in postcard:
+//! The tree knows the *low key* of a block: none of its keys is lower. A block has the *heads* of all rows, and then the
+//! texts of their values. So a search reads only a few lines of the processor's cache. A head has, in postcard:
 //!
 //! 1. how many first bytes its key has in common with the low key, and the rest of the key;
-//! 2. its *body*: the form of the value, version and position, and the value's text.
+//! 2. the length of its text;
+//! 3. its *details*: the form of the value, version and position, and the row's hash unless the value is short.
 //!
 //! The form says which XML tags the text lacks, or that the value is large. A large value has an allocation of its own,
-//! which watchers and answers share, and the row has its hash in place of the text.
+//! which watchers and answers share, and its row has no text.
 
-use std::cmp::{Ordering, Reverse};
+use std::cmp::Ordering;
+use std::hint::black_box;
 use std::ops::Range;
 use std::sync::Arc;
 use std::{iter, str};
@@ -26,8 +29,13 @@ use crate::protocol::types::Value;
 const MOST_BYTES: usize = if cfg!(test) { 256 } else { 2048 };
 /// A longer value is large.
 const INLINE_BYTES: usize = MOST_BYTES / 4;
+/// A longer value is not short. To compute the hash of its row again would cost more than eight bytes are worth.
+const SHORT_BYTES: usize = INLINE_BYTES / 4;
 /// What a large value counts towards the size of a block. A copy of the block must count a reference to each.
 const LARGE_BYTES: usize = MOST_BYTES / 8;
+
+/// The longest details: a form, three numbers of at most ten bytes each, and a hash.
+const DETAILS_BYTES: usize = 1 + 3 * 10 + 8;
 
 /// The tags around the text, by form. The last fits all values.
 const TAGS: [(&str, &str); 3] = [("<string>", "</string>"), ("<int>", "</int>"), ("", "")];
@@ -38,6 +46,8 @@ const LARGE: u8 = TAGS.len() as u8;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Block {
     bytes: Arc<[u8]>,
+    /// Where the heads end and the texts begin.
+    heads: usize,
     /// The large values, in the order of their rows.
     large: Option<Arc<Vec<Value>>>,
 }
@@ -48,7 +58,8 @@ pub(in crate::protocol::service) struct Row<'a> {
     /// The key is these two together.
     common: &'a [u8],
     rest: &'a [u8],
-    body: &'a [u8],
+    details: &'a [u8],
+    text: &'a [u8],
     large: Option<&'a Value>,
 }
 
@@ -60,8 +71,20 @@ pub(super) struct Found<'a> {
 
 /// What a row has of a block's bytes and large values; nothing, if it does not exist.
 pub(super) struct Place {
-    bytes: Range<usize>,
+    head: Range<usize>,
+    text: Range<usize>,
     large: Range<usize>,
+}
+
+impl Place {
+    /// The place of a new row before this one.
+    const fn before(&self) -> Self {
+        Self::empty(self.head.start, self.text.start, self.large.start)
+    }
+
+    const fn empty(head: usize, text: usize, large: usize) -> Self {
+        Self { head: head..head, text: text..text, large: large..large }
+    }
 }
 
 impl Block {
@@ -74,6 +97,12 @@ impl Block {
         Arc::ptr_eq(&self.bytes, &other.bytes)
     }
 
+    /// Reads the first and the last byte of the heads, so that they come into the processor's cache.
+    pub(super) fn touch(&self) {
+        let heads = &self.bytes[..self.heads];
+        black_box((heads.first().copied(), heads.last().copied()));
+    }
+
     fn large(&self) -> &[Value] {
         self.large.as_ref().map_or(&[], |large| large)
     }
@@ -83,31 +112,35 @@ impl Block {
     }
 
     fn placed<'a>(&'a self, low: &'a str) -> impl Iterator<Item = (Row<'a>, Place)> {
-        let (mut unread, mut larger) = (&self.bytes[..], 0);
+        let (mut unread, mut text_at, mut large_at) = (&self.bytes[..self.heads], self.heads, 0);
         iter::from_fn(move || {
-            let begin = self.bytes.len() - unread.len();
+            let head_at = self.heads - unread.len();
             let common = low.as_bytes().get(..take_length(&mut unread)?)?;
-            let (rest, body) = (take_bytes(&mut unread)?, take_bytes(&mut unread)?);
-            let large = if body.first() == Some(&LARGE) { self.large().get(larger) } else { None };
-            let before = larger;
-            larger += usize::from(large.is_some());
-            let place = Place { bytes: begin..self.bytes.len() - unread.len(), large: before..larger };
-            Some((Row { common, rest, body, large }, place))
+            let (rest, length, details) =
+                (take_bytes(&mut unread)?, take_length(&mut unread)?, take_bytes(&mut unread)?);
+            let large = if details.first() == Some(&LARGE) { self.large().get(large_at) } else { None };
+            let place = Place {
+                head: head_at..self.heads - unread.len(),
+                text: text_at..text_at + length,
+                large: large_at..large_at + usize::from(large.is_some()),
+            };
+            (text_at, large_at) = (place.text.end, place.large.end);
+            Some((Row { common, rest, details, text: self.bytes.get(place.text.clone())?, large }, place))
         })
     }
 
     /// Looks for a key that is not below the low key.
     pub(super) fn find<'a>(&'a self, low: &'a str, key: &str) -> Found<'a> {
         let (common, rest) = divide(low, key);
-        let nothing = |bytes, large| Found { row: None, place: Place { bytes: bytes..bytes, large: large..large } };
         for (row, place) in self.placed(low) {
-            match rank(row.common.len(), row.rest).cmp(&rank(common, rest)) {
+            // No key is below the low key, so one that has more in common with it is lower.
+            match common.cmp(&row.common.len()).then_with(|| row.rest.iter().cmp(rest)) {
                 Ordering::Less => {}
                 Ordering::Equal => return Found { row: Some(row), place },
-                Ordering::Greater => return nothing(place.bytes.start, place.large.start),
+                Ordering::Greater => return Found { row: None, place: place.before() },
             }
         }
-        nothing(self.bytes.len(), self.large().len())
+        Found { row: None, place: Place::empty(self.heads, self.bytes.len(), self.large().len()) }
     }
 
     /// Replaces what [`Block::find`] has found for this key: by an entry with the hash of its row, or by nothing.
@@ -116,24 +149,26 @@ impl Block {
         if large.is_some() || !place.large.is_empty() {
             Arc::make_mut(self.large.get_or_insert_default()).splice(place.large, large.cloned());
         }
-        let mut bytes = Vec::with_capacity(self.bytes.len() + key.len() + 2 * INLINE_BYTES);
+        let (mut head, mut text) = (Vec::with_capacity(key.len() + 2 * DETAILS_BYTES), &[][..]);
         if let Some((KvEntry { value, version, at }, digest)) = entry {
-            let digest = digest.to_le_bytes();
-            let (form, text) = if large.is_some() { (LARGE, &digest[..]) } else { without_tags(value.as_str()) };
-            // A form, and three numbers of at most ten bytes each: they fit.
-            let mut room = [0; 31];
-            let head = postcard::to_slice(&(form, version, at), &mut room).unwrap_or_default();
-            push_row(low, key, [head, text], &mut bytes);
+            let form;
+            (form, text) = if large.is_some() { (LARGE, text) } else { without_tags(value.as_str()) };
+            let mut room = [0; DETAILS_BYTES];
+            let details = if value.as_str().len() > SHORT_BYTES {
+                postcard::to_slice(&(form, version, at, digest.to_le_bytes()), &mut room)
+            } else {
+                postcard::to_slice(&(form, version, at), &mut room)
+            };
+            push_head(low, key, text.len(), details.unwrap_or_default(), &mut head);
         }
-        match Arc::get_mut(&mut self.bytes) {
-            Some(own) if bytes.len() == place.bytes.len() => own[place.bytes].copy_from_slice(&bytes),
-            _ => {
-                let row = bytes.len();
-                bytes.extend_from_slice(&self.bytes[..place.bytes.start]);
-                bytes.extend_from_within(..row);
-                bytes.extend_from_slice(&self.bytes[place.bytes.end..]);
-                self.bytes = Arc::from(&bytes[row..]);
-            }
+        let is_as_long = (head.len(), text.len()) == (place.head.len(), place.text.len());
+        if is_as_long && let Some(own) = Arc::get_mut(&mut self.bytes) {
+            own[place.head].copy_from_slice(&head);
+            own[place.text].copy_from_slice(text);
+        } else {
+            let (old, between) = (&self.bytes, place.head.end..place.text.start);
+            self.bytes = joined(&[&old[..place.head.start], &head, &old[between], text, &old[place.text.end..]]);
+            self.heads = self.heads - place.head.len() + head.len();
         }
     }
 
@@ -144,28 +179,43 @@ impl Block {
         }
         let half = Some(self.rows(low).count() / 2).filter(|half| *half > 0)?;
         let (first, place) = self.placed(low).nth(half)?;
-        let (middle, mut bytes) = (first.key(), Vec::with_capacity(self.bytes.len()));
-        self.rows(low).skip(half).for_each(|row| push_row(&middle, &row.key(), [row.body, &[]], &mut bytes));
-        let block = |bytes: &[u8], large: &[Value]| Self {
-            bytes: Arc::from(bytes),
+        let (middle, mut heads) = (first.key(), Vec::with_capacity(self.heads));
+        for row in self.rows(low).skip(half) {
+            push_head(&middle, &row.key(), row.text.len(), row.details, &mut heads);
+        }
+        let block = |heads: &[u8], texts: &[u8], large: &[Value]| Self {
+            bytes: joined(&[heads, texts]),
+            heads: heads.len(),
             large: (!large.is_empty()).then(|| Arc::new(large.to_vec())),
         };
         let (lower, upper) = self.large().split_at(place.large.start);
-        let second = block(&bytes, upper);
-        *self = block(&self.bytes[..place.bytes.start], lower);
+        let second = block(&heads, &self.bytes[place.text.start..], upper);
+        *self = block(&self.bytes[..place.head.start], &self.bytes[self.heads..place.text.start], lower);
         Some((middle, second))
     }
 }
 
+/// The parts in one allocation, without a vector before it.
+fn joined(parts: &[&[u8]]) -> Arc<[u8]> {
+    let mut bytes: Arc<[u8]> = iter::repeat_n(0, parts.iter().map(|part| part.len()).sum()).collect();
+    let mut rest = Arc::make_mut(&mut bytes);
+    for part in parts {
+        let own;
+        (own, rest) = rest.split_at_mut(part.len());
+        own.copy_from_slice(part);
+    }
+    bytes
+}
+
 /// How many first bytes a key has in common with the low key, and the rest of it.
 fn divide<'a>(low: &str, key: &'a str) -> (usize, &'a [u8]) {
-    let common = iter::zip(low.bytes(), key.bytes()).take_while(|(low, key)| low == key).count();
+    let common = common_bytes(low, key);
     (common, &key.as_bytes()[common..])
 }
 
-/// The order of divided keys: none is below the low key, so one that has more in common with it is lower.
-const fn rank(common: usize, rest: &[u8]) -> (Reverse<usize>, &[u8]) {
-    (Reverse(common), rest)
+/// How many first bytes two keys have in common.
+pub(super) fn common_bytes(one: &str, other: &str) -> usize {
+    iter::zip(one.bytes(), other.bytes()).take_while(|(one, other)| one == other).count()
 }
 
 /// The form of a value that is not large, and its text.
@@ -176,11 +226,12 @@ fn without_tags(value: &str) -> (u8, &[u8]) {
     (form, text.as_bytes())
 }
 
-fn push_row(low: &str, key: &str, body: [&[u8]; 2], out: &mut Vec<u8>) {
+fn push_head(low: &str, key: &str, text_bytes: usize, details: &[u8], out: &mut Vec<u8>) {
     let (common, rest) = divide(low, key);
     encode(&common, out);
     push_bytes(&[rest], out);
-    push_bytes(&body, out);
+    encode(&text_bytes, out);
+    push_bytes(&[details], out);
 }
 
 /// Appends the parts as postcard has one text.
@@ -191,7 +242,7 @@ fn push_bytes(parts: &[&[u8]], out: &mut Vec<u8>) {
 
 #[inline]
 fn take_length(bytes: &mut &[u8]) -> Option<usize> {
-    // A search reads three lengths of each row, and most have one byte.
+    // A search reads four lengths of each row, and most have one byte.
     let (length, rest) = match *bytes {
         [short @ ..0x80, rest @ ..] => (usize::from(*short), rest),
         _ => postcard::take_from_bytes(bytes).ok()?,
@@ -238,16 +289,16 @@ impl<'a> Row<'a> {
         KvEntry { value: self.large.map_or_else(joined, Value::clone), version, at }
     }
 
-    /// Version, position, and the text or the hash.
-    fn parts(&self) -> (u64, Position, &'a [u8]) {
-        let ((_, version, at), text): ((u8, _, _), _) = postcard::take_from_bytes(self.body).unwrap_or_default();
-        (version, at, text)
+    /// Version, position, and the hash if the row has it.
+    fn parts(&self) -> (u64, Position, Option<u64>) {
+        let ((_, version, at), rest): ((u8, _, _), _) = postcard::take_from_bytes(self.details).unwrap_or_default();
+        (version, at, rest.first_chunk().copied().map(u64::from_le_bytes))
     }
 
     /// The value is these three together.
     fn value(&self) -> [&'a [u8]; 3] {
-        match self.body.first().and_then(|form| TAGS.get(usize::from(*form))) {
-            Some((open, close)) => [open.as_bytes(), self.parts().2, close.as_bytes()],
+        match self.details.first().and_then(|form| TAGS.get(usize::from(*form))) {
+            Some((open, close)) => [open.as_bytes(), self.text, close.as_bytes()],
             None => [&[], self.large.map_or("", Value::as_str).as_bytes(), &[]],
         }
     }
@@ -262,12 +313,11 @@ impl<'a> Row<'a> {
 
     /// The hash of what [`Row::encode`] writes.
     pub(super) fn digest(self) -> u64 {
-        if self.large.is_some() {
-            return self.body.last_chunk().map_or(0, |digest| u64::from_le_bytes(*digest));
-        }
-        let mut bytes = Vec::with_capacity(self.bytes() + 40);
-        self.encode(&mut bytes);
-        xxh64(&bytes, 0)
+        self.parts().2.unwrap_or_else(|| {
+            let mut bytes = Vec::with_capacity(self.bytes() + DETAILS_BYTES);
+            self.encode(&mut bytes);
+            xxh64(&bytes, 0)
+        })
     }
 
     /// The order of the keys, also of rows in different blocks.
@@ -280,6 +330,6 @@ impl<'a> Row<'a> {
 
     /// Whether two rows of one key are equal. Equal hashes mean equal large values, as in the sum of the table.
     pub(super) fn has_entry_of(&self, other: &Self) -> bool {
-        self.body == other.body
+        (self.details, self.text) == (other.details, other.text)
     }
 }

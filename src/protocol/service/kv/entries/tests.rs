@@ -27,13 +27,13 @@ impl Both {
     }
 }
 
-/// Keys that begin like each other, also within a character, and long ones.
+/// Keys that begin like each other, also within a character, those whose hints are equal, and long ones.
 fn key() -> impl Strategy<Value = String> {
-    prop_oneof![8 => "[abäö]{0,4}", 1 => "a{30,34}[aä]?", 1 => "b{200}[ab]"]
+    prop_oneof![8 => "[abäö]{0,4}", 2 => "[ab]\0{0,5}[ab]?", 1 => "a{30,34}[aä]?", 1 => "b{200}[ab]"]
 }
 
 fn entry() -> impl Strategy<Value = KvEntry> {
-    let value = "(<string>|<int>|)(|[xä]{1,3}|x{40,70}|x{300})(</string>|</int>|)";
+    let value = "(<string>|<int>|)(|[xä]{1,3}|[xy]{14,18}|x{40,70}|x{300})(</string>|</int>|)";
     let number = || prop_oneof![0..3_u64, any::<u64>()];
     (value, number(), number(), number()).prop_map(|(value, version, epoch, counter)| KvEntry {
         value: Value::new(&value),
@@ -71,6 +71,7 @@ proptest! {
             if number == back % 800 {
                 both = copies[back % copies.len()].clone();
             }
+            both.entries.prefetch(both.table.iter().map(|(key, _)| key.as_str()).take(number % 11).chain([key.as_str()]));
             prop_assert_eq!(both.entries.get(&key).map(|row| row.entry()), both.table.get(&key).cloned());
             both.set(&key, entry);
         }
