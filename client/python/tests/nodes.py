@@ -42,7 +42,8 @@ def free_ports(count):
 class Nodes:
     """Nodes with directories that vanish with them. Their ids are their ports."""
 
-    def __init__(self, count=3, *arguments, lab=False):
+    def __init__(self, count=3, *arguments, lab=False, program=SYNOD):
+        self.program = program
         self._directory = tempfile.TemporaryDirectory()
         self._arguments = [*arguments, *(["--lab"] if lab else [])]
         self._processes = {}
@@ -66,7 +67,7 @@ class Nodes:
 
     def start(self, port):
         """Starts a node, on what it has on disk if it ran before."""
-        command = [SYNOD, "serve", "--id", str(port), "--listen", f"127.0.0.1:{port}", "--until-stdin-closes"]
+        command = [self.program, "serve", "--id", str(port), "--listen", f"127.0.0.1:{port}", "--until-stdin-closes"]
         command += ["--data", str(Path(self._directory.name, str(port))), *self._arguments]
         for member in self.ports:
             command += ["--member", f"{member}=127.0.0.1:{member}"]
