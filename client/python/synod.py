@@ -555,7 +555,7 @@ class Cluster:
         prefix: str = "",
         *,
         also: Sequence[str] = (),
-        since: str | None = None,
+        since: str | int | None = None,
         existing: bool = False,
         previous: bool = False,
         idle: float | None = None,
@@ -563,13 +563,13 @@ class Cluster:
         """The changes of all keys that begin like this, from now on, each once and in order.
 
         Keys that begin like one of `also` are watched, too. With `existing`, the keys that there are come first. With
-        `previous`, events have the value that was replaced. `since` goes on from the `position` of an earlier watch. With
-        `idle`, the loop ends when nothing has happened for so many seconds.
+        `previous`, events have the value that was replaced. `since` goes on from the `position` of an earlier watch, or
+        after a counter. With `idle`, the loop ends when nothing has happened for so many seconds.
         """
         options: dict[str, Any] = {"also": builtins.list(also)} if also else {}
         if previous:
             options["prev"] = True
-        return Watch(self, prefix, options, since, existing, idle)
+        return Watch(self, prefix, options, None if since is None else str(since), existing, idle)
 
     # How a call finds its node.
 

@@ -189,7 +189,9 @@ class Services(unittest.TestCase):
         taken = [next(watch)[:3]]
         later = self.cluster.watch("w/", since=watch.position)
         self.assertEqual(taken + [next(watch)[:3], next(watch)[:3]], changes)
-        self.assertEqual([next(later)[:3], next(later)[:3]], changes[1:])
+        event = next(later)
+        self.assertEqual([event[:3], next(later)[:3]], changes[1:])
+        self.assertEqual(next(self.cluster.watch("w/", since=event.counter))[:3], changes[2])
         self.assertEqual([next(all_of_it)[:3] for _ in range(5)], [("put", "w/a", 1), ("put", "w/b", 1), *changes])
         kv.put("w/a", 4)
         for each in (watch, later, all_of_it, self.cluster.watch("w/", since=watch.position)):
