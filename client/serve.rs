@@ -107,7 +107,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let (listen, certified) = (Some(listen), tls.clone());
     let (lab, join, new, trace, generation) = (args.lab, args.join, args.new, !args.no_trace, args.generation);
     let (seal, hosts) = (args.seal.clone(), args.hosts.clone());
-    let local = args.listen_unix.as_deref().map(|path| LocalSocket::bind(path, args.unix_mode.unwrap_or(0o600)));
+    let local = args.socket().map(|path| LocalSocket::bind(path, args.unix_mode.unwrap_or(0o600)));
     let local = local.transpose().map_err(|error| unavailable(error.to_string()))?;
     let settings = Settings {
         id,
@@ -203,15 +203,17 @@ fn members_in(file: &Path) -> Result<BTreeMap<NodeId, String>, String> {
 
 /// Where this node listens, and where all members do.
 fn who_is_where(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), String> {
+    args.check_listen()?;
     let mut members = args.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
     for member in &args.members {
         let id = NodeId::new(member.id).ok_or_else(|| format!("{} is not a node id", member.id))?;
         members.insert(id, member.address.clone());
     }
     let own = NodeId::new(args.id).and_then(|id| members.get(&id));
-    let listen = args.listen.clone().or_else(|| own.cloned());
-    let listen =
-        listen.ok_or_else(|| format!("node {} is not among the members: give --listen and --member", args.id))?;
+    let listen = args.address().or(own).cloned();
+    let listen = listen.ok_or_else(|| {
+        format!("node {} is not among the members: give --listen HOST:PORT, or its --member", args.id)
+    })?;
     Ok((listen, members))
 }
 

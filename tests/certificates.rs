@@ -300,7 +300,7 @@ fn a_node_starts_with_a_certificate_that_has_expired_and_complains() {
     command.args(["--member", &format!("1={address}"), "--until-stdin-closes"]);
     let files = [("cert", "n.pem"), ("key", "n.key"), ("ca", "n.pem")];
     files.into_iter().for_each(|(what, name)| _ = command.arg(format!("--tls-{what}")).arg(desk.path(name)));
-    command.arg("--listen-unix").arg(&socket).arg("--data").arg(desk.path("d"));
+    command.arg(format!("--listen=unix:{}", socket.display())).arg("--data").arg(desk.path("d"));
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(File::create(&log).unwrap());
     let node = Process(command.spawn().unwrap());
     // A user of this machine sees by its socket what is wrong.

@@ -1,6 +1,6 @@
 //! What one node takes: `synod serve`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use synod::rpc::client::UNIX;
@@ -14,17 +14,13 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) id: u32,
 
-    /// Where this node listens; port 0 takes any free port.
-    #[arg(long, value_name = "HOST:PORT", required_unless_present = "cluster", value_parser = to_own_address)]
-    pub(crate) listen: Option<String>,
+    /// Where this node listens; port 0 takes any free port [default: its address among the members]. unix:PATH adds a
+    /// Unix socket for programs on this machine: who may open the file is an administrator, without any credentials.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) listen: Vec<ListenArg>,
 
-    /// Listen on a Unix socket, too, for programs on this machine: who may open the file is an administrator, without
-    /// any credentials.
-    #[arg(long, value_name = "PATH")]
-    pub(crate) listen_unix: Option<PathBuf>,
-
-    /// The mode of that file [default: 600, for the user of this process only]; 660 is for its group, too.
-    #[arg(long, value_name = "MODE", requires = "listen_unix", value_parser = to_mode)]
+    /// The mode of the Unix socket [default: 600, for the user of this process only]; 660 is for its group, too.
+    #[arg(long, value_name = "MODE", value_parser = to_mode)]
     pub(crate) unix_mode: Option<u32>,
 
     /// A member of the cluster; given once for each, this node included.
@@ -115,6 +111,53 @@ pub(crate) struct ServeArgs {
     pub(crate) parent_on_stdout: bool,
 }
 
+impl ServeArgs {
+    /// The address that `--listen` names.
+    pub(crate) fn address(&self) -> Option<&String> {
+        self.listen
+            .iter()
+            .find_map(|listen| if let ListenArg::Address(address) = listen { Some(address) } else { None })
+    }
+
+    /// The Unix socket that `--listen` names.
+    pub(crate) fn socket(&self) -> Option<&Path> {
+        self.listen.iter().find_map(|listen| if let ListenArg::Socket(path) = listen { Some(&**path) } else { None })
+    }
+
+    /// Refuses what would be ignored.
+    pub(crate) fn check_listen(&self) -> Result<(), String> {
+        if self.listen.len() > usize::from(self.address().is_some()) + usize::from(self.socket().is_some()) {
+            return Err("--listen takes one address and one Unix socket; 0.0.0.0:PORT is every address".to_owned());
+        }
+        if self.unix_mode.is_some() && self.socket().is_none() {
+            return Err("--unix-mode is for a Unix socket; give --listen unix:PATH, too".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Where a node listens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ListenArg {
+    /// `HOST:PORT`.
+    Address(String),
+    /// `unix:PATH`.
+    Socket(PathBuf),
+}
+
+impl FromStr for ListenArg {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        // A host may be called unix.
+        match text.trim().strip_prefix(UNIX).filter(|path| to_number(path).is_none()) {
+            Some("") => Err("the path is missing, as in unix:/run/synod/synod.sock".to_owned()),
+            Some(path) => Ok(Self::Socket(path.into())),
+            None => to_listen_address(text).map(Self::Address),
+        }
+    }
+}
+
 /// The mode of a file, as `chmod` takes it.
 fn to_mode(text: &str) -> Result<u32, String> {
     let mode = u32::from_str_radix(text, 8).ok().filter(|mode| !text.starts_with('+') && *mode <= 0o777);
@@ -140,16 +183,6 @@ impl FromStr for MemberArg {
             .filter(|&id| id > 0)
             .ok_or_else(|| format!("the id must be a number from 1 to {}, not '{id}'", u32::MAX))?;
         Ok(Self { id, address: to_address(address)? })
-    }
-}
-
-/// What `--listen` takes. Who knows `--connect unix:PATH` tries that here, too.
-fn to_own_address(text: &str) -> Result<String, String> {
-    match text.strip_prefix(UNIX).filter(|path| to_number(path).is_none()) {
-        Some(path) => {
-            Err(format!("other nodes need HOST:PORT; for a Unix socket beside it, give --listen-unix {path}"))
-        }
-        None => to_listen_address(text),
     }
 }
 

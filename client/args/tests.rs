@@ -139,7 +139,7 @@ fn mistakes_exit_with_2_and_say_what_is_wrong() {
         ("bench flood --base-port 65534", "the port 65536, but ports end at 65535"),
         ("bench flood --idle 20001", "20001 is not in 0..=20000"),
         ("bench failover --base-port 65534", "the port 65536, but ports end at 65535"),
-        ("serve --id 1", "--listen"),
+        ("serve --id 1", "--member"),
         ("serve --id 1 --listen h:1", "--member"),
         ("serve --id 1 --cluster c --generation 7 --new", "cannot be used with"),
         ("serve --id 1 --cluster c --generation 0", "0 is not in 1.."),
@@ -202,14 +202,34 @@ fn members_are_split() {
     let Some(Action::Serve(serve)) = args.action else { panic!("not serve") };
     let members = [MemberArg { id: 1, address: "h:1".to_owned() }, MemberArg { id: 2, address: "[::1]:9".to_owned() }];
     assert_eq!(serve.members, members);
-    assert_eq!(serve.listen.as_deref(), Some("h:1"));
+    assert_eq!(serve.address().unwrap(), "h:1");
 }
 
 #[test]
-fn a_unix_socket_to_listen_on_leads_to_its_option() {
-    let error = parse("serve --id 1 --cluster c.toml --listen unix:/run/synod.sock").unwrap_err().to_string();
-    assert!(error.contains("--listen-unix /run/synod.sock"), "{error}");
-    assert!(parse("serve --id 1 --cluster c.toml --listen unix:7001").is_ok(), "a host may have that name");
+fn a_node_listens_on_one_address_and_one_unix_socket() {
+    let listen = |options: &str| {
+        let args = parse(&format!("serve --id 1 --cluster c.toml {options}")).map_err(|error| error.to_string())?;
+        let Some(Action::Serve(serve)) = args.action else { panic!("not serve") };
+        serve.check_listen()?;
+        Ok::<_, String>(format!("{:?} {:?}", serve.address(), serve.socket()))
+    };
+    for (options, wanted) in [
+        ("--listen unix:/s", r#"None Some("/s")"#),
+        ("--listen unix:/s --listen h:1 --unix-mode 660", r#"Some("h:1") Some("/s")"#),
+        ("--listen h:1,unix:s", r#"Some("h:1") Some("s")"#),
+        // A host may have that name.
+        ("--listen unix:7001", r#"Some("unix:7001") None"#),
+    ] {
+        assert_eq!(listen(options).unwrap(), wanted);
+    }
+    for (options, words) in [
+        ("--listen h:1,h:2", "one address"),
+        ("--listen unix:/a --listen unix:/b", "one Unix socket"),
+        ("--listen unix:", "the path is missing"),
+        ("--listen h:1 --unix-mode 660", "give --listen unix:PATH"),
+    ] {
+        assert!(listen(options).unwrap_err().contains(words), "{options}");
+    }
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn without_answer(error: &Error, calling: &Calling) -> (String, &'static str) {
         // These two are about the file of a Unix socket.
         ErrorKind::NotFound => (
             "is not there".to_owned(),
-            "check the path, and whether the node was started with --listen-unix (--connect)",
+            "check the path, and whether the node was started with --listen unix:PATH (--connect)",
         ),
         ErrorKind::PermissionDenied => (
             "cannot be opened by this user".to_owned(),

@@ -110,7 +110,7 @@ pub(super) fn run(
 /// Who listens where, and what for.
 fn greeting(args: &ServeArgs, node: &Node) -> String {
     let data = super::data_of(args);
-    let local = args.listen_unix.as_ref().map(|path| format!(" and on {}", path.display())).unwrap_or_default();
+    let local = args.socket().map(|path| format!(" and on {}", path.display())).unwrap_or_default();
     format!(
         "node {} listens on {} {} TLS{local}, for {}; it is Synod {}, and its data is in {}",
         args.id,

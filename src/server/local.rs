@@ -36,7 +36,9 @@ impl LocalSocket {
     pub fn bind(path: &Path, mode: u32) -> Result<Self, NodeError> {
         let refused = |error: io::Error| {
             let path = path.display();
-            NodeError::Settings(format!("cannot listen on {path}: {error}; choose another path with --listen-unix"))
+            NodeError::Settings(format!(
+                "cannot listen on {path}: {error}; choose another path with --listen unix:PATH"
+            ))
         };
         remove_stale(path)?;
         let listener = UnixListener::bind(path).map_err(refused)?;
@@ -60,13 +62,15 @@ fn remove_stale(path: &Path) -> Result<(), NodeError> {
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Ok(found) if !found.file_type().is_socket() => {
-            return refused("is there already, and is no socket: choose another path with --listen-unix".to_owned());
+            return refused(
+                "is there already, and is no socket: choose another path with --listen unix:PATH".to_owned(),
+            );
         }
         // What else is wrong with the path shows itself when the socket is bound.
         _ => {}
     }
     match UnixStream::connect(path) {
-        Ok(_) => refused("is in use by another process; choose another path with --listen-unix".to_owned()),
+        Ok(_) => refused("is in use by another process; choose another path with --listen unix:PATH".to_owned()),
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
             fs::remove_file(path).or_else(|error| refused(format!("is left from a dead process, and stays: {error}")))
         }

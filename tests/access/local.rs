@@ -33,7 +33,12 @@ fn who_may_open_the_socket_is_an_administrator() {
     let keys = Keys::make();
     let path = keys.path("synod.sock");
     let mut args = keys.args();
-    args.extend([OsString::from("--listen-unix"), path.clone().into(), "--unix-mode".into(), "660".into()]);
+    args.extend([
+        OsString::from("--listen"),
+        format!("unix:{}", path.display()).into(),
+        "--unix-mode".into(),
+        "660".into(),
+    ]);
     let mut nodes = Nodes::guarded(1, false, &args, keys.as_root());
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o660);
     let members = |answer: &str| answer.starts_with("HTTP/1.1 200 ") && answer.contains("\"members\"");
@@ -79,7 +84,7 @@ fn each_command_takes_the_socket_as_an_address() {
     let path = keys.path("synod.sock");
     let address = format!("unix:{}", path.display());
     let mut args = keys.args();
-    args.extend(["--listen-unix".into(), path.into()]);
+    args.extend(["--listen".into(), address.clone().into()]);
     nodes.kill(1);
     nodes.give(1, &args);
     nodes.start(1);
@@ -108,6 +113,6 @@ fn each_command_takes_the_socket_as_an_address() {
     // Nothing is sent to a socket that is not there.
     let missing = run(&["-c", "put a 2", "--connect", "unix:/nowhere/synod.sock"]);
     missing.ended_with(3);
-    missing.complains(&["unix:/nowhere/synod.sock is not there: ", "--listen-unix"]);
+    missing.complains(&["unix:/nowhere/synod.sock is not there: ", "--listen unix:"]);
     run(&["status", "--connect", "unix:"]).ended_with(2);
 }

@@ -20,6 +20,7 @@ be \"\", these words can stand, in any order:
   from <key>     from this key on
   until <key>    only those before this key
   newest         in the order in which they were written, the newest first
+  keys           only the keys, without their values
   count          only how many there are
 
 Examples:
@@ -39,7 +40,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let prefix = words.optional_text("prefix")?.unwrap_or_default();
     let (mut options, mut spelling) = (KeyOptions::default(), String::new());
     while !words.is_at_end() {
-        let keyword = words.keyword(&["at", "from", "until", "newest", "count"])?;
+        let keyword = words.keyword(&["at", "from", "until", "newest", "keys", "count"])?;
         let value = match keyword {
             "at" => {
                 let counter = words.number("counter")?;
@@ -50,6 +51,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             "until" => Some(word_of(options.until.insert(words.text("key")?)).to_string()),
             "newest" => {
                 options.newest = Some(true);
+                None
+            }
+            "keys" => {
+                options.keys = Some(true);
                 None
             }
             _ => {
@@ -66,9 +71,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
     // The order in which keys were written changes, so all pages must show one moment.
     let first = wanted.at.or_else(|| wanted.newest.map(|_| Revision::Now));
-    let (mut entries, mut at): (Vec<KeyRow>, _) = (Vec::new(), first);
+    // A page has entries or keys.
+    let (mut entries, mut keys, mut at): (Vec<KeyRow>, Vec<String>, _) = (Vec::new(), Vec::new(), first);
     loop {
-        let after = entries.last().map(|entry| entry.key.clone());
+        let after = entries.last().map(|entry| &entry.key).or_else(|| keys.last()).cloned();
         let page: Answered<Listed> = lab.caller.read("kv.list", |options| {
             (prefix, KeyOptions { deadline_ms: options.deadline_ms, after, at, ..wanted.clone() })
         })?;
@@ -79,17 +85,23 @@ fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
         }
         at = page.answer.revision.map(Revision::At);
         entries.extend(page.answer.entries);
+        keys.extend(page.answer.keys.into_iter().flatten());
         if !page.answer.more {
             break;
         }
     }
-    let as_json = |entry: &KeyRow| json!({ "key": entry.key, "value": shown(&entry.value), "version": entry.version });
-    lab.console.put("entries", entries.iter().map(as_json).collect());
-    let rows = entries.iter().map(|entry| [one_line(&entry.key), value_line(&entry.value), entry.version.to_string()]);
     let none = match prefix.as_str() {
         "" => "There are no keys.".to_owned(),
         prefix => format!("There are no keys that begin with '{}'.", one_line(prefix)),
     };
+    if wanted.keys.is_some() {
+        lab.console.put("keys", json!(keys));
+        lab.console.table(["key"], &[], keys.iter().map(|key| [one_line(key)]), &none);
+        return Ok(Status::Done);
+    }
+    let as_json = |entry: &KeyRow| json!({ "key": entry.key, "value": shown(&entry.value), "version": entry.version });
+    lab.console.put("entries", entries.iter().map(as_json).collect());
+    let rows = entries.iter().map(|entry| [one_line(&entry.key), value_line(&entry.value), entry.version.to_string()]);
     lab.console.table(["key", "value", "version"], &[2], rows, &none);
     Ok(Status::Done)
 }

@@ -178,6 +178,7 @@ fn board_and_keys() {
         "list a/",
         r#"list "" at 17 newest"#,
         "list a from b until c count",
+        "list a keys",
         "history color",
         "watch a",
         r#"watch "" 1.5"#,
