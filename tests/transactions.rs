@@ -75,6 +75,24 @@ fn watch(clients: &[Client], since: u64, until_counter: u64) -> Vec<EventRow> {
     seen
 }
 
+/// A cluster that never had an earlier program has no reason to ask a member what it knows.
+#[test]
+fn the_first_transaction_of_a_new_cluster_needs_only_a_majority() {
+    for has_keys in [false, true] {
+        let mut nodes = Nodes::lab(3);
+        let clients: Vec<Client> = nodes.all().map(|node| hurried(&nodes, node)).collect();
+        // All have a vote before one goes.
+        clients.chunks(1).for_each(|one| _ = call::<Got>(one, "kv.get", &("a",)));
+        if has_keys {
+            let _: Wrote = call(&clients, "kv.put", &("a", 1));
+        }
+        let last = nodes.all().last().unwrap();
+        nodes.kill(last);
+        let done: TxnAnswer = call(&clients[..2], "kv.txn", &(Vec::<CompareRow>::new(), [put("a", 2)]));
+        assert!(done.succeeded);
+    }
+}
+
 #[test]
 fn no_client_sees_a_part_of_a_transaction_while_leaders_are_lost() {
     let mut nodes = Nodes::lab(3);
@@ -82,7 +100,7 @@ fn no_client_sees_a_part_of_a_transaction_while_leaders_are_lost() {
     let then: Vec<OperationRow> = (0..ACCOUNTS).map(|number| put(&account(number), START)).collect();
     let none: Vec<CompareRow> = Vec::new();
     let opened: TxnAnswer = call(&clients, "kv.txn", &(none, then));
-    // Until all members know what the past is, there is none.
+    // The history begins with the first call that asks for it.
     let _: KeyHistory = call(&clients, "kv.history", &(account(0),));
     let (over, moved) = (AtomicBool::new(false), AtomicUsize::new(0));
     thread::scope(|scope| {

@@ -50,6 +50,11 @@ impl Bully {
         self.members.iter().find(|node| knows(node) < version)
     }
 
+    /// Whether a member has said that it knows fewer commands than this node.
+    pub(in crate::protocol) fn has_heard_older(&self) -> bool {
+        self.peers.values().any(|peer| peer.rank.is_some() && peer.version < VERSION)
+    }
+
     pub(super) fn beat(&mut self, asks: bool, out: &mut Out) {
         if !self.members.contains(self.id) && self.leaving != Some(self.id) {
             // A node that is no member answers those that take it for one; no other node expects to hear from it.

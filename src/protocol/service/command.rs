@@ -4,7 +4,7 @@
 //!
 //! | bytes | content |
 //! |---|---|
-//! | 1 | the version of this format that first knows the action, at most [`VERSION`] |
+//! | 1 | the version of this format that first knows the action, unless [`raise`] has changed it; at most [`VERSION`] |
 //! | 8 | the log time that the leader proposes, little-endian; [`stamp`] writes it in place |
 //! | … | postcard: the author and the request |
 //! | … | postcard: the [`Action`], until the end |
@@ -31,9 +31,11 @@ use super::txn;
 use crate::protocol::types::NodeId;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 4;
+pub const VERSION: u8 = 5;
 /// The first one.
 const FIRST: u8 = 1;
+/// The first one that a command may have although its action is older: see [`raise`].
+const RAISED: u8 = 5;
 
 /// The length of the part before postcard: the version and the time.
 const HEADER: usize = 1 + size_of::<u64>();
@@ -382,7 +384,8 @@ impl<'a> Command<'a> {
         // Otherwise nodes of different versions would disagree about such an entry. Programs that could already change the
         // limits, but did not wait for the others, wrote version 1.
         let is_early = version == FIRST && matches!(action, Action::KvLimit { .. });
-        if action.version() != version && !is_early {
+        let is_raised = version >= RAISED.max(action.version());
+        if action.version() != version && !is_early && !is_raised {
             return Err(other());
         }
         if !trailing.is_empty() {
@@ -408,6 +411,13 @@ impl<'a> Command<'a> {
 pub fn stamp(bytes: &mut [u8], time_ms: u64) {
     if let Some(place) = bytes.get_mut(1..HEADER) {
         place.copy_from_slice(&time_ms.to_le_bytes());
+    }
+}
+
+/// Gives an encoded command the newest version, so that it raises the cluster's. Does nothing to an empty entry.
+pub fn raise(bytes: &mut [u8]) {
+    if let Some(version) = bytes.first_mut() {
+        *version = VERSION;
     }
 }
 

@@ -7,7 +7,7 @@ mod scripts;
 use proptest::prelude::*;
 
 use super::Services;
-use super::command::{Action, Command, Fence, Lease, RequestKey, SessionKey, stamp};
+use super::command::{Action, Command, Fence, Lease, RequestKey, SessionKey, raise, stamp};
 use super::kv::history::HistoryChange;
 use super::kv::limits::{KvLimits, KvLimitsChange};
 use super::limits::Limits;
@@ -262,6 +262,8 @@ proptest! {
         prop_assert_eq!(command.encode(), bytes.clone());
         let mut stamped = bytes.clone();
         stamp(&mut stamped, time_ms);
+        prop_assert_eq!(Command::decode(&stamped).unwrap(), Command { time_ms, ..command });
+        raise(&mut stamped);
         prop_assert_eq!(Command::decode(&stamped).unwrap(), Command { time_ms, ..command });
         for end in 0..bytes.len() {
             prop_assert!(Command::decode(&bytes[..end]).is_err());

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::versions::lacking;
-use super::{Command, Strong, done};
+use super::{Strong, done};
 use crate::protocol::Out;
 use crate::protocol::ask::Done;
 use crate::protocol::log::members::{Change, Unchanged};
@@ -314,7 +313,7 @@ impl Strong {
                     stamp(Arc::make_mut(command), self.time_ms);
                     let command = command.clone();
                     self.renew_by(&command);
-                    if let Some((epoch, slot)) = self.log.append(Command::Service(command)) {
+                    if let Some((epoch, slot)) = self.append_command(command) {
                         self.slots.insert(slot, (epoch, Origin::Local(request)));
                     }
                 }
@@ -377,7 +376,7 @@ impl Strong {
             }
             Message::Forward { id, command, .. } => {
                 self.renew_by(&command);
-                match self.log.append(stamped(command, self.time_ms)) {
+                match self.append_command(stamped(command, self.time_ms)) {
                     Some((epoch, slot)) => _ = self.slots.insert(slot, (epoch, Origin::Peer(from, id))),
                     None => out.send(from, Message::Answer { id, reply: None }),
                 }
@@ -558,19 +557,15 @@ impl Strong {
         let (now, leader) = (self.now_ticks, self.leader().map(|(node, _)| node));
         let refusal =
             if self.is_member() || self.is_learner() { Failure::Unavailable { leader } } else { Failure::NoMember };
-        self.calls.retain(|&request, call| {
-            let waits = call.deadline_ticks > now;
-            if !waits {
-                let older = lacking(&self.services, &self.bully, call.version());
-                let failure = match older {
-                    _ if call.exposed => Failure::Unknown,
-                    Some(node) => Failure::Older { node },
-                    None => refusal.clone(),
-                };
-                done(request, Err(failure), out);
-            }
-            waits
-        });
+        let late: Vec<_> = self.calls.extract_if(.., |_, call| call.deadline_ticks <= now).collect();
+        for (request, call) in late {
+            let failure = match self.lacking(call.version()) {
+                _ if call.exposed => Failure::Unknown,
+                Some(node) => Failure::Older { node },
+                None => refusal.clone(),
+            };
+            done(request, Err(failure), out);
+        }
         self.reads.retain(|&request, read| {
             let waits = read.deadline_ticks > now;
             if !waits {
@@ -583,7 +578,7 @@ impl Strong {
 }
 
 /// The command for the log, with the leader's proposal for the time.
-fn stamped(mut command: Vec<u8>, time_ms: u64) -> Command {
+fn stamped(mut command: Vec<u8>, time_ms: u64) -> Arc<[u8]> {
     stamp(&mut command, time_ms);
-    Command::Service(command.into())
+    command.into()
 }

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Command, ServiceCommand, Strong, TICK_MS};
+use super::{ServiceCommand, Strong, TICK_MS};
 use crate::protocol::service::command::{Action, SessionKey, version};
 use crate::protocol::service::sessions::{SessionIds, Sessions};
 
@@ -123,9 +123,7 @@ impl Strong {
         }
         for _ in 0..MOST_ENDS {
             let Some(id) = self.deadlines.first_over(now) else { break };
-            let (author, time_ms) = (self.id.number(), self.time_ms);
-            let command = ServiceCommand { request: None, time_ms, author, action: Action::SessionExpire { id } };
-            if self.log.append(Command::Service(command.encode().into())).is_none() {
+            if self.propose(Action::SessionExpire { id }).is_none() {
                 break;
             }
             self.deadlines.forget(id);

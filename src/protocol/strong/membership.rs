@@ -4,7 +4,7 @@
 //! proposes an entry that makes it a learner, and the caller gets the answer to this entry.
 
 use super::calls::{Failure, Message, Origin};
-use super::{Ballot, Command, Out, ServiceCommand, Strong, done};
+use super::{Ballot, Out, ServiceCommand, Strong, done};
 use crate::protocol::log::Begun;
 use crate::protocol::log::members::{Change, Unchanged};
 use crate::protocol::service::command::Action;
@@ -70,7 +70,7 @@ impl Strong {
     pub(super) fn propose(&mut self, action: Action<'_>) -> Option<(Ballot, u64)> {
         let (author, time_ms) = (self.id.number(), self.time_ms);
         let command = ServiceCommand { request: None, time_ms, author, action };
-        self.log.append(Command::Service(command.encode().into()))
+        self.append_command(command.encode().into())
     }
 
     /// The new node has the log: makes it a learner.

@@ -7,28 +7,72 @@
 //!   command waits on the node that took it until all members know it; the leader appends no other.
 //! - The first such command in the log raises the cluster's [version](crate::protocol::service::Services::version),
 //!   which is part of the replicated state. From then on no call waits, also while members are down.
-//! - Until then each node may go back to the earlier program. A node that does so later, or joins with it, finds
+//! - A new cluster has no earlier program to go back to, and should not need all its members for the first session. So its
+//!   first command, whatever it does, has the newest version, unless a member has said that it knows less.
+//! - Until the version is raised each node may go back to the earlier program. A node that does so later, or joins with it, finds
 //!   entries that it does not know. It keeps them and votes, but it applies none, answers no reads and does not lead,
 //!   until the newer program runs there.
 //!
 //! *Caveat*: programs before version 2 know nothing of this. They take such an entry for an invalid one, and their
 //! state then differs.
 
+use std::sync::Arc;
+
 use ::log::error;
 
-use super::{Bully, NodeId, Strong};
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{VERSION, version};
+use super::{Ballot, Command, NodeId, Strong};
+use crate::protocol::service::command::{VERSION, raise, version};
 
-/// The member for which a command of this version must wait.
-pub(super) fn lacking(services: &Services, bully: &Bully, wanted: u8) -> Option<NodeId> {
-    if wanted <= services.version().max(1) { None } else { bully.older_than(wanted) }
+/// The first command of the services in the log.
+enum First<'a> {
+    Is(&'a [u8]),
+    ToCome,
+    /// A snapshot or a gap hides whether there was one.
+    Forgotten,
 }
 
 impl Strong {
-    /// Whether the log may take commands of this version: all members know them.
+    /// The member for which a command of this version must wait.
+    pub(super) fn lacking(&self, wanted: u8) -> Option<NodeId> {
+        let is_reached = wanted <= self.services.version().max(1) || wanted <= self.first_version();
+        if is_reached { None } else { self.bully.older_than(wanted) }
+    }
+
+    /// Whether the log may take commands of this version.
     pub(super) fn is_known_to_all(&self, version: u8) -> bool {
-        lacking(&self.services, &self.bully, version).is_none()
+        self.lacking(version).is_none()
+    }
+
+    /// The version of the log's first command, or the one that it will get; 0 if that is not known.
+    fn first_version(&self) -> u8 {
+        match self.first_command() {
+            First::Is(command) => version(command),
+            First::ToCome if !self.bully.has_heard_older() => VERSION,
+            First::ToCome | First::Forgotten => 0,
+        }
+    }
+
+    fn first_command(&self) -> First<'_> {
+        let memory = self.log.memory();
+        if memory.snapshot.is_some() {
+            return First::Forgotten;
+        }
+        for slot in 1..=memory.length() {
+            match memory.entries.get(slot).map(|entry| &entry.command) {
+                Some(Command::Service(command)) => return First::Is(command),
+                Some(Command::Noop | Command::Members(_)) => {}
+                None => return First::Forgotten,
+            }
+        }
+        First::ToCome
+    }
+
+    /// Appends a command of the services, if this node leads. The first one of a cluster says its version.
+    pub(super) fn append_command(&mut self, mut command: Arc<[u8]>) -> Option<(Ballot, u64)> {
+        if matches!(self.first_command(), First::ToCome) && self.first_version() == VERSION {
+            raise(Arc::make_mut(&mut command));
+        }
+        self.log.append(Command::Service(command))
     }
 
     /// Whether an entry is for a newer program than this one, which then goes no further.
@@ -79,7 +123,7 @@ mod tests {
     fn beat(from: u32, version: u8) -> crate::protocol::Message {
         let rank = Rank { epoch: None, counter: 0, id: node(from) };
         let hears = [1, 2, 3].map(node).into();
-        let epoch = crate::protocol::types::Ballot { round: 1, node: node(3) };
+        let epoch = Ballot { round: 1, node: node(3) };
         let beat = Heartbeat {
             rank,
             coordinator: Some(epoch),
@@ -128,11 +172,58 @@ mod tests {
         assert_eq!(step(&mut strong, [2, 2]), (1, vec![]), "it was forwarded");
     }
 
+    /// Node 1 of three, which follows node 3 and has these commands in its log. It has heard node 2 if that has a version.
+    fn follower(log: &[Vec<u8>], second: Option<u8>) -> Strong {
+        let mut memory = Memory::default();
+        let epoch = Ballot { round: 1, node: node(3) };
+        memory.entries.append(epoch, super::Command::Noop);
+        log.iter().for_each(|bytes| memory.entries.append(epoch, super::Command::Service(bytes[..].into())));
+        let members = Members::new([1, 2, 3].map(node)).unwrap();
+        let mut strong = Strong::new(node(1), members, Options::default(), memory, Pcg64Mcg::seed_from_u64(1));
+        for (from, version) in [(3, VERSION)].into_iter().chain(second.map(|version| (2, version))) {
+            strong.on_message(node(from), beat(from, version), &mut Out::default());
+        }
+        strong
+    }
+
+    #[test]
+    fn only_a_cluster_that_has_had_an_earlier_program_waits_for_a_member_that_is_down() {
+        let early = encoded(Action::Expire);
+        let mut raised = early.clone();
+        raise(&mut raised);
+        for (log, second, waits) in [
+            (vec![], None, false),
+            (vec![], Some(VERSION), false),
+            (vec![], Some(1), true),
+            (vec![], Some(0), true),
+            (vec![raised, early.clone()], None, false),
+            (vec![early.clone()], None, true),
+            (vec![early], Some(VERSION), false),
+        ] {
+            assert_eq!(follower(&log, second).lacking(3), waits.then(|| node(2)), "{log:?} {second:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_first_command_is_raised_and_not_beside_an_earlier_program() {
+        let mut alone = Alone::new();
+        let first = alone.strong.log().memory().length() + 1;
+        for id in [1, 2] {
+            alone.step(|strong, out| strong.command(RequestId(id), encoded(Action::Expire), false, 100, out));
+        }
+        let version_at = |slot| match &alone.strong.log().memory().entries.get(slot).unwrap().command {
+            super::Command::Service(command) => version(command),
+            other => panic!("{other:?}"),
+        };
+        assert_eq!((version_at(first), version_at(first + 1)), (VERSION, 1));
+        assert_eq!(follower(&[], Some(VERSION - 1)).first_version(), 0);
+    }
+
     #[test]
     fn an_entry_for_a_newer_program_is_kept_and_not_applied() {
         let mut alone = Alone::new();
         alone.step(|strong, out| strong.command(RequestId(1), limit(), false, 100, out));
-        assert_eq!(alone.strong.services().version(), 2);
+        assert_eq!(alone.strong.services().version(), VERSION);
         let mut newer = encoded(Action::Expire);
         newer[0] = VERSION + 1;
         let length = alone.strong.log().memory().length();
@@ -140,7 +231,7 @@ mod tests {
         alone.step(|strong, out| strong.command(RequestId(2), newer.clone(), false, 100, out));
         assert_eq!(alone.strong.log().memory().length(), length);
         let before = alone.strong.services().clone();
-        alone.step(|strong, _| _ = strong.log.append(crate::protocol::log::entries::Command::Service(newer.into())));
+        alone.step(|strong, _| _ = strong.log.append(super::Command::Service(newer.into())));
         alone.step(Strong::on_tick);
         assert_eq!(alone.strong.log().memory().committed, length + 1);
         assert!(alone.strong.applied() == length && *alone.strong.services() == before);

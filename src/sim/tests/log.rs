@@ -32,6 +32,7 @@ fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
     assert!(count(|tally| tally.answered_reads > 3) > SEEDS / 3);
     assert!(count(|tally| tally.distrusted + tally.of(Fault::Wipe) > 0) > SEEDS / 20);
     assert!(count(|tally| tally.changes > 0) > SEEDS / 8);
+    assert!(all.items_done > SEEDS / 20, "{} items done", all.items_done);
     assert!(all.hopeless * 20 < SEEDS, "{} phases without hope", all.hopeless);
     assert!(all.undecided * 50 < all.linearized, "{} undecided", all.undecided);
 }

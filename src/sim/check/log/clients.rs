@@ -11,7 +11,7 @@ use rand_pcg::Pcg64Mcg;
 use self::sessions::{Bound, Clocks, Session};
 use super::transactions::Transfer;
 use super::watchers::Watchers;
-use super::wish::{Wish, key_name, value_text};
+use super::wish::{QUEUE, Wish, key_name, value_text};
 use super::{rule, transactions};
 use crate::history::{Answer, Event as Seen};
 use crate::protocol::ask::Ask;
@@ -32,6 +32,8 @@ mod shares;
 const MOST_TRIES: u32 = 5;
 /// How many ticks a client waits beyond the deadline that it gave the node.
 const PATIENCE_TICKS: u64 = 40;
+/// The percentage of calls about shared locks and a queue, in runs that have them.
+const ABOUT_SHARES: u64 = 70;
 
 /// All clients.
 #[derive(Debug, Clone)]
@@ -46,7 +48,7 @@ pub(super) struct Clients {
     /// The percentage of calls about locks, and the percentage of reads among the others.
     about_locks: u64,
     about_reads: u64,
-    /// Whether these are about locks that several may hold.
+    /// Whether calls are about locks that several may hold instead, and about a queue.
     shares: bool,
     /// The percentage of calls about sessions and what does not stay.
     about_sessions: u64,
@@ -213,10 +215,10 @@ impl Clients {
         if chance.random_range(0..100) < self.about_sessions {
             return Bound::draw(client.session.as_ref(), key, lock, chance);
         }
-        if chance.random_range(0..100) < self.about_locks {
-            if self.shares {
-                return shares::draw(&client.tokens, value, chance);
-            }
+        if self.shares && chance.random_range(0..100) < ABOUT_SHARES {
+            return shares::draw(&client.tokens, value, chance);
+        }
+        if !self.shares && chance.random_range(0..100) < self.about_locks {
             let token = client.tokens.get(&lock).copied();
             return match chance.random_range(0..10) {
                 0..5 => {
@@ -478,8 +480,9 @@ impl Clients {
                 client.tokens.insert(*lock, *token);
                 None
             }
-            (Wish::Acknowledge { .. }, Reply::Released { .. }) => {
-                self.tally.items_done += 1;
+            (Wish::Acknowledge { .. }, reply) => {
+                client.tokens.remove(&QUEUE);
+                self.tally.items_done += u64::from(matches!(reply, Reply::Released { .. }));
                 None
             }
             _ => None,

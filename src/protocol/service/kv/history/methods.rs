@@ -156,8 +156,7 @@ method! {
     /// The changes of a key that are kept, the newest first. Returns changes (an array of structs as in kv.watch), more
     /// (boolean) and oldest (the first revision that is kept). Options: at (int: only changes up to this revision; to go on,
     /// one less than the last counter), limit (int, default and at most 1000). A cluster keeps changes for an hour and up to 32
-    /// MiB, unless kv.set_limits sets history_ms and history_bytes. It begins with the first call that asks for the past; all
-    /// members must be up then.
+    /// MiB, unless kv.set_limits sets history_ms and history_bytes. It begins with the first call that asks for the past.
     reads(Kv key) "kv.history" as Look(key: String; options: KeyOptions) -> KeyHistory
 }
 

@@ -15,14 +15,17 @@ const READ_WRITE: u64 = QUEUE - 3;
 
 /// The next wish of a client that knows these tokens.
 pub(super) fn draw(tokens: &BTreeMap<u64, u64>, value: u64, chance: &mut Pcg64Mcg) -> Wish {
-    let lock = chance.random_range(READ_WRITE..=QUEUE);
+    // An item is done only after three calls that fit together. By chance alone that would hardly ever happen.
+    if let Some(&token) = tokens.get(&QUEUE).filter(|_| chance.random_bool(0.7)) {
+        return Wish::Acknowledge { token };
+    }
+    let lock = if chance.random_bool(0.3) { QUEUE } else { chance.random_range(READ_WRITE..=QUEUE) };
     let (token, act) = (tokens.get(&lock).copied(), chance.random_range(0..12));
-    match (act, token) {
-        (0..3, _) if lock == QUEUE => Wish::Enqueue { value },
-        (4..7, Some(token)) if lock == QUEUE => Wish::Acknowledge { token },
-        (0, _) => Wish::Renew { lock },
-        (1..4, _) => Wish::Release { lock, token: token.filter(|_| chance.random_bool(0.7)) },
-        (4, _) => Wish::Put { key: 0, value, token },
+    match act {
+        2..7 if lock == QUEUE => Wish::Enqueue { value },
+        0 => Wish::Renew { lock },
+        1..4 => Wish::Release { lock, token: token.filter(|_| chance.random_bool(0.7)) },
+        4 => Wish::Put { key: 0, value, token },
         _ => {
             let share = match lock {
                 READ_WRITE if chance.random_bool(0.7) => Share::Shared,
