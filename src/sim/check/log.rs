@@ -365,7 +365,9 @@ impl Subject for Watch {
 
     fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let goal = self.clients.goal();
-        let newest = self.ledgers.values().next_back().and_then(|ledger| ledger.replay.last_request("goal"));
+        // Not the newest generation of all: one may have ended with the disk of the only node that lived in it.
+        let generation = core.iter().filter_map(|node| self.shelves.get(node)).map(|(generation, _)| generation).max();
+        let newest = generation.and_then(|generation| self.ledgers.get(generation)?.replay.last_request("goal"));
         self.clients.urge(core, newest.is_some_and(|(last, _)| *last >= goal), rng)
     }
 
