@@ -382,7 +382,8 @@ impl<'de> Pull<'de> {
         }
     }
 
-    /// Consumes a start tag, and white space before it.
+    /// Consumes a start tag, and white space before it. `name` must be the wanted tag as documents have it, such as
+    /// `<value>`: it is compared with the text, and not only shown in errors.
     #[inline(always)]
     pub(super) fn expect(&mut self, wanted: Tag, name: &str) -> Result<(), DecodeError> {
         if self.opens_short(name) {
@@ -394,7 +395,7 @@ impl<'de> Pull<'de> {
         }
     }
 
-    /// Consumes a start tag, or else an end tag; returns whether it was the start tag.
+    /// Consumes a start tag, or else an end tag; returns whether it was the start tag. `name` is as for [`Self::expect`].
     #[inline(always)]
     pub(super) fn next_is(&mut self, wanted: Tag, name: &str) -> Result<bool, DecodeError> {
         if self.opens_short(name) {

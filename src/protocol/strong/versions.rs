@@ -9,9 +9,9 @@
 //!   which is part of the replicated state. From then on no call waits, also while members are down.
 //! - A new cluster has no earlier program to go back to, and should not need all its members for the first session. So its
 //!   first command, whatever it does, has the newest version, unless a member has said that it knows less.
-//! - Until the version is raised each node may go back to the earlier program. A node that does so later, or joins with it, finds
-//!   entries that it does not know. It keeps them and votes, but it applies none, answers no reads and does not lead,
-//!   until the newer program runs there.
+//! - Until the version is raised each node may go back to the earlier program. A node that does so later, or joins with
+//!   it, finds entries that it does not know. It keeps them and votes, but it applies none, answers no reads and does not
+//!   lead, until the newer program runs there.
 //!
 //! *Caveat*: programs before version 2 know nothing of this. They take such an entry for an invalid one, and their
 //! state then differs.
