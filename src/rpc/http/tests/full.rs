@@ -20,6 +20,11 @@ impl Fixture {
         served.unwrap()
     }
 
+    /// A client has its reply a moment before its connection waits, and only a connection that waits makes room.
+    fn wait_for_parked(&self, count: usize) {
+        wait_until(&format!("{count} connections that wait"), || self.server.poller.parked() == count);
+    }
+
     /// A client whose call waits for a deferred reply.
     fn connect_and_wait(&self) -> (Client, DeferredReply) {
         let mut client = self.connect();
@@ -31,15 +36,13 @@ impl Fixture {
 #[test]
 fn the_longest_idle_makes_room() {
     let fixture = open(small(3));
-    // A client has its reply a moment before the server counts it as idle.
-    let idle = |count| wait_until("idle clients", || fixture.server.poller.parked() == count);
     let [mut first, mut second, mut third] = [1, 2, 3].map(|count| {
         let client = fixture.connect_and_call();
-        idle(count);
+        fixture.wait_for_parked(count);
         client
     });
     assert_eq!(first.call("not idle any more").0, 200);
-    idle(3);
+    fixture.wait_for_parked(3);
     let mut fourth = fixture.connect_and_displace();
     second.closed();
     for client in [&mut first, &mut third, &mut fourth] {
@@ -51,10 +54,11 @@ fn the_longest_idle_makes_room() {
 fn the_slowest_makes_room_when_none_is_idle() {
     let fixture = open(small(2));
     let head = "POST / HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n";
-    let [mut slow, mut fast] = [(); 2].map(|()| {
+    let [mut slow, mut fast] = [1, 2].map(|count| {
         let mut client = fixture.connect();
         client.send(head);
         assert_eq!(client.answer(false).status, 100);
+        fixture.wait_for_parked(count);
         client
     });
     fixture.connect_and_displace();
