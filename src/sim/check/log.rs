@@ -174,9 +174,8 @@ impl Watch {
     }
 
     /// The same for an acceptance.
-    fn accepted(&self, who: Who, epoch: Option<Ballot>, length: u64) -> Verdict {
-        let Some(shelf) = self.shelf(who) else { return Ok(()) };
-        let had = (shelf.accepted, shelf.length());
+    fn accepted(&self, who: Who, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
+        let Some(had) = self.shelf(who).map(|shelf| shelf.reportable(is_vote)) else { return Ok(()) };
         ensure(had >= (epoch, length), rule::SAVED_FIRST, || {
             format!("{} tells that it has {length} of {epoch:?} with {had:?} on disk", who.node)
         })
@@ -220,7 +219,7 @@ impl Watch {
             Message::Reject { promised, .. } => self.promised(who, *promised),
             Message::Promise { epoch, holds, votes, .. } => {
                 self.promised(who, *epoch)?;
-                self.accepted(who, holds.accepted, holds.length)?;
+                self.accepted(who, holds.accepted, holds.length, *votes)?;
                 // A vote from before a loss, marked by its incarnation, is based on what was saved then.
                 let has_forgotten = who.incarnation < disk.recovery.life.incarnation;
                 let proven = has_forgotten || self.shelf(who).is_none_or(|shelf| shelf.proven);
@@ -230,7 +229,7 @@ impl Watch {
             Message::Accepted { epoch, length } => {
                 self.promised(who, *epoch)?;
                 let Some(length) = *length else { return Ok(()) };
-                self.accepted(who, Some(*epoch), length)?;
+                self.accepted(who, Some(*epoch), length, true)?;
                 self.votes_for(who, *epoch, length)
             }
             Message::Accept { committed, .. } => self.ledger(who.generation).committed(who.node, *committed),

@@ -49,6 +49,19 @@ pub(crate) fn it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch(
     assert!(log.votes());
 }
 
+/// The node may replace its log by a shorter one at any moment after it has described it.
+#[test]
+fn nothing_rests_on_the_log_that_it_describes_without_a_vote() {
+    let (mut log, epoch) = candidate(Memory::default());
+    let holds = Holding { accepted: Some(Ballot { round: 0, node: node(3) }), length: 25, committed: 0 };
+    log.on_message(node(3), Message::Promise { epoch, holds, votes: false, members: None }, &mut Out::default());
+    assert_eq!((log.campaigns(), log.is_fetching()), (Some(epoch), false), "it is no part of a majority");
+    promise(&mut log, epoch, None, 0);
+    assert_eq!((log.leads(), log.memory().length()), (Some(epoch), 1), "its log is not adopted");
+    accepted(&mut log, 1, epoch, 1);
+    assert_eq!(log.memory().committed, 0, "it has accepted nothing");
+}
+
 /// The node to which it had given its promise relies on it.
 #[test]
 pub(crate) fn it_promises_again_what_the_others_promised() {

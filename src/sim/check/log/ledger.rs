@@ -30,6 +30,8 @@ pub(super) struct Shelf {
     hashes: Vec<u64>,
     /// The runs after damaged entries: the last damaged slot, its hash, and the hashes after it with their memberships.
     gaps: Vec<(u64, u64, Rest)>,
+    /// The highest epoch and length that the log had when another node's log took its place.
+    replaced: (Option<Ballot>, u64),
 }
 
 impl Shelf {
@@ -46,7 +48,8 @@ impl Shelf {
             snapshot.into_iter().map(|(slot, members)| (slot, members.members().clone())).collect();
         let entries = (base + 1..=entries.length()).filter_map(|slot| Some((slot, members_in(entries.get(slot)?)?)));
         members.extend(entries.map(|(slot, members)| (slot, members.clone())));
-        Self { promised: *promised, accepted: *accepted, proven: *proven, members, base, base_hash, hashes, gaps }
+        let (promised, accepted, proven) = (*promised, *accepted, *proven);
+        Self { promised, accepted, proven, members, base, base_hash, hashes, gaps, replaced: (None, 0) }
     }
 
     /// An empty log; `proven` means that the node is known to have lost nothing.
@@ -56,6 +59,14 @@ impl Shelf {
 
     pub(super) fn length(&self) -> u64 {
         self.base + self.hashes.len() as u64
+    }
+
+    /// The highest epoch and length that a message may report. A vote needs the log as it is now. Any other report need only
+    /// have been true: a node that recovers may take over a shorter log while its message waits for the disk, just as it may
+    /// while the message travels.
+    pub(super) fn reportable(&self, is_vote: bool) -> (Option<Ballot>, u64) {
+        let now = (self.accepted, self.length());
+        if is_vote { now } else { now.max(self.replaced) }
     }
 
     pub(super) fn last_hash(&self) -> u64 {
@@ -289,6 +300,7 @@ impl Ledger {
                 shelf.close_gaps();
             }
             Record::Restore { accepted, snapshot, after, entries } => {
+                shelf.replaced = shelf.reportable(false);
                 shelf.promised = shelf.promised.max(Some(*accepted));
                 shelf.accepted = Some(*accepted);
                 shelf.gaps.clear();
@@ -526,5 +538,20 @@ impl Ledger {
                 *ever = (*ever).max(length);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_that_was_replaced_backs_a_report_and_no_vote() {
+        let node = NodeId::new(1).unwrap();
+        let epoch = Ballot { round: 1, node };
+        let mut shelf = Shelf { accepted: Some(epoch), hashes: vec![7, 8], ..Shelf::empty(false) };
+        let shorter = Record::Restore { accepted: epoch, snapshot: None, after: 1, entries: Vec::new() };
+        Ledger::new(Members::new([node]).unwrap()).take(node, &mut shelf, &shorter).unwrap();
+        assert_eq!([false, true].map(|is_vote| shelf.reportable(is_vote)), [(Some(epoch), 2), (Some(epoch), 1)]);
     }
 }
