@@ -145,6 +145,8 @@ impl Client {
         let stream = TcpStream::connect(addr).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        // What a test has written must be at the server: Nagle's algorithm would keep a second call back for a while.
+        stream.set_nodelay(true).unwrap();
         Self { stream, ahead: Vec::new() }
     }
 
