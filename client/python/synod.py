@@ -592,10 +592,7 @@ class Cluster:
             options.update(token=fence.token, lock=fence.name)
         elif fence is not None:
             options.update(token=fence)
-        if session is not None:
-            options.update(session=session.id if isinstance(session, Session) else session)
-        if ttl is not None:
-            options.update(ttl_ms=_ms(ttl))
+        options.update(_with_life(session=session, ttl=ttl))
         own = client or self._client()
         options["request"] = request or own.next()
         is_free = client is None and method not in _TAKING
@@ -811,9 +808,9 @@ class Keys:
 
         A comparison has `key`, and `value`, `version` (0: no such key) or `exists`; or `lock` and `token`. An operation is
         `get`, `put` with `value`, `delete`, `incr` with `by`, `append` to a file with `line`, or `post`. If one is refused,
-        nothing is done.
+        nothing is done. A put may have `ttl` or `session`, as `put` has them; all puts that name a session must name the same.
         """
-        args = [builtins.list(part) for part in (compare, then, otherwise)]
+        args = [builtins.list(compare), *([_with_life(**row) for row in rows] for rows in (then, otherwise))]
         answer = self._cluster._write("kv.txn", args, **options)
         return Transaction(answer["succeeded"], answer["results"])
 
@@ -1432,6 +1429,15 @@ class Watch:
 
 def _own_name() -> str:
     return f"{socket.gethostname()}-{os.getpid()}"
+
+
+def _with_life(*, session: Session | int | None = None, ttl: float | None = None, **members: Any) -> dict[str, Any]:
+    """The members of a struct, with those that say how long a key lives."""
+    if session is not None:
+        members.update(session=session.id if isinstance(session, Session) else session)
+    if ttl is not None:
+        members.update(ttl_ms=_ms(ttl))
+    return members
 
 
 def _ms(seconds: float) -> int:

@@ -229,6 +229,7 @@ mutants! {
     TxnHalfDone: "keeps what a refused transaction had done before it was refused", Scripts;
     TxnComparesNothing: "does a transaction whatever it compares", LogSeeds;
     TxnNeverOtherwise: "does the first list of a transaction although a comparison does not hold", LogSeeds;
+    TxnRenewsNothing: "lets a session end on time although a transaction has named it", LogSeeds;
     TxnEventsParted: "ends an answer to a watcher between two changes of one transaction", Scripts;
     FullPageSkips: "goes on behind the change for which an answer to a watcher had no room", LogSeeds;
     ToldAgain: "tells a watcher the last change again", LogSeeds;

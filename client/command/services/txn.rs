@@ -17,7 +17,7 @@ the third. All of them are done at one moment, or none if one is refused.
 
 A comparison has a key, and a value, a version (0: no such key) or exists. An
 operation is get, put with value, delete, incr with by, append to a file with
-line, or post.
+line, or post. A put may have ttl_ms or session, and its key then ends so.
 
 Examples:
   txn '[]' '[{\"put\": \"a\", \"value\": 1}, {\"put\": \"b\", \"value\": 2}]'

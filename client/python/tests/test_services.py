@@ -310,6 +310,26 @@ class Services(unittest.TestCase):
         kv.put("short", 1, ttl=0.01)
         until("the end of a key", lambda: kv.get("short") is None)
 
+    def test_puts_of_a_transaction_end_by_themselves(self):
+        kv = self.cluster.kv
+        with self.cluster.session() as session, self.cluster.session() as other:
+            claim, count = {"put": "job/owner", "value": "me", "session": session}, {"incr": "job/tries"}
+            for wrong, why in [
+                ({**claim, "session": other}, "only one session"),
+                ({**claim, "ttl": 1}, "not both"),
+                ({**count, "session": session}, "an operation is one of"),
+                ({"put": "job/note", "value": 1, "ttl": 0}, "time to live"),
+            ]:
+                self.assertRaisesRegex(DefiniteError, why, kv.txn, [], [count, claim], [wrong])
+            self.assertRaisesRegex(DefiniteError, "members of a put", kv.txn, [], [count], session=session)
+            note = {"put": "job/note", "value": 1, "ttl": 0.01}
+            self.assertTrue(kv.txn([{"key": "job/owner", "exists": False}], [count, claim, note]).succeeded)
+            until("the end of a key", lambda: kv.get("job/note") is None)
+            self.assertEqual(kv.get("job/owner"), "me")
+            ended = {**claim, "session": session.id}
+        self.assertRaises(SessionLost, kv.txn, [], [count, ended])
+        self.assertEqual([entry[:2] for entry in kv.list("job/")], [("job/tries", 1)])
+
     def test_a_lock_ends_with_its_session(self):
         with self.cluster.session() as session:
             lock = self.cluster.lock("of a session", session=session).acquire()

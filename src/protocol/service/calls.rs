@@ -130,14 +130,7 @@ impl WriteOptions {
         caller: &Caller<'a>,
         action: impl FnOnce(Option<Fence<'a>>, Option<Lease<'a>>) -> Action<'a>,
     ) -> Result<Plan<Wrote>, Fault> {
-        let fence = self.fence()?;
-        let lease = match (self.session, self.ttl_ms) {
-            (None, ttl_ms) => ttl_ms.map(Lease::Time),
-            (Some(id), None) => Some(Lease::Session(SessionKey { id, caller: caller.name })),
-            (Some(_), Some(_)) => {
-                return Err(BAD_OPTION.fault("a key lives by a session or for ttl_ms, not both; nothing was written"));
-            }
-        };
+        let (fence, lease) = (self.fence()?, lease(self.session, self.ttl_ms, caller)?);
         self.command(place, caller, action(fence, lease), Reply::wrote)
     }
 
@@ -151,8 +144,8 @@ impl WriteOptions {
     pub(super) fn lasting(&self) -> Result<(), Fault> {
         if self.session.is_some() || self.ttl_ms.is_some() {
             return Err(BAD_OPTION.fault(
-                "the options session and ttl_ms are for kv.put and kv.cas, and session for lock.acquire, too; nothing was \
-                 done",
+                "the options session and ttl_ms are for kv.put and kv.cas, and session for lock.acquire, too; in kv.txn \
+                 they are members of a put; nothing was done",
             ));
         }
         Ok(())
@@ -204,6 +197,21 @@ impl WriteOptions {
                 Plan::Answer(applied.and_then(answer))
             }),
         })
+    }
+}
+
+/// How long the key of a put lives; `None` if it stays.
+pub(super) fn lease<'a>(
+    session: Option<u64>,
+    ttl_ms: Option<u64>,
+    caller: &Caller<'a>,
+) -> Result<Option<Lease<'a>>, Fault> {
+    match (session, ttl_ms) {
+        (None, ttl_ms) => Ok(ttl_ms.map(Lease::Time)),
+        (Some(id), None) => Ok(Some(Lease::Session(SessionKey { id, caller: caller.name }))),
+        (Some(_), Some(_)) => {
+            Err(BAD_OPTION.fault("a key lives by a session or for ttl_ms, not both; nothing was written"))
+        }
     }
 }
 

@@ -333,6 +333,16 @@ pub enum Action<'a> {
         /// The token of the client that has the item.
         token: u64,
     },
+    /// Like [`Action::Txn`], with puts of keys that do not stay.
+    TxnFor {
+        /// The encoded [`Txn`](txn::Txn).
+        #[serde(borrow, with = "serde_bytes")]
+        body: &'a [u8],
+        /// The session that its puts name, if they name one.
+        session: Option<SessionKey<'a>>,
+        /// The token that must still hold its lock.
+        fence: Option<Fence<'a>>,
+    },
 }
 
 /// Why bytes are not a command of this version.
@@ -477,6 +487,7 @@ impl<'a> Action<'a> {
             | Self::KvPutFor { .. }
             | Self::LockTakeFor { .. } => 3,
             Self::LockShare { .. } | Self::QueuePut { .. } | Self::QueueAck { .. } => 4,
+            Self::TxnFor { .. } => 5,
         }
     }
 
@@ -499,7 +510,7 @@ impl<'a> Action<'a> {
             | Self::Learner { .. }
             | Self::SessionClose { .. }
             | Self::SessionExpire { .. } => (None, None, None),
-            Self::Txn { fence, .. } => (None, None, fence),
+            Self::Txn { fence, .. } | Self::TxnFor { fence, .. } => (None, None, fence),
             Self::FileCreate { name, fence } | Self::FileDelete { name, fence } => {
                 (Some((Resource::File, name)), None, fence)
             }
@@ -549,7 +560,7 @@ impl<'a> Action<'a> {
             }
             Self::KvLimit { change } => change.check(),
             Self::KvHistory { limits, history } => limits.check().and_then(|()| history.check()),
-            Self::Txn { body, .. } if body.len() > txn::MOST_BYTES => {
+            Self::Txn { body, .. } | Self::TxnFor { body, .. } if body.len() > txn::MOST_BYTES => {
                 Err(Refusal::TooLarge { what: Resource::Txn, bytes: body.len() as u64, most: txn::MOST_BYTES as u64 })
             }
             _ => Ok(()),
@@ -562,6 +573,7 @@ impl<'a> Action<'a> {
             Self::KvPutFor { lease: Lease::Session(session), .. }
             | Self::LockShare { lease: Lease::Session(session), .. }
             | Self::LockTakeFor { session, .. } => Some(session),
+            Self::TxnFor { session, .. } => session,
             _ => None,
         }
     }
@@ -574,7 +586,7 @@ impl<'a> Action<'a> {
     /// The approximate length of the texts, so that encoding allocates once.
     fn text_bytes(&self) -> usize {
         let Parts { name, owner, text, .. } = self.parts();
-        let body = if let Self::Txn { body, .. } = self { body.len() } else { 0 };
+        let body = if let Self::Txn { body, .. } | Self::TxnFor { body, .. } = self { body.len() } else { 0 };
         body + [name, text].into_iter().flatten().map(|(_, text)| text.len()).sum::<usize>() + owner.map_or(0, str::len)
     }
 }

@@ -279,7 +279,7 @@ impl Services {
                 self.state.end_session(id, limits, settled, notices);
                 Ok(Reply::Ticked)
             }
-            Action::Txn { body, .. } => self.transact(command, body, settled, notices),
+            Action::Txn { body, .. } | Action::TxnFor { body, .. } => self.transact(command, body, settled, notices),
             Action::Expire => Ok(Reply::Ticked),
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
             Action::Learner { node, address } => later.learners.set(at, node, address),

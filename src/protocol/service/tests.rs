@@ -140,7 +140,7 @@ fn kept<E: Clone>(all: &[(Position, E)], bytes_of: impl Fn(&E) -> usize, limits:
 fn any_entry() -> impl Strategy<Value = Vec<u8>> {
     let request = proptest::option::of((0..5_u8, 0..6_u64));
     let fence = proptest::option::of((0..6_u64, proptest::option::of(0..3_u8)));
-    (0..30_u8, 0..4_u8, 0..3_u8, "[a-z\n]{0,9}", request, fence, 0..400_u64).prop_map(
+    (0..31_u8, 0..4_u8, 0..3_u8, "[a-z\n]{0,9}", request, fence, 0..400_u64).prop_map(
         |(kind, name, owner, text, request, fence, time_ms)| {
             let (name, owner) = (format!("name{name}"), format!("owner{owner}"));
             let (name, owner, text) = (name.as_str(), owner.as_str(), text.as_str());
@@ -156,6 +156,10 @@ fn any_entry() -> impl Strategy<Value = Vec<u8>> {
             let put = |key, value| Operation::Write(Action::KvPut { key, value, fence: None });
             let then = vec![put(name, text), put(text, name), Operation::Get { key: name }];
             let body = Txn { compare, then, otherwise: vec![put(owner, text)] }.encode();
+            let put_for = |key, lease| Action::KvPutFor { key, value: text, version: None, lease, fence: None };
+            let leased = [put_for(name, Lease::Time(ttl_ms)), put_for(owner, Lease::Session(session))];
+            let leased = Txn { then: leased.map(Operation::Write).to_vec(), ..Txn::default() };
+            let leased_body = leased.encode();
             let action = match kind {
                 0 => Action::KvPut { key: name, value: text, fence },
                 1 => Action::KvDelete { key: name, fence },
@@ -183,6 +187,7 @@ fn any_entry() -> impl Strategy<Value = Vec<u8>> {
                 21 => Action::LockShare { name, owner, wait_ms, lease: Lease::Session(session), share },
                 29 => Action::LockTakeFor { name, owner, wait_ms, session },
                 22 => Action::Txn { body: &body, fence },
+                30 => leased.action(&leased_body, fence),
                 23 => {
                     let history = HistoryChange {
                         history_ms: Some(ttl_ms + 1),

@@ -8,12 +8,15 @@
 //! # Caveats
 //!
 //! All changes of a transaction have the same counter. So a watcher gets them in one answer: see [`journal`](super::journal).
+//!
+//! The puts of a transaction may name only one session. The command names it, too, so that the leader lets the session live
+//! on without decoding the transaction.
 
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use super::Services;
-use super::command::{Action, Command, Fence};
+use super::command::{Action, Command, Fence, Lease, SessionKey};
 use super::limits::Limits;
 use super::locks::Settled;
 use super::pieces::encode;
@@ -96,7 +99,29 @@ impl<'a> Txn<'a> {
         body
     }
 
-    fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
+    /// The action for the encoded transaction. Earlier programs know it unless a put says how long its key lives.
+    #[must_use]
+    pub fn action(&self, body: &'a [u8], fence: Option<Fence<'a>>) -> Action<'a> {
+        match self.leases().next() {
+            Some(_) => Action::TxnFor { body, session: self.sessions().next(), fence },
+            None => Action::Txn { body, fence },
+        }
+    }
+
+    /// The leases of the puts in both lists.
+    fn leases(&self) -> impl Iterator<Item = Lease<'a>> {
+        self.then.iter().chain(&self.otherwise).filter_map(|operation| match operation {
+            Operation::Write(Action::KvPutFor { lease, .. }) => Some(*lease),
+            _ => None,
+        })
+    }
+
+    /// The sessions among the leases.
+    fn sessions(&self) -> impl Iterator<Item = SessionKey<'a>> {
+        self.leases().filter_map(|lease| if let Lease::Session(session) = lease { Some(session) } else { None })
+    }
+
+    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
         match postcard::take_from_bytes(bytes) {
             Ok((txn, [])) => Ok(txn),
             _ => Err(Refusal::Malformed),
@@ -104,15 +129,15 @@ impl<'a> Txn<'a> {
     }
 
     /// Checks what does not depend on the services' state. [`Command::check`] looks only at the size of the encoded
-    /// transaction, so that no node decodes it twice.
-    fn check(&self, limits: &Limits) -> Result<(), Refusal> {
+    /// transaction in `whole`, so that no node decodes it twice.
+    fn check(&self, whole: &Action<'_>, limits: &Limits) -> Result<(), Refusal> {
         let Self { compare, then, otherwise } = self;
         let longest = compare.len().max(then.len()).max(otherwise.len());
         if longest > MOST {
             return Err(Refusal::TxnTooLong { count: longest as u64, most: MOST as u64 });
         }
         compare.iter().try_for_each(|comparison| comparison.check(limits))?;
-        then.iter().chain(otherwise).try_for_each(|operation| operation.check(limits))
+        then.iter().chain(otherwise).try_for_each(|operation| operation.check(whole, limits))
     }
 }
 
@@ -138,14 +163,17 @@ impl<'a> Operation<'a> {
     const fn key(&self) -> Option<&'a str> {
         match *self {
             Self::Get { key }
-            | Self::Write(Action::KvPut { key, .. } | Action::KvDelete { key, .. } | Action::KvIncr { key, .. }) => {
-                Some(key)
-            }
+            | Self::Write(
+                Action::KvPut { key, .. }
+                | Action::KvPutFor { key, .. }
+                | Action::KvDelete { key, .. }
+                | Action::KvIncr { key, .. },
+            ) => Some(key),
             Self::Write(_) => None,
         }
     }
 
-    fn check(&self, limits: &Limits) -> Result<(), Refusal> {
+    fn check(&self, whole: &Action<'_>, limits: &Limits) -> Result<(), Refusal> {
         match self {
             Self::Get { key } => limits.name(Resource::Key, key),
             Self::Write(
@@ -155,6 +183,13 @@ impl<'a> Operation<'a> {
                 | Action::FileAppend { fence: None, .. }
                 | Action::BoardPost { .. }),
             ) => action.check(limits),
+            // Earlier programs refuse this in the action that they know, so all nodes must.
+            Self::Write(action @ Action::KvPutFor { version: None, fence: None, .. })
+                if matches!(whole, Action::TxnFor { .. })
+                    && action.session().is_none_or(|named| Some(named) == whole.session()) =>
+            {
+                action.check(limits)
+            }
             Self::Write(_) => Err(Refusal::Malformed),
         }
     }
@@ -170,7 +205,7 @@ impl Services {
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
         let txn = Txn::decode(body)?;
-        txn.check(&self.limits)?;
+        txn.check(&command.action, &self.limits)?;
         let Txn { compare, then, otherwise } = txn;
         self.state
             .kv

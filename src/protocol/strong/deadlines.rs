@@ -103,7 +103,9 @@ impl Strong {
         if self.deadlines.ends.is_empty() || version(command) < 2 {
             return;
         }
-        if let Some(key) = ServiceCommand::decode(command).ok().and_then(|command| command.action.session()) {
+        let Ok(ServiceCommand { action, .. }) = ServiceCommand::decode(command) else { return };
+        let is_overlooked = mutant!(TxnRenewsNothing) && matches!(action, Action::TxnFor { .. });
+        if let Some(key) = action.session().filter(|_| !is_overlooked) {
             self.renew(&key);
         }
     }

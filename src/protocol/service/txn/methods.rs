@@ -6,7 +6,7 @@ use super::{Comparison, Operation, Txn};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::method::{Caller, Method, Place, Plan, method, methods, typed};
 use crate::protocol::rules::{Concerns, Object, Space, Use};
-use crate::protocol::service::calls::WriteOptions;
+use crate::protocol::service::calls::{WriteOptions, lease};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::kv::KvEntry;
 use crate::protocol::service::limits::Limits;
@@ -24,7 +24,8 @@ method! {
     /// Compares keys, and does one of two lists of operations: then if all comparisons hold, and otherwise if not. All of
     /// it is one entry, done whole or not at all. A comparison is a struct of key, and of value, version (0 if the key must
     /// not exist) or exists (boolean); or of lock and token: that grant must hold. An operation is one of {get: key},
-    /// {put: key, value: any}, {delete: key}, {incr: key, by: int}, {append: file, line: string} and {post: string}. Returns
+    /// {put: key, value: any}, {delete: key}, {incr: key, by: int}, {append: file, line: string} and {post: string}. A put
+    /// may have ttl_ms or session, as in the options of kv.put; all puts that name a session must name the same. Returns
     /// succeeded (boolean: all comparisons held), results (an array: for each operation a struct of what its own method
     /// returns, without the place of this entry), epoch and counter. If an operation is refused, so is all. At most 128 of
     /// each, and 1114112 bytes in all; what is read may have 2097152.
@@ -82,6 +83,12 @@ pub struct OperationRow {
     /// Of a put.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
+    /// Of a put: the session that the key lives by.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub session: Option<u64>,
+    /// Of a put: how long the key lives.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl_ms: Option<u64>,
     /// Of an incr.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub by: Option<i64>,
@@ -135,18 +142,22 @@ impl Method for Transact {
     fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<TxnAnswer>, Fault> {
         let mut compare = Vec::with_capacity(self.compare.len());
         self.compare.iter().try_for_each(|row| row.add_to(&mut compare))?;
-        let (then, otherwise) = (operations(&self.then)?, operations(self.otherwise.as_deref().unwrap_or_default())?);
+        let then = operations(&self.then, caller)?;
+        let otherwise = operations(self.otherwise.as_deref().unwrap_or_default(), caller)?;
         let txn = Txn { compare, then, otherwise };
-        txn.check(&Limits::default()).map_err(|refusal| refusal.fault())?;
         let body = txn.encode();
         self.options.lasting()?;
-        let action = Action::Txn { body: &body, fence: self.options.fence()? };
+        let action = txn.action(&body, self.options.fence()?);
+        if txn.sessions().any(|named| Some(named) != action.session()) {
+            return Err(malformed("the puts of a transaction may name only one session"));
+        }
+        txn.check(&action, &Limits::default()).map_err(|refusal| refusal.fault())?;
         self.options.command(place, caller, action, TxnAnswer::of)
     }
 }
 
-fn operations(rows: &[OperationRow]) -> Result<Vec<Operation<'_>>, Fault> {
-    rows.iter().map(OperationRow::operation).collect()
+fn operations<'a>(rows: &'a [OperationRow], caller: &Caller<'a>) -> Result<Vec<Operation<'a>>, Fault> {
+    rows.iter().map(|row| row.operation(caller)).collect()
 }
 
 fn malformed(what: &str) -> Fault {
@@ -178,17 +189,22 @@ impl CompareRow {
 }
 
 impl OperationRow {
-    fn operation(&self) -> Result<Operation<'_>, Fault> {
-        let Self { get, put, delete, incr, append, post, value, by, line } = self;
+    fn operation<'a>(&'a self, caller: &Caller<'a>) -> Result<Operation<'a>, Fault> {
+        let Self { get, put, delete, incr, append, post, value, session, ttl_ms, by, line } = self;
+        let lease = lease(*session, *ttl_ms, caller)?;
         let named = [get, put, delete, incr, append, post].into_iter().flatten().count();
         let is_one = named == 1
             && value.is_some() == put.is_some()
+            && (lease.is_none() || put.is_some())
             && line.is_some() == append.is_some()
             && (by.is_none() || incr.is_some());
         let action = match (get, put, delete, incr, append, post) {
             _ if !is_one => None,
             (Some(key), ..) => return Ok(Operation::Get { key }),
-            (_, Some(key), ..) => value.as_ref().map(|value| Action::KvPut { key, value: value.as_str(), fence: None }),
+            (_, Some(key), ..) => value.as_ref().map(Value::as_str).map(|value| match lease {
+                Some(lease) => Action::KvPutFor { key, value, version: None, lease, fence: None },
+                None => Action::KvPut { key, value, fence: None },
+            }),
             (_, _, Some(key), ..) => Some(Action::KvDelete { key, fence: None }),
             (_, _, _, Some(key), ..) => Some(Action::KvIncr { key, by: by.unwrap_or(1), fence: None }),
             (.., Some(name), _) => line.as_ref().map(|text| Action::FileAppend { name, text, fence: None }),
@@ -196,7 +212,8 @@ impl OperationRow {
         };
         value.as_ref().map_or(Ok(()), |value| check_size(value, "nothing was written"))?;
         action.map(Operation::Write).ok_or_else(|| {
-            malformed("an operation is one of get, put with value, delete, incr with by, append with line, and post")
+            malformed("an operation is one of get, put with value (and session or ttl_ms), delete, incr with by, append with line, \
+                 and post")
         })
     }
 }

@@ -5,13 +5,21 @@ use crate::protocol::service::board::Post;
 use crate::protocol::service::files::FileText;
 use crate::protocol::service::kv::KvEntry;
 use crate::protocol::service::kv::limits::KvLimitsChange;
+use crate::protocol::service::kv::lives::Life;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::tests::{Node, small};
 
 fn run(node: &mut Node, compare: &[Comparison<'_>], then: &[Operation<'_>], otherwise: &[Operation<'_>]) -> Reply {
-    let body = Txn { compare: compare.to_vec(), then: then.to_vec(), otherwise: otherwise.to_vec() }.encode();
-    node.run(Action::Txn { body: &body, fence: None })
+    let txn = Txn { compare: compare.to_vec(), then: then.to_vec(), otherwise: otherwise.to_vec() };
+    node.run(txn.action(&txn.encode(), None))
 }
+
+const fn put_for<'a>(key: &'a str, value: &'a str, lease: Lease<'a>) -> Operation<'a> {
+    Operation::Write(Action::KvPutFor { key, value, version: None, lease, fence: None })
+}
+
+/// The session that the first entry of a log opens.
+const SESSION: SessionKey<'static> = SessionKey { id: 1, caller: None };
 
 const fn put<'a>(key: &'a str, value: &'a str) -> Operation<'a> {
     Operation::Write(Action::KvPut { key, value, fence: None })
@@ -19,7 +27,7 @@ const fn put<'a>(key: &'a str, value: &'a str) -> Operation<'a> {
 
 /// The operations that a transaction may have, from a small set of names.
 fn operation() -> impl Strategy<Value = (u8, u8, i64)> {
-    (0..7_u8, 0..4_u8, -2..12_i64)
+    (0..9_u8, 0..4_u8, -2..12_i64)
 }
 
 /// One of the operations, with the texts that it needs.
@@ -30,6 +38,8 @@ fn built(kind: u8, name: &'static str, value: &'static str, by: i64) -> Operatio
         3 => Action::KvIncr { key: name, by, fence: None },
         4 => Action::FileAppend { name, text: value, fence: None },
         5 => Action::BoardPost { text: value },
+        6 => return put_for(name, value, Lease::Session(SESSION)),
+        7 => return put_for(name, value, Lease::Time(by.unsigned_abs())),
         _ => return Operation::Get { key: name },
     })
 }
@@ -37,14 +47,16 @@ fn built(kind: u8, name: &'static str, value: &'static str, by: i64) -> Operatio
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const VALUES: [&str; 4] = ["x", "<int>4</int>", "", "a longer text"];
 
-/// Keys with their values and versions, posts, and files.
-type Content = (Vec<(String, String, u64)>, Vec<Post>, Vec<FileText>);
+/// Keys with their values, versions and lives, posts, and files.
+type Content = (Vec<(String, String, u64, Option<Life>)>, Vec<Post>, Vec<FileText>);
 
 /// All that clients can read, without the places of the entries.
 fn content(node: &Node) -> Content {
     let services = &node.services;
     let keys = services.kv_list("", None, 100).entries.into_iter();
-    let row = |(key, entry): (std::sync::Arc<str>, KvEntry)| (key.to_string(), entry.value.to_string(), entry.version);
+    let row = |(key, entry): (std::sync::Arc<str>, KvEntry)| {
+        (key.to_string(), entry.value.to_string(), entry.version, services.kv_life(&key))
+    };
     let posts = services.board_list(0, 100).entries.into_iter();
     let files = services.files_list().into_iter().map(|(name, _)| services.file_read(&name).unwrap());
     let at = Position::default();
@@ -60,9 +72,12 @@ proptest! {
     #[test]
     fn a_transaction_is_all_of_its_operations_or_nothing(
         before in prop::collection::vec(operation(), 0..6), drawn in prop::collection::vec(operation(), 0..6),
-        (keys, bytes) in (1..6_u64, 4..60_u64),
+        (keys, bytes) in (1..6_u64, 4..60_u64), has_session in prop::bool::weighted(0.8),
     ) {
         let mut node = Node::new(small());
+        if has_session {
+            node.run(Action::SessionOpen { name: None, caller: None, ttl_ms: 50 });
+        }
         let change = KvLimitsChange { keys: Some(keys), bytes: Some(bytes), value_bytes: Some(12) };
         node.run(Action::KvLimit { change });
         node.run(Action::FileCreate { name: "a", fence: None });
@@ -132,6 +147,34 @@ fn comparisons_choose_the_branch() {
         let key = |key| node.services.kv_get(key).is_some_and(|entry| entry.at == node.at());
         assert_eq!((key("then"), key("otherwise")), (holds, !holds), "{comparison:?}");
     }
+}
+
+/// Otherwise nodes of different versions would disagree, or the session of a put would not live on.
+#[test]
+fn a_put_with_a_lease_needs_the_action_that_names_its_session() {
+    let mut node = Node::default();
+    for _ in 0..2 {
+        node.run(Action::SessionOpen { name: None, caller: None, ttl_ms: 50 });
+    }
+    let other = SessionKey { id: 2, ..SESSION };
+    let of = |lease| Txn { otherwise: vec![put_for("a", "1", lease)], ..Txn::default() };
+    let (timed, bound) = (of(Lease::Time(9)).encode(), of(Lease::Session(SESSION)).encode());
+    for (action, is_done) in [
+        (Action::Txn { body: &timed, fence: None }, false),
+        (Action::Txn { body: &bound, fence: None }, false),
+        (Action::TxnFor { body: &bound, session: None, fence: None }, false),
+        (Action::TxnFor { body: &bound, session: Some(other), fence: None }, false),
+        (of(Lease::Time(9)).action(&timed, None), true),
+        (of(Lease::Session(SESSION)).action(&bound, None), true),
+    ] {
+        let reply = node.run(action);
+        assert!(
+            if is_done { matches!(reply, Reply::Txn { .. }) } else { reply == Reply::Refused(Refusal::Malformed) },
+            "{action:?}: {reply:?}"
+        );
+    }
+    let plain = Txn { then: vec![put("a", "1")], ..Txn::default() };
+    assert!(matches!(plain.action(&[], None), Action::Txn { .. }), "earlier programs know this one");
 }
 
 /// A watcher gets all changes of an entry in one answer, whatever the size of its pages, and none twice.

@@ -7,6 +7,7 @@ use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command, Lease};
 use crate::protocol::service::kv::lives::Life;
 use crate::protocol::service::reply::Reply;
+use crate::protocol::service::txn::{Operation, Txn};
 use crate::sim::check::{Verdict, ensure};
 
 /// The names of keys that do not stay begin like this, and those of no others.
@@ -27,12 +28,14 @@ impl Bound {
         // The answer to a repeated request names an earlier entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         match command.action {
-            Action::KvPutFor { key, lease, .. } if is_now => {
-                let life = match lease {
-                    Lease::Time(ms) => Life::Until(time_ms + ms),
-                    Lease::Session(session) => Life::Session(session.id),
-                };
-                self.keys.insert(key.to_owned(), life);
+            put @ Action::KvPutFor { .. } if is_now => self.put(&put, time_ms),
+            // These have no comparisons.
+            Action::TxnFor { body, .. } if is_now => {
+                for operation in Txn::decode(body).unwrap_or_default().then {
+                    if let Operation::Write(put) = operation {
+                        self.put(&put, time_ms);
+                    }
+                }
             }
             Action::SessionClose { session } if is_now => self.end(session.id),
             Action::SessionExpire { id } => self.end(id),
@@ -46,6 +49,15 @@ impl Bound {
         ensure(left.is_none(), rule::BOUND, || {
             format!("slot {slot} leaves a lock, or a wait for one, to session {left:?}")
         })
+    }
+
+    fn put(&mut self, put: &Action<'_>, time_ms: u64) {
+        let Action::KvPutFor { key, lease, .. } = *put else { return };
+        let life = match lease {
+            Lease::Time(ms) => Life::Until(time_ms + ms),
+            Lease::Session(session) => Life::Session(session.id),
+        };
+        self.keys.insert(key.to_owned(), life);
     }
 
     fn end(&mut self, id: u64) {

@@ -213,7 +213,7 @@ impl Clients {
         self.next_value += 1;
         let value = self.next_value;
         if chance.random_range(0..100) < self.about_sessions {
-            return Bound::draw(client.session.as_ref(), key, lock, chance);
+            return Bound::draw(client.session.as_ref(), (key, lock), self.transacts, chance);
         }
         if self.shares && chance.random_range(0..100) < ABOUT_SHARES {
             return shares::draw(&client.tokens, value, chance);

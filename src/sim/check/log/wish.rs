@@ -7,6 +7,7 @@ use crate::protocol::service::command::{Action, Command, Fence, Lease, RequestKe
 use crate::protocol::service::kv::history::HistoryChange;
 use crate::protocol::service::kv::limits::KvLimitsChange;
 use crate::protocol::service::locks::Share;
+use crate::protocol::service::txn::{Operation, Txn};
 use crate::protocol::types::NodeId;
 
 /// The number of the lock that is a queue.
@@ -63,7 +64,12 @@ impl Wish {
             Self::Acknowledge { token } => Action::QueueAck { name, token },
             Self::Bound(ref bound) => bound.action(name, owner)?,
         };
-        Some(Command { request, time_ms: 0, author: node.number(), action }.encode())
+        let encode = |action: Action<'_>| Command { request, time_ms: 0, author: node.number(), action }.encode();
+        if matches!(self, Self::Bound(bound) if bound.is_txn()) {
+            let txn = Txn { then: vec![Operation::Write(action)], ..Txn::default() };
+            return Some(encode(txn.action(&txn.encode(), None)));
+        }
+        Some(encode(action))
     }
 
     /// The key and the value that it writes.

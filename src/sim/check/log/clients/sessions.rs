@@ -37,25 +37,30 @@ pub(in super::super) enum Bound {
     Open { ttl_ms: u64 },
     Renew { id: u64 },
     Close { id: u64 },
-    Put { key: u64, id: u64 },
-    PutFor { key: u64, ttl_ms: u64 },
+    Put { key: u64, id: u64, is_txn: bool },
+    PutFor { key: u64, ttl_ms: u64, is_txn: bool },
     Acquire { lock: u64, wait_ms: u64, id: u64 },
 }
 
 impl Bound {
-    pub(super) fn draw(session: Option<&Session>, key: u64, lock: u64, chance: &mut Pcg64Mcg) -> Wish {
+    pub(super) fn draw(
+        session: Option<&Session>,
+        (key, lock): (u64, u64),
+        is_txn: bool,
+        chance: &mut Pcg64Mcg,
+    ) -> Wish {
         let ttl_ms = chance.random_range(20..=1500);
         let Some(&Session { id, .. }) = session else {
             return Wish::Bound(if chance.random_bool(0.7) {
                 Self::Open { ttl_ms }
             } else {
-                Self::PutFor { key, ttl_ms }
+                Self::PutFor { key, ttl_ms, is_txn }
             });
         };
         Wish::Bound(match chance.random_range(0..12) {
             0..5 => Self::Renew { id },
-            5..8 => Self::Put { key, id },
-            8 => Self::PutFor { key, ttl_ms },
+            5..8 => Self::Put { key, id, is_txn },
+            8 => Self::PutFor { key, ttl_ms, is_txn },
             9..11 => Self::Acquire { lock, wait_ms: [0, 2000][chance.random_range(0..2)], id },
             _ => Self::Close { id },
         })
@@ -68,6 +73,11 @@ impl Bound {
             Self::Acquire { lock, .. } => lock_name(*lock),
             Self::Open { .. } | Self::Renew { .. } | Self::Close { .. } => String::new(),
         }
+    }
+
+    /// Whether its action is the operation of a transaction.
+    pub(in super::super) const fn is_txn(&self) -> bool {
+        matches!(self, Self::Put { is_txn: true, .. } | Self::PutFor { is_txn: true, .. })
     }
 
     /// What becomes an entry, if anything does.
@@ -117,7 +127,7 @@ impl Clients {
             (Wish::Bound(Bound::Close { .. }), _) | (Wish::Bound(_), Reply::Refused(Refusal::NoSession { .. })) => {
                 client.session = None;
             }
-            (Wish::Bound(Bound::Put { .. }), Reply::Put { .. })
+            (Wish::Bound(Bound::Put { .. }), Reply::Put { .. } | Reply::Txn { .. })
             | (Wish::Bound(Bound::Acquire { .. }), Reply::Lock { .. }) => {
                 client.session.iter_mut().for_each(|session| session.since = since.clone());
             }
