@@ -48,7 +48,8 @@
 //! - A call repeated after a broken connection is two calls to the cluster. Unless the service deduplicates them, the
 //!   history must show two operations.
 //! - A transaction (`kv.txn`) connects its keys, which are then checked together: that takes more steps. Its comparisons
-//!   are recorded by value, because the version that a call of unknown outcome wrote is not known.
+//!   are recorded by value, because the version that a call of unknown outcome wrote is not known. Its operations are puts,
+//!   gets and removals: a put that names a session has no model there.
 //! - A session connects the keys that end with it. When it ends no client observes, only that it has: then its time must be
 //!   over. Watches and lists of such keys are not checked.
 //! - Lists ([`Op::Lists`]) are checked for anomalies of order: what their reads show puts the operations into an order, and if

@@ -158,6 +158,8 @@ mutants! {
     EpochBeforeMajority: "begins an epoch before a majority promised", LogSeeds;
     LatePromiseOfEpochCounts: "counts a promise of another epoch", Scripts;
     CountsNonVoters: "counts the promise of a node that may not vote", LogSeeds;
+    LatePromiseReplacesVote: "takes the log of a late promise without a vote for that of the node's vote", Scripts;
+    CommitsAsPromisesTell: "commits as much of the log that it adopts as a promise says is committed", Scripts;
     BlankVotes: "votes without a memory", LogSeedsByDisk;
     AdoptsShortestLog: "adopts the shortest of the logs of the highest epoch", LogSeeds;
     AdoptsLongestLog: "adopts the longest log, whatever its epoch", Scripts;

@@ -97,6 +97,8 @@ const TABLES: &[(&str, fn())] = &[
     ("an_older_epoch", memories::an_epoch_older_than_the_entries_is_noticed_at_the_start),
     ("votes_again", forgetful::it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch),
     ("promised_again", forgetful::it_promises_again_what_the_others_promised),
+    ("a_late_promise", forgetful::its_vote_stands_with_its_log_in_any_order_of_its_promises),
+    ("a_later_snapshot", forgetful::what_it_has_of_a_later_epoch_commits_nothing_for_an_earlier_one),
     ("a_gap", forgetful::a_gap_is_filled_by_nothing_but_what_was_there),
     ("two_members", changes::a_change_of_two_members_waits_for_both),
     ("answers_about_the_log", recovery_tests::the_answers_about_the_log_meet_every_quorum_of_members_one_step_further),

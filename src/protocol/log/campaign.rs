@@ -87,6 +87,10 @@ impl Log {
                 if !campaign.asked.contains(&from) {
                     return out.ignore(from, "a promise of a node that is no member");
                 }
+                // The node had sent this one before it had recovered: its log then lacked what its vote stands for.
+                if !votes && campaign.promised.contains(from) && !mutant!(LatePromiseReplacesVote) {
+                    return out.ignore(from, "a promise without a vote, after one with a vote");
+                }
                 campaign.holdings.insert(from, (holds, members));
                 if votes || mutant!(CountsNonVoters) {
                     campaign.promised.add(from);
@@ -172,12 +176,16 @@ impl Log {
         let start = self.memory.length();
         let began = Beginning { accepted: adopted.accepted, length: adopted.length, start };
         self.note_correspondents();
+        // The commit index of a promise says nothing about this log. A repair may have given its sender a snapshot of a later
+        // epoch than this one, with other entries in these slots. So they are committed with the first entry of this epoch.
+        if mutant!(CommitsAsPromisesTell) {
+            let told = holdings.values().map(|(holds, _)| holds.committed).max().unwrap_or(0);
+            self.learn_committed(told.min(adopted.length));
+        }
         let members = self.membership.members();
         let others = holdings.into_iter().filter(|(node, _)| *node != self.id && members.contains(*node));
         let followers: BTreeMap<NodeId, Follower> =
             others.map(|(node, (holding, _))| (node, Follower::new(holding))).collect();
-        let known = followers.values().map(|follower| follower.holding().committed).max().unwrap_or(0);
-        self.learn_committed(known.min(adopted.length));
         let mut leading = Leading::new(epoch, began, followers, self.now_ticks);
         leading.removed.extend(self.removed());
         self.role = Role::Leader(Box::new(leading));

@@ -66,6 +66,7 @@ pub(super) struct Leading {
 /// The leader's view of one follower.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Follower {
+    /// The log that it described in its promise. That only tells where to begin sending.
     holding: Holding,
     /// The last slot up to which its log equals the leader's; `None` until it is synchronised.
     matched: Option<u64>,
@@ -532,11 +533,6 @@ impl Follower {
     /// Whether its process has ended.
     pub(super) const fn is_gone(&self) -> bool {
         self.gone
-    }
-
-    /// The log that the follower described in its promise.
-    pub(super) const fn holding(&self) -> &Holding {
-        &self.holding
     }
 
     /// Whether an answer is late: more than a full tick has passed.

@@ -183,7 +183,7 @@ impl<'a> Operation<'a> {
                 | Action::FileAppend { fence: None, .. }
                 | Action::BoardPost { .. }),
             ) => action.check(limits),
-            // Earlier programs refuse this in the action that they know, so all nodes must.
+            // Only in `TxnFor`: earlier programs apply a `Txn`, too, and refuse this put in it.
             Self::Write(action @ Action::KvPutFor { version: None, fence: None, .. })
                 if matches!(whole, Action::TxnFor { .. })
                     && action.session().is_none_or(|named| Some(named) == whole.session()) =>

@@ -51,7 +51,7 @@ pub(crate) fn it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch(
 
 /// The node may replace its log by a shorter one at any moment after it has described it.
 #[test]
-fn nothing_rests_on_the_log_that_it_describes_without_a_vote() {
+fn a_log_that_it_describes_without_a_vote_is_neither_adopted_nor_counted() {
     let (mut log, epoch) = candidate(Memory::default());
     let holds = Holding { accepted: Some(Ballot { round: 0, node: node(3) }), length: 25, committed: 0 };
     log.on_message(node(3), Message::Promise { epoch, holds, votes: false, members: None }, &mut Out::default());
@@ -60,6 +60,53 @@ fn nothing_rests_on_the_log_that_it_describes_without_a_vote() {
     assert_eq!((log.leads(), log.memory().length()), (Some(epoch), 1), "its log is not adopted");
     accepted(&mut log, 1, epoch, 1);
     assert_eq!(log.memory().committed, 0, "it has accepted nothing");
+}
+
+/// The first of five nodes, as a candidate with these entries of one epoch.
+fn one_of_five(entries: Vec<Entry>) -> (Log, Ballot) {
+    let mut memory = Memory { proven: true, ..Memory::default() };
+    if let Some(epoch) = entries.first().map(|first| first.epoch) {
+        memory.apply(&Record::Sync { epoch, after: 0, entries });
+    }
+    let mut log = Log::new(node(1), Members::new((1..=5).map(node)).unwrap(), Options::default(), memory);
+    log.campaign(&mut Out::default());
+    let epoch = log.campaigns().unwrap();
+    (log, epoch)
+}
+
+/// Found by reading: the nodes 2, 4 and 5 have chosen an entry. Node 2 promises while it recovers, and again afterwards. If the
+/// first promise came last, the candidate counted the vote with the empty log, and began without the entry.
+#[test]
+pub(crate) fn its_vote_stands_with_its_log_in_any_order_of_its_promises() {
+    let empty = Holding { accepted: None, length: 0, committed: 0 };
+    let whole = Holding { accepted: Some(Ballot { round: 0, node: node(5) }), length: 1, committed: 0 };
+    for order in [&[false, true][..], &[true, false], &[false, true, false], &[true, false, true]] {
+        let (mut log, epoch) = one_of_five(Vec::new());
+        let of_second = order.iter().map(|&votes| (2, if votes { whole } else { empty }, votes));
+        for (from, holds, votes) in of_second.chain([(3, empty, true)]) {
+            log.on_message(node(from), Message::Promise { epoch, holds, votes, members: None }, &mut Out::default());
+        }
+        assert_eq!((log.leads(), log.is_fetching()), (None, true), "{order:?}");
+    }
+}
+
+/// Found by reading: node 2 promises, and then chooses other entries with the nodes 4 and 5 in a later epoch. Node 3 repairs its
+/// log with their snapshot, and promises. The candidate took its own entries for committed, and applied them.
+#[test]
+pub(crate) fn what_it_has_of_a_later_epoch_commits_nothing_for_an_earlier_one() {
+    let epoch_of = |round, id| Ballot { round, node: node(id) };
+    let (mut log, epoch) = one_of_five(chain(epoch_of(2, 1), 6));
+    promise(&mut log, epoch, None, 0);
+
+    let mut repaired = damaged(&chain(epoch_of(1, 2), 4));
+    let (hash, rows) = (chain(epoch_of(9, 5), 6)[5].hash, state("").page(&[], usize::MAX).unwrap().rows);
+    let piece = Piece::Rows { slot: 6, hash, offset: 0, rows, next: None, members: None };
+    repaired.on_message(node(2), Message::Fetched { epoch: None, piece }, &mut Out::default());
+    let holds = repaired.holding();
+    assert!(holds.committed == 6 && repaired.votes() && repaired.memory().promised < Some(epoch));
+
+    log.on_message(node(3), Message::Promise { epoch, holds, votes: true, members: None }, &mut Out::default());
+    assert_eq!((log.leads(), log.memory().committed), (Some(epoch), 0));
 }
 
 /// The node to which it had given its promise relies on it.

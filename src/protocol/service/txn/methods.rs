@@ -212,7 +212,7 @@ impl OperationRow {
         };
         value.as_ref().map_or(Ok(()), |value| check_size(value, "nothing was written"))?;
         action.map(Operation::Write).ok_or_else(|| {
-            malformed("an operation is one of get, put with value (and session or ttl_ms), delete, incr with by, append with line, \
+            malformed("an operation is one of get, put with value and perhaps session or ttl_ms, delete, incr with by, append with line, \
                  and post")
         })
     }

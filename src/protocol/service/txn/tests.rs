@@ -2,6 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::protocol::service::board::Post;
+use crate::protocol::service::command::version;
 use crate::protocol::service::files::FileText;
 use crate::protocol::service::kv::KvEntry;
 use crate::protocol::service::kv::limits::KvLimitsChange;
@@ -173,8 +174,31 @@ fn a_put_with_a_lease_needs_the_action_that_names_its_session() {
             "{action:?}: {reply:?}"
         );
     }
+    // The version makes a command wait for members that do not know it.
     let plain = Txn { then: vec![put("a", "1")], ..Txn::default() };
-    assert!(matches!(plain.action(&[], None), Action::Txn { .. }), "earlier programs know this one");
+    let command =
+        |txn: Txn<'_>| Command { request: None, time_ms: 0, author: 0, action: txn.action(&[], None) }.encode();
+    assert_eq!([plain, of(Lease::Time(9))].map(|txn| version(&command(txn))), [3, 5]);
+}
+
+#[test]
+fn a_put_that_its_session_cannot_take_undoes_the_others() {
+    let mut node = Node::default();
+    node.run(Action::SessionOpen { name: None, caller: None, ttl_ms: 50 });
+    for key in 1..Limits::PAGE {
+        run(&mut node, &[], &[put_for(&key.to_string(), "", Lease::Session(SESSION))], &[]);
+    }
+    let (own, foreign) = (Lease::Session(SESSION), Lease::Session(SessionKey { caller: Some("bob"), ..SESSION }));
+    for (operations, refusal) in [
+        ([put("a", ""), put_for("b", "", foreign)], Refusal::NoSession { id: SESSION.id }),
+        (
+            [put_for("a", "", own), put_for("b", "", own)],
+            Refusal::Full { what: Resource::SessionKeys, most: Limits::PAGE as u64 },
+        ),
+    ] {
+        assert_eq!(run(&mut node, &[], &operations, &[]), Reply::Refused(refusal));
+        assert_eq!((node.services.kv_get("a"), node.services.kv_life("a")), (None, None));
+    }
 }
 
 /// A watcher gets all changes of an entry in one answer, whatever the size of its pages, and none twice.
