@@ -292,6 +292,10 @@ mutants! {
     InheritedVotes: "counts what it took over from others as its own acceptance", Recovery;
     EpochUninherited: "takes over the others' log, and not the epoch that they promised", Scripts;
     ProvenByBeginning: "votes again with what its leader's epoch began with", Scripts;
+    GapEndsOwnEpoch: "votes again with what it has before a gap, if that is of its leader's epoch", Scripts;
+    FullDiskEndsRepair: "forgets how much of the log it must fetch, when its disk is full", Scripts;
+    EarlierAnswersCount: "recovers by the answer of a node that has lost its memory since", Scripts;
+    LossInIgnoredMessageUntold: "counts on the votes of a node, if a message that it ignores tells of their loss", Scripts;
     LogUninherited: "votes with an empty log when the others have told of theirs", Recovery;
     RepairUnproven: "takes whatever it is given in place of damaged entries", Scripts;
     StaleEpochBelieved: "believes an epoch that is older than the entries of its log", Scripts;

@@ -146,7 +146,7 @@ impl Durable {
 
     /// Whether the log is not what was written, although nothing in it is damaged by itself: it was to be repaired when the
     /// process ended, or the row of its epochs is older than the entries.
-    fn has_forgotten_log(&self) -> bool {
+    pub(super) fn has_forgotten_log(&self) -> bool {
         let newest = self.log.entries.get(self.log.length()).map(|last| last.epoch);
         let is_older = newest > self.log.accepted || self.log.accepted > self.log.promised;
         (self.recovery.is_founded && !self.log.proven) || (is_older && !mutant!(StaleEpochBelieved))

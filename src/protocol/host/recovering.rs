@@ -15,11 +15,13 @@ use crate::protocol::types::{Instance, NodeId};
 impl Host {
     /// Notes the sender's identity, and returns whether to handle its message.
     pub(super) fn hear(&mut self, from: NodeId, identity: &Identity, out: &mut Out) -> bool {
-        match self.recovery.hear(from, identity, out) {
-            Hearing::Counts { renewed } => {
-                renewed.into_iter().for_each(|node| self.renewed(node));
-                true
-            }
+        let mut renewed = Vec::new();
+        let hearing = self.recovery.hear(from, identity, &mut renewed, out);
+        if hearing == Hearing::Counts || !mutant!(LossInIgnoredMessageUntold) {
+            renewed.into_iter().for_each(|node| self.renewed(node));
+        }
+        match hearing {
+            Hearing::Counts => true,
             Hearing::Forgotten => {
                 out.ignore(from, "the sender has forgotten a later life of its own, or this is from an earlier one");
                 false
@@ -37,6 +39,7 @@ impl Host {
         if mutant!(EarlierVotesCount) {
             return;
         }
+        self.recovery.renewed(node);
         self.paxos.renewed(node);
         self.strong.iter_mut().for_each(|strong| strong.renewed(node));
         self.registered.each_mut().for_each(|protocol| protocol.renewed(node));

@@ -195,7 +195,7 @@ impl Log {
             out.ignore(from, "the epoch begins with less than was committed here");
             return None;
         }
-        // A node that lost its memory may have accepted more entries in this epoch than its initial log has.
+        // A node that lost its memory, or some entries, may have accepted more entries in this epoch than its initial log has.
         let start = began.start.max(self.forgotten_of(epoch));
         let comes_whole = after <= agreed && (after + entries.len() as u64 >= start || mutant!(SynchronisesInPart));
         if comes_whole && self.memory.entries.hash_at(after).is_none_or(|ours| ours == hash) {

@@ -183,10 +183,11 @@ impl Log {
         }
     }
 
-    /// The last slot that this node may have accepted in an epoch and forgotten.
+    /// The last slot that this node may have accepted in an epoch, and has forgotten or has behind a gap.
     pub(super) fn forgotten_of(&self, epoch: Ballot) -> u64 {
         let goal = self.repair.goal.as_ref().filter(|goal| goal.accepted == epoch && !mutant!(ProvenByBeginning));
-        goal.map_or(0, |goal| goal.length)
+        let has_gaps = self.memory.accepted == Some(epoch) && !self.memory.gaps.is_empty() && !mutant!(GapEndsOwnEpoch);
+        goal.map_or(0, |goal| goal.length).max(if has_gaps { self.memory.end().0 } else { 0 })
     }
 
     /// The log is complete again: this node may vote from now on, unless it must still ask the others what it forgot.

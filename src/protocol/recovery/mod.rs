@@ -22,13 +22,18 @@
 //!    then it refuses, and names the nodes whose answers are missing.
 //! 5. Before a node answers, it saves the new incarnation, and it includes that incarnation in every later message. A
 //!    node that learns of a new incarnation no longer counts votes of an earlier one ([`super::host::Host`] informs all
-//!    protocols). So a quorum cannot combine votes collected before and after the loss.
+//!    protocols). So a quorum cannot combine votes collected before and after the loss. The answers of step 3 are such a
+//!    quorum, too: a node that has lost its memory since it answered must answer again.
 //!
 //! The proof: let Q be a quorum that counted a vote of the earlier incarnation, and S the nodes that answered the later
 //! one. Q and S share a node. When it voted in Q it did not know of the later incarnation, or the earlier vote would
 //! not have been counted. So it voted first and answered afterwards, and its answer contains what it had voted for. By
 //! induction over recoveries, the recovered memory is not below what any counted quorum depends on. The proofs of
 //! Paxos, of its log and of the registers require no more from an acceptor.
+//!
+//! The shared node may itself have lost its memory between its answer and its vote, and with it the later incarnation. But
+//! then it has asked N − m + 1 others, and one of them is in S. That one has told it of the later incarnation, or has told
+//! the asking node of the loss, and the answer did not count.
 //!
 //! # A new cluster
 //!
@@ -54,7 +59,7 @@
 //!   message.
 //! - The stored incarnation of a node never decreases; messages from earlier ones are ignored.
 //! - A part is recovered only with answers to the present incarnation, from nodes that have not forgotten the part
-//!   themselves.
+//!   themselves, and are not known to have lost their memory since.
 //!
 //! # Caveats
 //!
@@ -144,14 +149,10 @@ impl Memory {
 }
 
 /// How a node must treat a message, by its sender's identity.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hearing {
-    /// The message counts. These nodes have a newer incarnation than known before, so their earlier messages no longer
-    /// count.
-    Counts {
-        /// The nodes.
-        renewed: Vec<NodeId>,
-    },
+    /// The message counts.
+    Counts,
     /// The message is from an earlier life, or from one that has forgotten a later one, and must be ignored.
     Forgotten,
     /// The sender knows a newer incarnation of *this* node, which the node has forgotten.
@@ -283,8 +284,10 @@ impl Recovery {
     }
 
     /// A message has arrived with this identity; new information in it is saved before the message is handled.
-    pub fn hear(&mut self, from: NodeId, identity: &Identity, out: &mut Out) -> Hearing {
-        let mut renewed = Vec::new();
+    ///
+    /// `renewed` gets the nodes that have a newer incarnation than known before. Their earlier messages no longer count, also
+    /// if this one does not: no later message will name them again.
+    pub fn hear(&mut self, from: NodeId, identity: &Identity, renewed: &mut Vec<NodeId>, out: &mut Out) -> Hearing {
         for (&node, &incarnation) in &identity.incarnations {
             if node == self.id {
                 if incarnation > self.memory.life.incarnation {
@@ -305,7 +308,7 @@ impl Recovery {
         let known = self.memory.heard.get(&from).copied();
         let Heard { life: newest, progress } = known.unwrap_or_default();
         if life == newest {
-            return Hearing::Counts { renewed };
+            return Hearing::Counts;
         }
         if !is_newer(life, newest, progress) && !mutant!(EarlierLifeHeard) {
             if life.incarnation == newest.incarnation && life.start >= newest.start {
@@ -321,7 +324,16 @@ impl Recovery {
             renewed.push(from);
         }
         self.save(Record::Hear { node: from, heard: Heard { life, progress: life.progress } }, out);
-        Hearing::Counts { renewed }
+        Hearing::Counts
+    }
+
+    /// A node has lost its memory, and with it this node's incarnation. So its answers no longer count, and it is asked again.
+    pub fn renewed(&mut self, node: NodeId) {
+        for Asking { done, under_way, logs } in self.asking.values_mut().filter(|_| !mutant!(EarlierAnswersCount)) {
+            done.remove(&node);
+            under_way.remove(&node);
+            logs.remove(&node);
+        }
     }
 
     fn incarnation(&self, node: NodeId) -> u64 {

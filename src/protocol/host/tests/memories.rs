@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use crate::protocol::log::Holding;
-use crate::protocol::log::entries::Command;
+use crate::protocol::log::entries::{Command, Entries};
 use crate::protocol::log::members::Membership;
+use crate::protocol::log::{self, Holding};
 use crate::protocol::recovery::memory::{Damage, Heard, Life, Memory, Part, Record as Saved};
 use crate::protocol::recovery::message::{Inquiry, Log, Message as Memories, Page, Told};
 use crate::protocol::recovery::{Beginning, Identity};
@@ -103,15 +103,29 @@ fn who_begins_in_another_generation_has_heard_no_node_there() {
 /// A promise from before a loss of memory does not count: only later messages are based on what the node will remember.
 #[test]
 pub(crate) fn promises_of_before_a_loss_do_not_count() {
-    count_promises(false);
+    count_promises(&[(2, LOST, false)]);
 }
 
 #[test]
 pub(crate) fn nor_do_they_if_another_node_tells_of_the_loss() {
-    count_promises(true);
+    count_promises(&[(4, 0, true)]);
 }
 
-fn count_promises(is_told: bool) {
+/// Found by reading: the loss was saved, so it was no news to later messages; but the protocols had not been told.
+#[test]
+pub(crate) fn nor_if_that_node_is_not_heard_itself() {
+    count_promises(&[(5, LOST, false), (5, 0, true)]);
+}
+
+/// The sender of a message, in an incarnation; `tells` whether it knows that the second node has lost its memory.
+fn in_life(host: &Host, (from, incarnation, tells): (u32, u64, bool)) -> Sender {
+    let incarnations = tells.then_some((node(2), LOST)).into_iter().collect::<BTreeMap<_, _>>();
+    let life = Life { incarnation, start: 1, ..Life::default() };
+    Sender { identity: Some(Arc::new(Identity { life, incarnations, restarts: 0 })), ..of(from, host.generation()) }
+}
+
+/// The second node promises, and messages of these senders then show that it has lost its memory.
+fn count_promises(news: &[(u32, u64, bool)]) {
     let members = Members::new((1..=5).map(node)).unwrap();
     let mut host = Host::new(node(1), members, Options::default(), Durable::default(), 7);
     let (instance, value) = (Instance::default(), Value::new("red"));
@@ -123,20 +137,86 @@ fn count_promises(is_told: bool) {
     });
     let promise = paxos::Message::Promise { instance: Instance::default(), ballot: ballot.unwrap(), accepted: None };
     let promise = Message::from(promise);
-    let mut accepts = |from: u32, incarnation: u64, message: &Message| {
-        // Either the fourth node reports the loss, or the second one's own identity shows it; each must be enough.
-        let told = if from == 4 && is_told { [(node(2), LOST)].into() } else { BTreeMap::new() };
-        let life = Life { incarnation, start: 1, ..Life::default() };
-        let identity = Some(Arc::new(Identity { life, incarnations: told, restarts: 0 }));
-        let sender = Sender { identity, ..of(from, host.generation()) };
+    let mut accepts = |sender, message: &Message| {
+        let sender = in_life(&host, sender);
         said = heard_by_itself(&mut host, |host, out| host.on_message(sender, message.clone(), out));
         said.iter().any(|message| matches!(message, Message::Paxos(paxos::Message::Accept { .. })))
     };
-    assert!(!accepts(2, 0, &promise), "two of five");
-    let (from, incarnation) = if is_told { (4, 0) } else { (2, LOST) };
-    assert!(!accepts(from, incarnation, &Message::Elsewhere), "the second node has forgotten its promise");
-    assert!(!accepts(3, 0, &promise), "two again");
-    assert!(accepts(4, 0, &promise));
+    assert!(!accepts((2, 0, false), &promise), "two of five");
+    for sender in news {
+        assert!(!accepts(*sender, &Message::Elsewhere));
+    }
+    assert!(!accepts((3, 0, true), &promise), "two again: the second node has forgotten its promise");
+    assert!(accepts((4, 0, true), &promise));
+}
+
+/// The first of so many nodes, which has asked the others for these parts; and its disk.
+fn asking(nodes: u32, parts: &[Part]) -> (Host, Durable) {
+    let mut durable = Durable::default();
+    durable.recovery.forgotten.extend(parts);
+    let options = Options { strong: Some(strong::Options::default()), ..Options::default() };
+    let mut host = Host::new(node(1), Members::new((1..=nodes).map(node)).unwrap(), options, durable.clone(), 7);
+    effects(&mut host, Host::on_tick);
+    (host, durable)
+}
+
+/// Found by reading: the second node answers, loses its memory, and so does not know the first one's incarnation any more. Its
+/// next vote would make a majority with one that the first node has forgotten, and that no answer has.
+#[test]
+pub(crate) fn answers_of_before_a_loss_do_not_count() {
+    let nothing =
+        Log { promised: None, holds: Holding { accepted: None, length: 0, committed: 0 }, hash: 0, members: None };
+    let pages =
+        [(Part::Single, Page::Single { rows: Vec::new(), more: false }), (Part::Log, Page::Log(Box::new(nothing)))];
+    for (part, page) in pages {
+        let (mut host, _) = asking(5, &[part]);
+        let told = Memories::Told(Told { part, incarnation: 0, after: None, page: Some(page) });
+        for (sender, is_enough) in
+            [((2, 0, false), false), ((3, 0, true), false), ((4, 0, true), false), ((2, LOST, false), true)]
+        {
+            let sender = in_life(&host, sender);
+            effects(&mut host, |host, out| host.on_message(sender, told.clone().into(), out));
+            assert_eq!(host.recovery().is_forgotten(part), !is_enough, "{part}");
+            effects(&mut host, Host::on_tick);
+        }
+    }
+}
+
+/// Found by reading: the node had heard of five entries that it may have accepted, and had no room for them. Later it got the
+/// first one from its leader, and voted with that.
+#[test]
+pub(crate) fn a_repair_that_finds_no_room_asks_again() {
+    let epoch = Ballot { round: 1, node: node(2) };
+    let mut chain = Entries::default();
+    (0..5).for_each(|_| chain.append(epoch, Command::Noop));
+    let holds = Holding { accepted: Some(epoch), length: 5, committed: 0 };
+    let page = Some(Page::Log(Box::new(Log { promised: Some(epoch), holds, hash: chain.last_hash(), members: None })));
+    let told = Message::from(Memories::Told(Told { part: Part::Log, incarnation: 0, after: None, page }));
+    let accept = |count| {
+        let (began, entries) = (Some(log::Beginning { accepted: None, length: 0, start: 1 }), chain.page(0, count, 99));
+        Message::Log(log::Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 0 })
+    };
+    let hear = |host: &mut Host, from, message| {
+        effects(host, |host, out| host.on_message(of(from, host.generation()), message, out))
+    };
+    let votes = |host: &Host| host.strong().unwrap().log().votes();
+
+    let (mut host, mut durable) = asking(3, &[Part::Log]);
+    for effect in [2, 3].into_iter().flat_map(|from| hear(&mut host, from, told.clone())) {
+        if let Effect::Save(record) = effect {
+            durable.apply(&record);
+        }
+    }
+    assert!(durable.recovery.forgotten.is_empty());
+    effects(&mut host, |host, out| _ = host.lose_room(durable, out));
+    host.set_short(false);
+    hear(&mut host, 2, accept(1));
+    assert!(!votes(&host));
+
+    effects(&mut host, Host::on_tick);
+    [2, 3].into_iter().for_each(|from| _ = hear(&mut host, from, told.clone()));
+    hear(&mut host, 2, accept(5));
+    assert!(votes(&host));
 }
 
 /// Runs an action, delivers the node's messages to itself, and returns all its messages.

@@ -188,6 +188,23 @@ pub(crate) fn a_gap_is_filled_by_nothing_but_what_was_there() {
     }
 }
 
+/// Found by reading: no node could fill the gap, and the first message of the epoch came again. The node cut its log off at the
+/// gap, and voted with the rest.
+#[test]
+pub(crate) fn what_it_had_accepted_behind_a_gap_is_not_given_up_in_that_epoch() {
+    let epoch = Ballot { round: 1, node: node(2) };
+    let was = chain(epoch, 5);
+    for through in 1..=5 {
+        let mut log = damaged(&was);
+        let nothing = Piece::Entries { after: 1, entries: Vec::new() };
+        log.on_message(node(2), Message::Fetched { epoch: None, piece: nothing }, &mut Out::default());
+        log.on_tick(&mut Out::default());
+        let (began, entries) = (Some(Beginning { accepted: None, length: 0, start: 1 }), was[..through].to_vec());
+        let length = answer(&mut log, Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 0 });
+        assert_eq!((length, log.votes(), log.memory().end().0), ((through == 5).then_some(5), through == 5, 5));
+    }
+}
+
 /// Found by simulation: the page with the accepted epoch was stale, but not the entries. The leader's epoch then seemed
 /// to begin with less than was committed, and the node refused its log forever.
 #[test]
