@@ -4,7 +4,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use super::memory::Memory;
-use super::{Failure, Out, Phase, Register, Wish, end, weight};
+use super::{Failure, MAX_COUNTER, Out, Phase, Register, Wish, end, weight};
 use crate::protocol::recovery::memory::Part;
 use crate::protocol::recovery::message::Page;
 use crate::protocol::registry::{Losses, Steps};
@@ -17,6 +17,7 @@ impl Losses for Register {
 
     /// The running calls began with timestamps that an earlier life may have used.
     fn set_back(&mut self, _: u64, out: &mut Out) {
+        self.with_gap.clear();
         self.abandon(out);
     }
 
@@ -47,7 +48,8 @@ impl Losses for Register {
     fn inherit(&mut self, page: &Page, out: &mut Out) {
         let Page::Held { rows, .. } = page else { return };
         for (name, held) in rows {
-            if self.is_credible(name, held.timestamp) {
+            // However far it is above this node's own: the page counts as answered, so a value left out would be lost.
+            if held.timestamp.counter <= MAX_COUNTER {
                 self.store(name.clone(), held.clone(), out);
             }
         }
@@ -93,7 +95,8 @@ mod tests {
 
     use super::*;
     use crate::protocol::quorum::Members;
-    use crate::protocol::register::{Answer, Message, Options};
+    use crate::protocol::register::memory::Held;
+    use crate::protocol::register::{Answer, MAX_LEAP, Message, Options, Timestamp};
     use crate::protocol::registry::memory::Memory as _;
     use crate::protocol::registry::{Message as Registry, Protocol, Registered, Start};
     use crate::protocol::types::{RequestId, Value};
@@ -113,12 +116,48 @@ mod tests {
         }
     }
 
+    fn first_of(nodes: u32) -> Register {
+        let members = Members::new((1..=nodes).map(id)).unwrap();
+        let start = Start { id: id(1), founders: &members, members: &members, recovery: &Default::default() };
+        Register::new(start, Options::default(), Memory::default(), Pcg64Mcg::seed_from_u64(1))
+    }
+
+    /// Found by reading: the value was left out, and the node then said that the register had none.
+    #[test]
+    fn a_node_that_recovers_takes_a_value_with_any_counter() {
+        for counter in [1, MAX_LEAP + 1, MAX_COUNTER] {
+            let held = Held { timestamp: Timestamp { counter, node: id(2) }, value: Value::new("v") };
+            let mut register = first_of(3);
+            register.inherit(&Page::Held { rows: vec![("r".into(), held.clone())], more: false }, &mut Out::default());
+            assert_eq!(register.memory.registers.get("r"), Some(&held));
+        }
+    }
+
+    /// Found by reading: with a gap for each write, 140,000 writes were more than another node would believe.
+    #[test]
+    fn each_loss_leaves_one_gap_in_each_register() {
+        let mut register = first_of(1);
+        let write = |register: &mut Register, name| {
+            let counter =
+                |register: &Register| register.memory.registers.get(name).map_or(0, |held| held.timestamp.counter);
+            let before = counter(register);
+            register.write(RequestId(1), name, Value::new("v"), 100, &mut Out::default());
+            counter(register) - before > 1
+        };
+        assert!(!write(&mut register, "a"));
+        for losses in 1..3 {
+            register.set_back(losses, &mut Out::default());
+            register.set_forgetful(false, losses);
+            assert_eq!(
+                ["a", "a", "b", "a", "b"].map(|name| write(&mut register, name)),
+                [true, false, true, false, false]
+            );
+        }
+    }
+
     #[test]
     fn a_value_is_unwritten_until_it_is_saved_here() {
-        let members = Members::new((1..=3).map(id)).unwrap();
-        let rng = Pcg64Mcg::seed_from_u64(1);
-        let start = Start { id: id(1), founders: &members, members: &members, recovery: &Default::default() };
-        let mut register = Register::new(start, Options::default(), Memory::default(), rng);
+        let mut register = first_of(3);
         let (mut kept, mut out) = (Memory::default(), Out::default());
         register.write(RequestId(1), "r", Value::new("<int>1</int>"), 100, &mut out);
         assert_eq!(known(&register, &kept), Failure::NoRoom, "no node has heard of the value");

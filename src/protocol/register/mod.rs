@@ -33,7 +33,8 @@
 //! - A node's timestamps only grow, even after a crash; it sends `Held` and `Stored` only after it has saved the value.
 //! - A timestamp belongs to one value: the writer saves it in its own copy before it sends it, and uses only counters
 //!   above that of its own copy.
-//! - A node accepts a timestamp at most [`MAX_LEAP`] above its own, so that no message can exhaust the counters.
+//! - A node accepts a timestamp at most [`MAX_LEAP`] above its own, so that no message can exhaust the counters. Only
+//!   a node that recovers takes any counter that it is told: it has lost its own.
 //!
 //! # What a failure means
 //!
@@ -159,14 +160,18 @@ pub struct Register {
     forgetful: bool,
     /// Whether the node has lost its memory before: see [`Register::next_counter`].
     renewed: bool,
+    /// The registers in which it has left a gap since it was started, or found out about a loss.
+    with_gap: BTreeSet<Arc<str>>,
     rng: Pcg64Mcg,
 }
 
 impl Register {
     /// The counter for a new value, above all that were found. A node that has lost its memory does not know which
-    /// counters it has used for values that reached too few nodes to be found; so it leaves a random gap.
-    fn next_counter(top: u64, gap: u64) -> u64 {
-        top.saturating_add(1 + gap)
+    /// counters it has used for values that reached too few nodes to be found; so it leaves a random gap. It leaves one, and
+    /// not one for each write: those would soon add up to more than [`MAX_LEAP`], and a node that was down could not follow.
+    fn next_counter(&mut self, name: &Arc<str>, top: u64) -> u64 {
+        let is_first = self.renewed && self.with_gap.insert(name.clone());
+        top.saturating_add(1 + if is_first { self.rng.random_range(0..1 << RENEWED_GAP_BITS) } else { 0 })
     }
 
     // Clients' calls.
@@ -288,9 +293,8 @@ impl Register {
     /// The read quorum has answered: determines the value to store, and the nodes that already have it. `false` if the
     /// call has ended.
     fn enter_store(&mut self, number: u64, highest: Option<Held>, holders: BTreeSet<NodeId>, out: &mut Out) -> bool {
-        let gap = if self.renewed { self.rng.random_range(0..1 << RENEWED_GAP_BITS) } else { 0 };
         let Some(call) = self.calls.get(&number) else { return false };
-        let (name, write) = (call.name.clone(), call.sizes.write);
+        let (name, write, is_read) = (call.name.clone(), call.sizes.write, matches!(call.wish, Wish::Read));
         let (held, mut stored) = match (&call.wish, highest) {
             (Wish::Read, None) => {
                 end(call.request, Ok(Done::Read(None)), out);
@@ -308,11 +312,11 @@ impl Register {
                     return false;
                 }
                 let value = value.clone();
-                let timestamp = Timestamp { counter: Self::next_counter(top, gap), node: self.id };
+                let timestamp = Timestamp { counter: self.next_counter(&name, top), node: self.id };
                 (Held { timestamp, value }, BTreeSet::new())
             }
         };
-        let is_enough = stored.len() >= write || (matches!(call.wish, Wish::Read) && mutant!(ReadsDoNotWriteBack));
+        let is_enough = stored.len() >= write || (is_read && mutant!(ReadsDoNotWriteBack));
         if !is_enough {
             // In this node's own copy first, so that the timestamp is never reused.
             self.store(name.clone(), held.clone(), out);
@@ -449,6 +453,7 @@ impl Protocol for Register {
             now_ticks: 0,
             forgetful: false,
             renewed: false,
+            with_gap: BTreeSet::new(),
             rng,
         }
     }

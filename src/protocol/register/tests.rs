@@ -19,8 +19,8 @@ fn timestamp(line: &str) -> Option<Timestamp> {
 /// Omits timing and randomness, for [`crate::sim::explore`].
 impl Hash for Register {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self { memory, calls, next_call, forgetful, renewed, .. } = self;
-        (memory, next_call, forgetful, renewed).hash(hasher);
+        let Self { memory, calls, next_call, forgetful, renewed, with_gap, .. } = self;
+        (memory, next_call, forgetful, renewed, with_gap).hash(hasher);
         calls.iter().for_each(|(number, call)| (number, &call.wish, &call.phase).hash(hasher));
     }
 }
