@@ -201,6 +201,7 @@ mutants! {
     FetchesByAddress: "asks a leader again only if it has its address", Scripts;
     // Calls and services.
     AnswersByAnyEntry: "answers a call by another entry that took its slot", LogSeeds;
+    EarlierEntryTakenBack: "says that a call did not happen whose entry another leader has cut off here", Scripts;
     ExposureForgotten: "says that a call did not happen which an earlier leader may have", Scripts;
     WithheldIsRefused: "says that what it applied did not happen, when the disk is full", Scripts;
     SentIsRefused: "says that what it sent did not happen, when the disk is full", LogSeeds;

@@ -68,6 +68,7 @@ const TABLES: &[(&str, fn())] = &[
         "an_earlier_leader",
         calls::what_an_earlier_leader_may_have_is_not_refused_for_certain_because_a_later_one_has_not,
     ),
+    ("a_leader_ends", calls::a_leader_that_ends_takes_back_only_what_it_has_kept_to_itself),
     ("handed_over_twice", forwarded::a_call_that_arrives_twice_becomes_one_entry),
     ("another_snapshot", log::a_snapshot_is_of_this_very_log_and_newer_than_the_last),
     ("a_new_leader", deadlines::a_new_leader_gives_every_session_its_full_time),

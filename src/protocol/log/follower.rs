@@ -65,6 +65,7 @@ impl Log {
                 if !mutant!(UnflushedKept) {
                     self.memory.entries.truncate(leading.flushed());
                 }
+                self.notices.push(Notice::Discarded { epoch: leading.epoch, after: self.memory.length() });
                 self.notices.extend(leading.reads().map(|read| Notice::Unreadable { read }));
                 if leading.newcomer.is_some() {
                     self.notices.push(Notice::NotJoined { why: None });

@@ -295,6 +295,13 @@ pub enum Notice {
     Established(Ballot),
     /// Another node has promised a higher epoch, or this node could not get its own.
     Deposed(Option<Ballot>),
+    /// This node leads no longer, and has discarded the entries that it had neither saved nor sent. No log will have them.
+    Discarded {
+        /// The epoch that it led.
+        epoch: Ballot,
+        /// The last slot that it has not discarded.
+        after: u64,
+    },
     /// The read with this number may be answered once all entries up to the slot are applied.
     Readable {
         /// The read.

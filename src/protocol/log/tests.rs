@@ -120,7 +120,7 @@ impl World {
                     assert!(slot >= read, "a read that began when {read} was committed is answered at {slot}");
                     self.readable += 1;
                 }
-                Notice::Deposed(_) | Notice::Unreadable { .. } => {}
+                Notice::Deposed(_) | Notice::Discarded { .. } | Notice::Unreadable { .. } => {}
                 Notice::Joined { .. } | Notice::NotJoined { .. } | Notice::Ready | Notice::Succeeds => {}
             }
         }

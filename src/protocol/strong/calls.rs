@@ -1,5 +1,6 @@
 //! Carries clients' calls from the node that took them to the leader's log, and the answers back.
 
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -502,9 +503,12 @@ impl Strong {
         }
     }
 
-    /// The log has discarded these slots, which never left this node.
-    pub(super) fn drop_slots_above(&mut self, length: u64, out: &mut Out) {
-        for (_, (_, origin)) in self.slots.split_off(&(length + 1)) {
+    /// The entries of this epoch after a slot never left this node, and are gone. Those of earlier epochs may be gone here,
+    /// too; but another node may have them, and choose them.
+    pub(super) fn drop_slots_above(&mut self, epoch: Ballot, after: u64, out: &mut Out) {
+        let is_gone = |_: &u64, (of, _): &mut (Ballot, Origin)| *of == epoch || mutant!(EarlierEntryTakenBack);
+        let gone: Vec<_> = self.slots.extract_if((Excluded(after), Unbounded), is_gone).collect();
+        for (_, (_, origin)) in gone {
             self.answer(origin, None, out);
         }
     }

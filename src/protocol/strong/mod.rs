@@ -352,9 +352,8 @@ impl Strong {
                 self.bully.established(epoch, out);
                 self.resubmit(out);
             }
+            LogNotice::Discarded { epoch, after } => self.drop_slots_above(epoch, after, out),
             LogNotice::Deposed(higher) => {
-                let lost = self.log.memory().length();
-                self.drop_slots_above(lost, out);
                 let seen = higher.or_else(|| self.log.memory().promised);
                 if let Some(epoch) = seen {
                     self.bully.deposed(epoch, out);

@@ -14,7 +14,7 @@
 //! After a failed save a command certainly has no effect if it never became an entry, or if its entry is neither on
 //! this node's disk nor on any other node. This does not apply if an earlier leader had the command.
 
-use super::calls::{Failure, Message, Origin};
+use super::calls::{Failure, Message};
 use super::{NodeId, Out, RequestId, Strong, done};
 use crate::protocol::ask::Done;
 use crate::protocol::service::reply::{Refusal, Reply};
@@ -99,15 +99,8 @@ impl Strong {
     pub(in crate::protocol) fn lose_room(&mut self, kept: u64, out: &mut Out) -> u64 {
         let handed = if mutant!(SentIsRefused) { 0 } else { self.log.handed_to_others() };
         let reached = kept.max(handed);
-        if let Some(never) = reached.checked_add(1) {
-            for (_, (_, origin)) in self.slots.split_off(&never) {
-                match origin {
-                    Origin::Local(request) => {
-                        self.calls.get_mut(&request).into_iter().for_each(|call| call.take_back())
-                    }
-                    Origin::Peer(node, id) => out.send(node, Message::Answer { id, reply: None }),
-                }
-            }
+        if let Some(epoch) = self.log.leads() {
+            self.drop_slots_above(epoch, reached, out);
         }
         let node = self.id;
         for (request, call) in std::mem::take(&mut self.calls) {

@@ -1,6 +1,8 @@
 //! What is answered for certain, and what is not.
 
 use super::*;
+use crate::protocol::strong::snapshots::tests::Alone;
+use crate::protocol::{Effect, Event};
 
 impl Strong {
     /// A call with a request id that these leaders have had one after the other; the last one still has it.
@@ -42,4 +44,33 @@ pub(crate) fn what_an_earlier_leader_may_have_is_not_refused_for_certain_because
     call.hand_to(epoch(4, 3));
     call.take_back();
     assert!(call.exposed);
+}
+
+/// Found by reading: another leader had cut this node's log short, and a call still waited for its slot. The next time that the
+/// node stopped leading, it took the call for one that had never left. So it refused the call for certain, or made it again,
+/// while another node chose its entry.
+#[test]
+pub(crate) fn a_leader_that_ends_takes_back_only_what_it_has_kept_to_itself() {
+    let (earlier, unsent) = (RequestId(7), RequestId(8));
+    for is_disk_full in [false, true] {
+        let (mut strong, mut out) = (Alone::new().strong, Out::default());
+        let (node, length) = (strong.id, strong.log.memory().length());
+        strong.wait_with(earlier, &[node]);
+        strong.slots.insert(length + 5, (epoch(0, 1), Origin::Local(earlier)));
+        strong.command(unsent, Vec::new(), false, 100, &mut out);
+        if !is_disk_full {
+            strong.log.resign();
+            strong.log.take_notices().into_iter().for_each(|notice| strong.on_log_notice(notice, &mut out));
+        }
+        // This ends both calls with what is known of them.
+        strong.lose_room(length, &mut out);
+        let ends = out.drain().filter_map(|effect| match effect {
+            Effect::Notify(Event::Done { request, done }) => Some((request, done.applied())),
+            _ => None,
+        });
+        assert_eq!(
+            ends.collect::<Vec<_>>(),
+            [(earlier, Err(Failure::Unknown)), (unsent, Err(Failure::NoRoom { node }))]
+        );
+    }
 }
