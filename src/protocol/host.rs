@@ -43,7 +43,7 @@ use super::log::members::Membership;
 use super::log::memory::Memory;
 use super::paxos::{self, Paxos};
 use super::quorum::Members;
-use super::recovery::memory::Part;
+use super::recovery::memory::{Part, Record as RecoveryRecord};
 use super::recovery::{Identity, Recovery};
 use super::registry::{self, Protocols, Registered, Start, Steps};
 use super::strong::{self, Strong};
@@ -369,7 +369,7 @@ impl Host {
         // Only memory knew how much of the log a repair must fetch, so the node asks again, as it does after a start. It has not
         // voted in this incarnation, and so needs no new one, for which there would be no room.
         if durable.has_forgotten_log() && !mutant!(FullDiskEndsRepair) {
-            durable.recovery.forgotten.insert(Part::Log);
+            durable.apply(&Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() }));
         }
         self.paxos.lose_room(out);
         let kept = durable.log.length();

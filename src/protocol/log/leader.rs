@@ -66,7 +66,7 @@ pub(super) struct Leading {
 /// The leader's view of one follower.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Follower {
-    /// The log that it described in its promise. That only tells where to begin sending.
+    /// The log that it described in its promise, perhaps without a vote. No entry is chosen or committed by it.
     holding: Holding,
     /// The last slot up to which its log equals the leader's; `None` until it is synchronised.
     matched: Option<u64>,
@@ -388,7 +388,9 @@ impl Log {
             let length = if node == self.id { Some(leading.durable) } else { leading.counted(node) };
             length >= Some(slot) || (author == Some(node) && !self.have_forgotten.contains(&node))
         };
-        (!before.members().iter().all(knows)).then_some((slot, before.members()))
+        // What was committed anywhere, both had. This commits nothing by itself: that still takes a majority in this epoch.
+        let was_chosen = leading.followers.values().any(|follower| follower.holding.committed >= slot);
+        (!was_chosen && !before.members().iter().all(knows)).then_some((slot, before.members()))
     }
 
     /// A new node that joins two members, and the last slot that it may be sent. The leader sends it the change that

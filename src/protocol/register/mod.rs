@@ -51,7 +51,8 @@
 //!   the lab accepts any size, and its reads can then be stale, which the lab is meant to show.
 //! - A node that has lost its memory and does not know it yet may violate all of this, like an acceptor of Paxos: see
 //!   [`super::recovery`]. It may have used counters that it cannot find again; a random gap makes it unlikely that it
-//!   reuses one.
+//!   reuses one: after n writes to a register the chance is about n in 16 million, if the lost value is on a node that was
+//!   in none of their quorums.
 
 mod call;
 mod losses;

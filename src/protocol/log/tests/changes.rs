@@ -405,10 +405,11 @@ pub(crate) fn a_third_member_counts_when_both_others_know_of_it() {
     assert!(one.committed() >= 2);
 }
 
-/// The leader added a third member to two, and crashed. It had saved the change before it sent it, so it counts.
+/// The leader added a third member to two, and crashed. It had saved the change before it sent it, so it counts. If it may have
+/// forgotten that, the two others go on only if one of them knows that the change is chosen.
 #[test]
 fn who_appended_a_change_of_two_members_knows_of_it() {
-    for has_forgotten in [false, true] {
+    for (has_forgotten, is_chosen) in [(false, false), (true, false), (true, true)] {
         let founding = Members::new([2, 3].map(node)).unwrap();
         let memory = Memory { proven: true, ..Memory::default() };
         let mut one = One { log: Log::new(node(1), founding, Options::default(), memory), said: Vec::new() };
@@ -421,10 +422,11 @@ fn who_appended_a_change_of_two_members_knows_of_it() {
             one.log.renewed(node(2));
         }
         one.step(Log::campaign);
-        one.promise(3, nothing(), None);
+        let whole = Holding { accepted: Some(epoch(1, 2)), length: 2, committed: 2 };
+        one.promise(3, if is_chosen { whole } else { nothing() }, is_chosen.then(|| members(&[1, 2, 3])));
         one.step(Log::on_tick);
         one.accepted(3);
-        assert_eq!(one.committed(), if has_forgotten { 1 } else { 3 });
+        assert_eq!(one.committed(), if has_forgotten && !is_chosen { 1 } else { 3 });
     }
 }
 
