@@ -212,8 +212,10 @@ impl OperationRow {
         };
         value.as_ref().map_or(Ok(()), |value| check_size(value, "nothing was written"))?;
         action.map(Operation::Write).ok_or_else(|| {
-            malformed("an operation is one of get, put with value and perhaps session or ttl_ms, delete, incr with by, append with line, \
-                 and post")
+            malformed(
+                "an operation is one of get, put with value and perhaps session or ttl_ms, delete, incr with by, \
+                 append with line, and post",
+            )
         })
     }
 }
