@@ -193,6 +193,8 @@ mutants! {
     LearnersVote: "counts what a learner has accepted", Scripts;
     AdmitsTooEarly: "makes a node a member before it has the log", Scripts;
     ReadsAfterTransfer: "reads without asking once it has handed the leader's place over", Scripts;
+    TransferOutlivesItsCall: "goes on asking for a transfer after the member has led", Scripts;
+    FollowsBelowItsLog: "follows the coordinator of an earlier epoch than its log has accepted", Scripts;
     LeadsTooEarly: "hands the leader's place over to a node that lacks entries", Scripts;
     AnyoneHandsOver: "takes the leader's place on the word of a node that does not lead", Scripts;
     StolenTokenHolds: "lets the token of a stolen lock write", Scripts;

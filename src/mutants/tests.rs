@@ -27,6 +27,7 @@ use crate::protocol::strong::calls::tests as calls;
 use crate::protocol::strong::deadlines::tests as deadlines;
 use crate::protocol::strong::forwarded::tests as forwarded;
 use crate::protocol::strong::room::tests as room;
+use crate::protocol::strong::transfer::tests as transfer;
 use crate::sim::{self, Protocol};
 
 /// Independent ranges of seeds, each of which must kill a mutant ...
@@ -84,6 +85,7 @@ const TABLES: &[(&str, fn())] = &[
     ("a_new_member", replicas::a_node_has_the_log_before_it_becomes_a_member),
     ("a_learner", replicas::a_learner_gets_the_log_and_no_majority_counts_it),
     ("a_successor", replicas::a_leader_hands_over_when_its_successor_has_everything),
+    ("transfers_in_a_row", transfer::transfers_in_a_row_take_one_epoch_each_and_the_last_one_stands),
     ("a_leaders_word", replicas::only_its_leader_tells_a_node_to_lead),
     ("a_stolen_lock", locks::a_stolen_lock_is_the_new_owners),
     ("a_writer", locks::a_writer_that_waits_is_before_later_readers),

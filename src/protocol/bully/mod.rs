@@ -58,7 +58,7 @@
 //! # Invariants
 //!
 //! A coordinator owns its epoch, and the log has reported it as promised. A node never follows itself, an epoch that
-//! was resigned, or a lower one than before. It asks for each victory only once. The tests assert that a core gets one
+//! was resigned, or a lower one than before or than its log's. It asks for each victory only once. The tests assert that a core gets one
 //! coordinator within a bound and keeps it, and that the messages of an election stay below c·n².
 //!
 //! # Caveats
@@ -415,7 +415,9 @@ impl Bully {
         let silence = self.options.silence_ticks;
         let vouched = |peer: &Peer| peer.vouched(self.now, silence).filter(|_| !mutant!(VouchesIgnored));
         let said = |peer: &Peer| [peer.claimed(self.now, silence), vouched(peer)];
-        let old = |epoch: &Ballot| Some(*epoch) < self.known && !mutant!(OldEpochBelieved);
+        // A majority has promised the epoch of this node's log, so no earlier one goes on, however fresh its last claim is.
+        let least = self.known.max(self.rank.epoch.filter(|_| !mutant!(FollowsBelowItsLog)));
+        let old = |epoch: &Ballot| Some(*epoch) < least && !mutant!(OldEpochBelieved);
         let believable = |epoch: &Ballot| !old(epoch) && !self.is_resigned(*epoch);
         self.peers.values().flat_map(said).flatten().filter(believable).max()
     }

@@ -35,7 +35,7 @@ pub mod room;
 pub mod snapshots;
 pub mod status;
 mod trace;
-mod transfer;
+pub(crate) mod transfer;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -221,6 +221,7 @@ impl Strong {
     pub fn flush(&mut self, out: &mut Out) {
         self.log.flush(out);
         self.settle(out);
+        self.end_transfer();
     }
 
     /// The transport reports that a peer's process has ended.
