@@ -70,7 +70,10 @@ fn under_load<T>(nodes: &Nodes, meanwhile: impl FnOnce(&AtomicU64) -> T) -> (T, 
         // The limit ends it, too, if what runs meanwhile fails.
         while !ends.load(Ordering::Relaxed) && written.len() < 20_000 {
             let key = format!("key {node} {}", written.len());
-            let wrote: Wrote = nodes.call(node, "kv.put", &(&key, "x".repeat(1000)));
+            // With a request id a write goes on to the next leader, should a busy machine elect one.
+            let request = Some(format!("writer-{node}/{}", written.len() + 1));
+            let options = WriteOptions { request, ..WriteOptions::default() };
+            let wrote: Wrote = nodes.call(node, "kv.put", &(&key, "x".repeat(1000), options));
             written.push((key, wrote.counter));
             count.fetch_add(1, Ordering::Relaxed);
         }

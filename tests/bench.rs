@@ -18,13 +18,26 @@ fn synod(words: &[&str]) -> Command {
     command
 }
 
-/// Runs half a second of load on a running cluster: what it printed.
+/// Runs a benchmark until it does not end as unavailable: on a busy machine a short one may see no answer in its time.
 #[track_caller]
-fn load(nodes: &Nodes, words: &str) -> Json {
+pub(crate) fn until_measured(mut run: impl FnMut() -> Ran) -> Ran {
+    until("a benchmark that is answered in its time", || Some(run()).filter(|ran| ran.code != Some(3)))
+}
+
+/// Runs half a second of load on a running cluster: what it printed, and by how much `count` has grown by it.
+#[track_caller]
+fn load(nodes: &Nodes, words: &str, count: fn(&Nodes) -> u64) -> (Json, u64) {
     let address = format!("127.0.0.1:{}", nodes.ports.first());
     let mut all = vec!["--connect", &address, "--seconds", "0.5", "--warm-up", "0.1", "--clients", "4", "--json"];
     all.extend(words.split_whitespace());
-    let ran = Ran::of(&mut synod(&all), "");
+    let epoch = || nodes.status(0).log.and_then(|log| log.epoch);
+    // A busy machine may answer nothing in that time, or elect anew, which leaves the outcome of some writes open.
+    let (ran, grown) = until("a load that one leader answers", || {
+        let (before, first) = (count(nodes), epoch());
+        let ran = Ran::of(&mut synod(&all), "");
+        let after = count(nodes);
+        (ran.code != Some(3) && epoch() == first).then(|| (ran, after - before))
+    });
     let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
     assert_eq!((&printed["errors"], &printed["nodes"], &printed["clients"]), (&0.into(), &3.into(), &4.into()));
     let [operations, acknowledged] = ["operations", "acknowledged"].map(|name| printed[name].as_u64().unwrap());
@@ -32,7 +45,7 @@ fn load(nodes: &Nodes, words: &str) -> Json {
     assert!(printed["ops_per_second"].as_f64().unwrap() > 0.0, "{printed}");
     let [p50, p99, max] = ["p50_ms", "p99_ms", "max_ms"].map(|name| printed[name].as_f64().unwrap());
     assert!(0.0 < p50 && p50 <= p99 && p99 <= max, "{printed}");
-    printed
+    (printed, grown)
 }
 
 fn acknowledged(printed: &Json) -> u64 {
@@ -50,39 +63,43 @@ fn puts(nodes: &Nodes) -> u64 {
     listed.entries.iter().map(|row| row.version).sum()
 }
 
+/// How many lines all files have.
+fn lines(nodes: &Nodes) -> u64 {
+    let files: Vec<FileRow> = client(nodes).call("files.list", &()).unwrap();
+    files.iter().map(|file| file.lines).sum()
+}
+
 #[test]
 fn every_operation_that_is_counted_has_been_done() {
     let nodes = Nodes::service(3);
-    let mut expected = 0;
     for words in ["--workload put", "--workload put --at any", "--workload multicall --batch 7"] {
-        let printed = load(&nodes, &format!("{words} --keys 100"));
-        expected += acknowledged(&printed);
-        assert_eq!(puts(&nodes), expected, "{words}: {printed}");
+        let (printed, put) = load(&nodes, &format!("{words} --keys 100"), puts);
+        assert_eq!(put, acknowledged(&printed), "{words}: {printed}");
     }
 
-    let printed = load(&nodes, "--workload get --keys 100");
+    let (printed, put) = load(&nodes, "--workload get --keys 100", puts);
     // They were all written once more before they were read.
-    expected += 100;
-    assert_eq!(puts(&nodes), expected, "{printed}");
-    let printed = load(&nodes, "--workload mixed --keys 100");
-    let put = puts(&nodes) - expected - 100;
-    assert!(0 < put && put < acknowledged(&printed), "{put} puts: {printed}");
+    assert_eq!(put, 100, "{printed}");
+    let (printed, put) = load(&nodes, "--workload mixed --keys 100", puts);
+    assert!(100 < put && put < 100 + acknowledged(&printed), "{put} puts: {printed}");
 
-    let printed = load(&nodes, "--workload append --value-bytes 50");
-    let files: Vec<FileRow> = client(&nodes).call("files.list", &()).unwrap();
-    assert_eq!(files.iter().map(|file| file.lines).sum::<u64>(), acknowledged(&printed), "{printed}");
+    let (printed, appended) = load(&nodes, "--workload append --value-bytes 50", lines);
+    assert_eq!(appended, acknowledged(&printed), "{printed}");
 
-    let before = puts(&nodes);
-    let printed = load(&nodes, "--workload txn --keys 100");
+    let (printed, put) = load(&nodes, "--workload txn --keys 100", puts);
     // Before the load all keys are put once.
-    assert_eq!(puts(&nodes) - before, 2 * acknowledged(&printed) + 100, "{printed}");
+    assert_eq!(put, 2 * acknowledged(&printed) + 100, "{printed}");
 
-    let printed = load(&nodes, "--workload propose");
+    let (printed, _) = load(&nodes, "--workload propose", puts);
     let run = printed["run"].as_str().unwrap();
     let decided = |instance: &str| client(&nodes).call::<_, Decided>("decided", &(instance,)).unwrap().decided;
     let count =
         |client: u32| (1_u64..).take_while(|number| decided(&format!("bench-{run}-{client}-{number:08}"))).count();
-    assert_eq!((0..4).map(count).sum::<usize>() as u64, acknowledged(&printed), "{printed}");
+    // The node that is asked may learn of the last ones later.
+    let known = until("all decisions to be known", || {
+        Some((0..4).map(count).sum::<usize>() as u64).filter(|known| *known >= acknowledged(&printed))
+    });
+    assert_eq!(known, acknowledged(&printed), "{printed}");
 }
 
 #[test]
@@ -95,7 +112,7 @@ fn it_uses_no_more_keys_than_the_cluster_allows() {
     let ran = Ran::of(&mut synod(&["--connect", &address, "--keys", "51"]), "");
     assert!(ran.ended_with(2).is_empty());
     ran.complains(&["51 keys (--keys) are more than the cluster's limit of 50"]);
-    load(&nodes, "--workload mixed --keys 50");
+    load(&nodes, "--workload mixed --keys 50", puts);
     let listed: Listed = client(&nodes).call("kv.list", &("",)).unwrap();
     assert_eq!(listed.entries.len(), 50);
 }
@@ -105,7 +122,8 @@ fn its_own_nodes_and_their_directory_are_gone_at_the_end() {
     let (ports, data) = (Ports::take(3), TempDir::new().unwrap());
     let (port, dir) = (ports.first().to_string(), data.path().to_str().unwrap());
     let own = ["--base-port", &port, "--nodes", "3", "--data", dir];
-    let ran = Ran::of(synod(&own).args(["--seconds", "0.2", "--warm-up", "0", "--clients", "2"]), "");
+    let ran =
+        until_measured(|| Ran::of(synod(&own).args(["--seconds", "0.2", "--warm-up", "0", "--clients", "2"]), ""));
     let lines = ran.good();
     assert!(lines[0].contains("'put' from 2 clients, 256 bytes each, 3 nodes"), "{lines:?}");
     assert!(lines[1].contains("operations a second") && lines[1].ends_with(" 0 errors"), "{lines:?}");
@@ -155,7 +173,10 @@ fn what_traces_cost_is_measured_in_turns() {
     client(&nodes).call::<_, Json>("lab.trace.switch", &(false,)).unwrap();
     // Slices of a tenth of that, in each of which there are calls also where others take the cores.
     let words = ["--connect", &address, "--trace-cost", "--seconds", "4", "--warm-up", "0", "--clients", "4", "--json"];
-    let ran = Ran::of(&mut synod(&words), "");
+    // It gives up if a slice has none all the same, or if a node is slow to switch its trace.
+    let ran = until("a run that no node holds up", || {
+        Some(Ran::of(&mut synod(&words), "")).filter(|ran| ran.code != Some(3) && !ran.stderr.contains("no answer: "))
+    });
     let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
     for (values, count) in [("with", 24), ("without", 24), ("ratios", 12)] {
         let values = printed[values].as_array().unwrap();

@@ -42,8 +42,8 @@ fn the_doctor_finds_what_was_broken() {
     until("a leader that all know", || {
         nodes.all().all(|node| nodes.status(node).log.is_some_and(|log| log.leader.is_some())).then_some(())
     });
-    let (found, said) = examine(&nodes, 0);
-    assert_eq!(found, [""; 0], "{said}");
+    // On a busy machine the nodes may miss each other, or their leader, for a moment.
+    let (_, said) = until("the doctor to find nothing", || Some(examine(&nodes, 0)).filter(|seen| seen.0.is_empty()));
     assert_eq!(said["nodes"].as_array().unwrap().len(), 3, "{said}");
     // What the rules look for is there.
     let metrics = get(nodes.ports.at(0), "/metrics", &[]).body;

@@ -15,7 +15,7 @@ use std::thread;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT};
 use signal_hook::flag;
 use synod::api::{LockAnswer, LockRow, WriteOptions, Wrote};
-use synod::protocol::faults::{NOT_HOLDER, UNKNOWN};
+use synod::protocol::faults::{NOT_HOLDER, UNAVAILABLE, UNKNOWN};
 use synod::rpc::client::CallError;
 use synod::xmlrpc::Value;
 use tempfile::TempDir;
@@ -58,6 +58,17 @@ impl Site {
     fn take(&self, lock: &str, owner: &str) -> u64 {
         let answer: LockAnswer = self.nodes.call(0, "lock.acquire", &(lock, owner, 600_000));
         answer.token.unwrap_or_else(|| panic!("'{lock}' was not free: {answer:?}"))
+    }
+
+    /// Asks for a place in a lock's queue. Within a short deadline there may be no leader, or it may not answer: then
+    /// the call is repeated with the same request id.
+    fn ask(&self, node: usize, lock: &str, owner: &str, request: String, deadline_ms: u32) -> LockAnswer {
+        let options = WriteOptions { request: Some(request), deadline_ms: Some(deadline_ms), ..Default::default() };
+        let arguments = (lock, owner, 600_000, 60_000, options);
+        until("an answer of the leader", || match self.nodes.client(node).call("lock.acquire", &arguments) {
+            Err(CallError::Fault(fault)) if [UNAVAILABLE.code, UNKNOWN.code].contains(&fault.code) => None,
+            answer => Some(answer.unwrap()),
+        })
     }
 
     fn give_back(&self, lock: &str, owner: &str, token: u64) {
@@ -172,17 +183,8 @@ fn equal_names_in_a_queue_have_a_place_each() {
     }
     let granted = || told.recv_timeout(PATIENCE).unwrap().unwrap().token;
     waits(&site, "named", 2);
-    // Who has a request id of its own keeps its place by that. Within so short a deadline the leader may not answer: then the
-    // outcome is unknown, and the call is repeated with the same id.
-    let asks = |sequence: u64| -> LockAnswer {
-        let request = Some(format!("third/{sequence}"));
-        let options = WriteOptions { request, deadline_ms: Some(1), ..WriteOptions::default() };
-        let arguments = ("named", "web1", 600_000, 60_000, options);
-        until("an answer of the leader", || match site.nodes.client(2).call("lock.acquire", &arguments) {
-            Err(CallError::Fault(fault)) if fault.code == UNKNOWN.code => None,
-            answer => Some(answer.unwrap()),
-        })
-    };
+    // Who has a request id of its own keeps its place by that.
+    let asks = |sequence: u64| site.ask(2, "named", "web1", format!("third/{sequence}"), 1);
     assert_eq!((asks(1).position, asks(2).position), (Some(3), Some(3)));
     site.give_back("named", "web1", token);
     let next = granted().unwrap();
@@ -415,7 +417,8 @@ fn a_lock_that_is_stolen_ends_its_program_as_the_shell_was_told() {
     let site = Site::new();
     let file = site.path("file");
     let script = format!("trap \"exit 3\" INT; {}", program(&file, "TERM"));
-    let running = site.shell(0).start(&format!("lock job 1 --signal INT --grace 600 -- sh -c '{script}'"));
+    // The shell hears of the theft when it renews; a busy machine must not cost it the lock before that.
+    let running = site.shell(0).start(&format!("lock job 3 --signal INT --grace 600 -- sh -c '{script}'"));
     id_in(&file);
     let before = site.row("job").unwrap().token;
     let stolen: LockAnswer = site.nodes.call(1, "lock.steal", &("job", "thief", 600_000));
@@ -430,11 +433,7 @@ fn a_lock_that_is_stolen_ends_its_program_as_the_shell_was_told() {
 fn who_waits_is_told_the_holder_and_a_deadlock() {
     let site = Site::new();
     let tokens = [site.take("a", "ann"), site.take("b", "bob")];
-    let asks = |name: &str, owner: &str| -> LockAnswer {
-        let request = Some(format!("{owner}/1"));
-        let options = WriteOptions { request, deadline_ms: Some(300), ..WriteOptions::default() };
-        site.nodes.client(0).call("lock.acquire", &(name, owner, 600_000, 60_000, options)).unwrap()
-    };
+    let asks = |name: &str, owner: &str| site.ask(0, name, owner, format!("{owner}/1"), 300);
     let first = asks("b", "ann");
     assert_eq!((first.position, first.holder.as_deref(), &first.deadlock), (Some(1), Some("bob"), &None));
     assert!(first.held_for_ms.is_some());

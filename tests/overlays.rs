@@ -143,7 +143,9 @@ fn flooding_finds_what_is_up_and_the_index_what_it_knows() {
     for overlay in ["flood", "index"] {
         set(&nodes, 2, overlay, "song", "tune").unwrap();
         everyone_finds(&nodes, &all, overlay, "song", "tune");
-        let route = get(&nodes, 4, overlay, "song").unwrap().hops;
+        // A flood waits only so long for answers.
+        let route =
+            until("a route", || get(&nodes, 4, overlay, "song").ok().filter(|got| got.found == Some(true))).hops;
         assert_eq!(*route.last().unwrap(), id(&nodes, 2), "{overlay}: the holder ends the route");
     }
     assert_eq!(get(&nodes, 4, "index", "song").unwrap().hops, [4, 0, 2].map(|node| id(&nodes, node)));

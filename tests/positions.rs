@@ -1,11 +1,12 @@
 //! Positions of another history: from before a restart, from another cluster, or from after what a backup holds. Whoever
 //! goes on from one is told, and not left to miss events in silence.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use serde::Serialize;
 use synod::api::{BoardStatus, Changes as Seen, EntryRow};
-use synod::api::{History, Watched, Wrote};
+use synod::api::{History, Watched, WriteOptions, Wrote};
 use synod::protocol::faults::{FORGOTTEN, OTHER_HISTORY};
 use synod::rpc::client::CallError;
 use synod::xmlrpc::Fault;
@@ -14,8 +15,14 @@ use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Place, Shell};
 use crate::support::{until, until_so};
 
+/// With request ids, so that a write goes on to the next leader, should a busy machine elect one.
 fn put(nodes: &Nodes, times: usize) -> u64 {
-    (0..times).map(|_| nodes.call::<Wrote>(0, "kv.put", &("k", "v")).counter).max().unwrap()
+    static SEQUENCE: AtomicU64 = AtomicU64::new(1);
+    let once = |_| {
+        let request = Some(format!("writer/{}", SEQUENCE.fetch_add(1, Ordering::Relaxed)));
+        nodes.call::<Wrote>(0, "kv.put", &("k", "v", WriteOptions { request, ..WriteOptions::default() })).counter
+    };
+    (0..times).map(once).max().unwrap()
 }
 
 fn keys(nodes: &Nodes, node: usize, since: impl Serialize, ms: u32) -> Result<Watched, CallError> {

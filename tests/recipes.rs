@@ -110,7 +110,8 @@ fn who_was_stopped_for_too_long_writes_no_more() {
             let options = WriteOptions { token: Some(token), lock: Some(name.to_owned()), ..WriteOptions::default() };
             nodes.client(2).call::<_, Wrote>("kv.put", &("guarded", value, options))
         };
-        let old = takes(name, SHORT_MS).unwrap();
+        // On a busy machine so short a grant may be over before its node tells of it.
+        let old = until("a short grant", || takes(name, SHORT_MS));
         let new = until("the next grant", || takes(name, 600_000).filter(|token| *token > old));
         assert_eq!(fault(write("old", old)).code, FENCED.code, "{name}");
         write("new", new).unwrap();

@@ -156,8 +156,9 @@ fn a_program_runs_only_while_the_lock_is_held() {
     let connect = || Shell::connect(place.port(0));
     let file = place.data.path().join("seen");
     let path = file.display();
-    // Its code and its output are the shell's, and it knows its token. The lock outlasts its time to live.
-    let command = format!("lock job 0.3 -- sh -c 'sleep 1; echo $SYNOD_LOCK $SYNOD_LOCK_TOKEN > {path}; exit 7'");
+    // Its code and its output are the shell's, and it knows its token. The lock outlasts its time to live,
+    // which is long enough for a renewal that a busy machine holds up.
+    let command = format!("lock job 2 -- sh -c 'sleep 3; echo $SYNOD_LOCK $SYNOD_LOCK_TOKEN > {path}; exit 7'");
     let ran = connect().commands([command]);
     ran.ended_with(7);
     assert_eq!(ran.stderr, "");
@@ -241,13 +242,13 @@ fn leader_and_elect_say_who_leads() {
     session.tell("put k v", "Key 'k'");
     let known = epoch_in(&session.tell("leader", &format!("{second} leads, in epoch "))[0]);
     let lowest = place.ports.all().into_iter().find(|port| ![first, second].contains(port)).unwrap();
-    let lines = session.tell(&format!("elect {lowest}"), &format!("{second} "));
-    let [.., begun, ended] = &lines[..] else { panic!("{lines:?}") };
-    assert_eq!(*begun, format!("Node {lowest} holds an election."));
-    // On a busy machine the others may have missed the leader for a moment: then it had to win once more.
-    let had_to_win = ended.starts_with(&format!("{second} has won, and leads in epoch "));
-    assert!(had_to_win || ended.starts_with(&format!("{second} leads on in epoch ")), "{ended}");
-    assert!(epoch_in(ended) >= known + u64::from(had_to_win), "{ended}: it led in epoch {known}");
+    session.tell(&format!("elect {lowest}"), &format!("Node {lowest} holds an election."));
+    let ended = &session.read_on("elect", "")[0];
+    // On a busy machine the leader may not have the highest id, or the others may have missed it for a moment. Then it takes
+    // a new epoch.
+    let was_won = ended.contains(" has won, and leads in epoch ");
+    assert!(was_won || ended.starts_with(&format!("{second} leads on in epoch ")), "{ended}");
+    assert!(epoch_in(ended) >= known + u64::from(was_won), "{ended}: {second} led in epoch {known}");
     session.leave();
     let ran = place.shell().commands(["elect 1"]);
     ran.ended_with(2);

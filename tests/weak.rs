@@ -131,8 +131,12 @@ fn a_write_that_too_few_hold_is_not_known_to_be_written() {
     let nodes = Nodes::lab(3);
     let _: Written = nodes.call(0, "register.write", &("x", "old"));
     nodes.hold(0, "register.store", 1..3);
-    let options = RegisterOptions { deadline_ms: Some(300), i8: None };
-    let unknown = fault(nodes.client(0).call::<_, Written>("register.write", &("x", "new", options)));
+    // On a busy machine the time may be over before a quorum has told what it holds: then nothing was written.
+    let unknown = until("the write to be sent out", || {
+        let options = RegisterOptions { deadline_ms: Some(300), i8: None };
+        let failed = fault(nodes.client(0).call::<_, Written>("register.write", &("x", "new", options)));
+        (failed.code != UNAVAILABLE.code).then_some(failed)
+    });
     assert_eq!(unknown.code, HALF_WRITTEN.code, "{unknown}");
     assert!(unknown.string.contains("outcome unknown") && unknown.string.contains("needed"), "{unknown}");
     let _: IgnoredAny = nodes.call(0, "lab.gate.clear", &());

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod::api::{FaultRow, Proposed, Status, Version, Whose};
+use synod::api::{FaultRow, ProposeOptions, Proposed, Status, Version, Whose};
 use synod::protocol::faults::{BAD_OPTION, FAULTS, IGNORED, NOT_A_LAB, TOO_LARGE};
 use synod::protocol::values::shown;
 use synod::rpc::client::CallError;
@@ -58,7 +58,9 @@ fn values_keep_their_types() {
     ];
     for (at, value) in values.into_iter().enumerate() {
         let instance = format!("type {at}");
-        let proposed: Struct = nodes.call(at % 3, "propose", &(&value, &*instance));
+        // A slow disk must not end the first ballot.
+        let options = ProposeOptions { ballot_ms: Some(5000), ..ProposeOptions::default() };
+        let proposed: Struct = nodes.call(at % 3, "propose", &(&value, &*instance, options));
         assert_eq!(proposed["value"], value);
         assert_eq!(proposed["instance"], Value::from(&*instance));
         assert_eq!(proposed["outcome"], "yours".into());

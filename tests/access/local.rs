@@ -11,6 +11,7 @@ use std::process::Command;
 use synod::rpc::access::basic;
 
 use super::Keys;
+use crate::bench::until_measured;
 use crate::support::http::post;
 use crate::support::nodes::{Nodes, SYNOD};
 use crate::support::process::Ran;
@@ -109,7 +110,8 @@ fn each_command_takes_the_socket_as_an_address() {
     assert!(root.stdout.contains("closed"), "a wrong secret opens no other node: {}", root.stdout);
     let file = keys.path("backup");
     run(&["backup", file.to_str().unwrap()]).good();
-    run(&["bench", "--connect", &address, "--clients", "2", "--seconds", "0.3", "--warm-up", "0"]).ended_with(0);
+    let load = ["bench", "--connect", &address, "--clients", "2", "--seconds", "0.3", "--warm-up", "0"];
+    until_measured(|| run(&load)).ended_with(0);
     // Nothing is sent to a socket that is not there.
     let missing = run(&["-c", "put a 2", "--connect", "unix:/nowhere/synod.sock"]);
     missing.ended_with(3);

@@ -51,7 +51,8 @@ describe('the boards', () => {
       // The best of some: this machine may be busy with other things.
       assert.ok(Math.min(...times) < 1000, `${times} ms`);
       await post(here, 'hello 4').getByText('everywhere').waitFor();
-      assert.equal(await here.locator('#said').textContent(), 'Posted, with id 5.');
+      // The news of a post may come before the answer to it.
+      await until('the answer', async () => (await here.locator('#said').textContent()) === 'Posted, with id 5.');
     }));
   });
 
@@ -589,7 +590,11 @@ describe('for everybody', () => {
 
 describe('operations', () => {
   check('a real parser reads the metrics', async () => {
-    const text = await (await fetch(cluster.url(0, '/metrics'))).text();
+    // A stall may just have brought an election.
+    const text = await until('metrics with a leader', async () => {
+      const scraped = await (await fetch(cluster.url(0, '/metrics'))).text();
+      return /^synod_server_has_leader 1$/m.test(scraped) && scraped;
+    });
     const program = `
 import sys
 from prometheus_client.parser import text_string_to_metric_families

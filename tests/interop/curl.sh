@@ -95,11 +95,14 @@ array() {
   printf '</data></array>'
 }
 
+# A ballot that outlasts any stall: a second one would show in the answer, and at a gate.
+one_ballot=$(struct ballot_ms "$(i 60000)")
+
 # --- values: as they are sent, and as they come back ---
 number=0
 value() {
   sent=$1 wanted=${2-$1} number=$((number + 1))
-  call propose "$sent" "$(s "curl $number")"
+  call propose "$sent" "$(s "curl $number")" "$one_ballot"
   has "$result" "<name>value</name><value>$wanted</value>" "$sent"
   has "$result" "<name>outcome</name><value><string>yours</string></value>" "$sent"
   tries=0
@@ -177,7 +180,7 @@ echo 'learn'
 kind=$(s prepare) other=$(i "$third")
 gives "$(array)" lab.gate.list
 gives "$(struct held "$(i 0)")" lab.gate.hold "$kind" "$other"
-call propose "$(s 'past the gate')" "$(s 'curl gate')"
+call propose "$(s 'past the gate')" "$(s 'curl gate')" "$one_ballot"
 has "$result" '<name>outcome</name><value><string>yours</string></value>' gate
 gives "$(struct held "$(i 1)")" lab.gate.wait "$kind" "$other" "$(i 1)" "$(i 30000)"
 gives "$(array "$(struct method "$kind" to "$other" held "$(i 1)")")" lab.gate.list

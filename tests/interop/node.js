@@ -60,6 +60,9 @@ async function until(what, look) {
   return assert.fail(`waited in vain for ${what}`);
 }
 
+// A ballot that outlasts any stall: a second one would show in the answer, and at a gate.
+const ONE_BALLOT = { ballot_ms: 60_000 };
+
 async function values() {
   let values = [0, 5, -1, 2 ** 31 - 1, -(2 ** 31), true, false, 0.5, -0.25, "", " ", "5", "<&>\"']]>", "a\tb\nc"];
   values = values.concat(["Grüße 😀", "x".repeat(10_000), new Date(2026, 10, 20, 9, 44, 0)]);
@@ -67,7 +70,7 @@ async function values() {
   values.push([], [[]], [1, "two", [3.5, true]], {}, { a: 1, Ü: { b: [{ c: Buffer.from([0]) }] } });
   for (const [at, value] of values.entries()) {
     const instance = `node ${at}`;
-    const { message, ...answer } = await call("propose", value, instance);
+    const { message, ...answer } = await call("propose", value, instance, ONE_BALLOT);
     assert.match(message, /^Value '[^]*' has been updated and committed\.$/);
     same(answer, { instance, value, outcome: "yours", ballot: `1.${PORTS[0]}`, attempts: 1 });
     for (const node of [1, 2]) {
@@ -127,7 +130,7 @@ async function gates() {
   const other = PORTS[2];
   same(await call("lab.gate.list"), []);
   same(await call("lab.gate.hold", "prepare", other), { held: 0 });
-  same((await call("propose", "past the gate", "node gate")).outcome, "yours");
+  same((await call("propose", "past the gate", "node gate", ONE_BALLOT)).outcome, "yours");
   same(await call("lab.gate.wait", "prepare", other, 1, 30_000), { held: 1 });
   same(await call("lab.gate.list"), [{ method: "prepare", to: other, held: 1 }]);
   same(await call("lab.gate.release", "prepare", other, 1), { released: 1 });

@@ -87,6 +87,9 @@ sub until_so {
     die "waited in vain for $what\n";
 }
 
+# A ballot that outlasts any stall: a second one would show in the answer, and at a gate.
+sub one_ballot { return record(ballot_ms => int_(60000)) }
+
 sub values_ {
     my @values = (
         int_(0), int_(5), int_(-1), int_(2147483647), int_(-2147483648), i8('2147483648'), i8('-9223372036854775808'),
@@ -98,7 +101,7 @@ sub values_ {
     );
     for my $at (0 .. $#values) {
         my ($value, $instance) = ($values[$at], "perl $at");
-        my $answer = call('propose', $value, text($instance));
+        my $answer = call('propose', $value, text($instance), one_ballot());
         die shown($answer) . "\n" if $answer->is_fault;
         my $message = (delete $answer->{message})->value;
         die "$message\n" unless $message =~ /^Value '.*' has been updated and committed\.$/s;
@@ -158,7 +161,7 @@ sub gates {
     my $gate     = sub { record(method => $prepare, to => $other, held => int_(shift)) };
     same(call('lab.gate.list'), array());
     same(call('lab.gate.hold', $prepare, $other), $held->(0));
-    same(call('propose', text('past the gate'), text('perl gate'))->{outcome}, text('yours'));
+    same(call('propose', text('past the gate'), text('perl gate'), one_ballot())->{outcome}, text('yours'));
     same(call('lab.gate.wait', $prepare, $other, int_(1), int_(30000)), $held->(1));
     same(call('lab.gate.list'), array($gate->(1)));
     same(call('lab.gate.release', $prepare, $other, int_(1)), $released->(1));

@@ -103,6 +103,9 @@ function typed(string $value, string $type)
     return $value;
 }
 
+// A ballot that outlasts any stall: a second one would show in the answer, and at a gate.
+const ONE_BALLOT = ['ballot_ms' => 60000];
+
 $parts = [];
 
 $parts[] = function () use ($ports): string {
@@ -111,7 +114,7 @@ $parts[] = function () use ($ports): string {
     $values = [...$values, [], [[]], [1, 'two', [3.5, true]], ['a' => 1, 'Ü' => ['b' => [['c' => 'd']]]]];
     foreach ($values as $at => $value) {
         $instance = "php $at";
-        $answer = call('propose', $value, $instance);
+        $answer = call('propose', $value, $instance, ONE_BALLOT);
         $message = $answer['message'] ?? shown($answer);
         if (!preg_match("/^Value '.*' has been updated and committed\\.$/s", $message)) {
             throw new RuntimeException($message);
@@ -163,7 +166,7 @@ $parts[] = function () use ($ports): string {
     $other = $ports[2];
     same(call('lab.gate.list'), []);
     same(call('lab.gate.hold', 'prepare', $other), ['held' => 0]);
-    same(call('propose', 'past the gate', 'php gate')['outcome'], 'yours');
+    same(call('propose', 'past the gate', 'php gate', ONE_BALLOT)['outcome'], 'yours');
     same(call('lab.gate.wait', 'prepare', $other, 1, 30000), ['held' => 1]);
     same(call('lab.gate.list'), [['method' => 'prepare', 'to' => $other, 'held' => 1]]);
     same(call('lab.gate.release', 'prepare', $other, 1), ['released' => 1]);

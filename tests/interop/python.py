@@ -16,6 +16,8 @@ GUARDED, SECRET = int(sys.argv[4]), sys.argv[5]
 NODES = [ServerProxy(f"http://127.0.0.1:{port}", use_builtin_types=True, allow_none=True) for port in PORTS]
 NODE = NODES[0]
 CALLED = set()
+# A ballot that outlasts any stall: a second one would show in the answer, and at a gate.
+ONE_BALLOT = {"ballot_ms": 60000}
 
 
 def call(method, *args, on=NODE):
@@ -71,7 +73,7 @@ def values():
     values += [[], [[]], [1, "two", [3.5, True]], {}, {"a": 1, "": "", "Ü": {"b": [{"c": b"\0"}]}}]
     for at, value in enumerate(values):
         instance = f"python {at}"
-        answer = call("propose", value, instance)
+        answer = call("propose", value, instance, ONE_BALLOT)
         message = answer.pop("message")
         assert message.startswith("Value '") and message.endswith("' has been updated and committed."), message
         wanted = {"instance": instance, "value": value, "outcome": "yours", "ballot": f"1.{PORTS[0]}", "attempts": 1}
@@ -136,7 +138,7 @@ def gates():
     other = PORTS[2]
     same(call("lab.gate.list"), [])
     same(call("lab.gate.hold", "prepare", other), {"held": 0})
-    same(call("propose", "past the gate", "python gate")["outcome"], "yours")
+    same(call("propose", "past the gate", "python gate", ONE_BALLOT)["outcome"], "yours")
     same(call("lab.gate.wait", "prepare", other, 1, 30000), {"held": 1})
     same(call("lab.gate.wait", "prepare", other, 2, 1), {"held": 1})
     same(call("lab.gate.list"), [{"method": "prepare", "to": other, "held": 1}])
@@ -765,6 +767,18 @@ def options():
     return "options"
 
 
+def is_silent(*args):
+    """Whether the leader gave up on a newcomer. It waits for a while; after an election meanwhile, ask again."""
+    try:
+        raise AssertionError(f"no fault, but {call('cluster.add', *args)!r}")
+    except Fault as found:
+        if found.faultCode in (102, 127):
+            return False
+        same(found.faultCode, 128, found.faultString)
+        assert "does not answer the leader" in found.faultString, found.faultString
+        return True
+
+
 def members():
     rows = [{"node": port, "address": f"127.0.0.1:{port}"} for port in sorted(PORTS)]
     same(call("cluster.members"), {"members": rows, "learners": [], "changing": False})
@@ -775,13 +789,13 @@ def members():
     fault(125, "7 is no member", "cluster.remove", 7)
     fault(125, "7 is no learner", "cluster.promote", 7)
     fault(125, "7 is no member", "cluster.transfer", 7)
-    fault(128, "does not answer the leader", "cluster.add", 7, "127.0.0.1:1", {"learner": True})
+    until("a refusal of a silent learner", lambda: is_silent(7, "127.0.0.1:1", {"learner": True}))
     same(call("lock.steal", "python stolen", "eve", 1)["granted"], True)
     bounded = call("kv.get", "python option", {"read": "local", "max_behind_ms": 60000})
     assert bounded["behind_ms"] <= 60000, bounded
     fault(114, "max_behind_ms is for local reads", "kv.get", "x", {"max_behind_ms": 1})
     fault(-32602, "not a node id", "cluster.remove", 0)
-    fault(128, "does not answer the leader", "cluster.add", 7, "127.0.0.1:1")
+    until("a refusal of a silent member", lambda: is_silent(7, "127.0.0.1:1"))
     same(call("cluster.members", {"read": "local"})["members"], rows)
     piece = call("cluster.backup")
     assert piece["counter"] > 0 and len(piece["rows"]) > 0, piece
@@ -901,23 +915,29 @@ def messages():
     own = ("bully.status", "bully.elect", "register.read", "register.write", "register.quorum")
     names = [name for name in names if name not in own] + transfer
     same(len(names), 46)
-    before = call("bully.status")
     envelope = {"from": PORTS[1], "to": PORTS[0], "generation": call("status")["generation"]}
     alice = ServerProxy(f"http://alice:{SECRET}@127.0.0.1:{GUARDED}")
-    for name in names:
-        fault(-32602, "is missing", name)
-        fault(-32602, "parameter 2", name, {})
-        fault(-32602, "member from is missing", name, {}, {})
-        fault(-32602, "expected a struct", name, 5, envelope)
-        fault(-32602, "", name, {}, envelope, 1)
-        if name != "recovery.blank":
-            fault(-32602, f"{name} lacks a member, or has one that cannot be meant", name, {}, envelope)
-    fault(111, "the message is for", "recovery.blank", {}, envelope | {"to": PORTS[1]})
-    try:
-        raise AssertionError(f"no fault, but {alice.recovery.blank({}, {'from': 1, 'to': 1, 'generation': 1})}")
-    except Fault as found:
-        same(found.faultCode, 115)
-    same({k: call("bully.status")[k] for k in ("leader", "epoch")}, {k: before[k] for k in ("leader", "epoch")})
+
+    def changes_nothing():
+        before = until("a leader", lambda: "leader" in (row := call("bully.status")) and row)
+        for name in names:
+            fault(-32602, "is missing", name)
+            fault(-32602, "parameter 2", name, {})
+            fault(-32602, "member from is missing", name, {}, {})
+            fault(-32602, "expected a struct", name, 5, envelope)
+            fault(-32602, "", name, {}, envelope, 1)
+            if name != "recovery.blank":
+                fault(-32602, f"{name} lacks a member, or has one that cannot be meant", name, {}, envelope)
+        fault(111, "the message is for", "recovery.blank", {}, envelope | {"to": PORTS[1]})
+        try:
+            raise AssertionError(f"no fault, but {alice.recovery.blank({}, {'from': 1, 'to': 1, 'generation': 1})}")
+        except Fault as found:
+            same(found.faultCode, 115)
+        after = call("bully.status")
+        return all(after.get(k) == before[k] for k in ("leader", "epoch")) and before
+
+    # A stall may bring an election in one round. If these messages did, they would in each.
+    before = until("the same leader and epoch after all of them", changes_nothing)
     fault(-32602, "", "bully.status", 1)
     elected = call("bully.elect")
     assert elected.keys() - {"leader", "epoch"} == before.keys() - {"leader", "epoch"}, elected

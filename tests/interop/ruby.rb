@@ -66,6 +66,9 @@ end
 # What the library gives for <base64>: a string of bytes. So what is sent and what comes differ in class.
 def sent(bytes) = Base64Value.new(bytes)
 
+# A ballot that outlasts any stall: a second one would show in the answer, and at a gate.
+ONE_BALLOT = { "ballot_ms" => 60_000 }
+
 def values
   values = [0, 5, -1, 2**31 - 1, -(2**31), true, false, 0.5, -0.25]
   values += ["", " ", "5", "<&>\"']]>", "a\tb\nc", "Grüße 😀", "x" * 10_000]
@@ -75,7 +78,7 @@ def values
   pairs = values.map { |value| [value, value] } + [[sent(bytes), bytes]]
   pairs.each_with_index do |(given, value), at|
     instance = "ruby #{at}"
-    answer = call("propose", given, instance)
+    answer = call("propose", given, instance, ONE_BALLOT)
     message = answer.delete("message")
     raise message unless message.match?(/\AValue '.*' has been updated and committed\.\z/m)
     wanted = { "instance" => instance, "outcome" => "yours", "ballot" => "1.#{PORTS[0]}", "attempts" => 1 }
@@ -131,7 +134,7 @@ def gates
   other = PORTS[2]
   same(call("lab.gate.list"), [])
   same(call("lab.gate.hold", "prepare", other), { "held" => 0 })
-  same(call("propose", "past the gate", "ruby gate")["outcome"], "yours")
+  same(call("propose", "past the gate", "ruby gate", ONE_BALLOT)["outcome"], "yours")
   same(call("lab.gate.wait", "prepare", other, 1, 30_000), { "held" => 1 })
   same(call("lab.gate.list"), [{ "method" => "prepare", "to" => other, "held" => 1 }])
   same(call("lab.gate.release", "prepare", other, 1), { "released" => 1 })

@@ -44,7 +44,9 @@ fn a_learner_reads_and_writes_but_no_write_waits_for_it() {
     // What was written anywhere is read here at once, and the other way round.
     for round in 0..20 {
         let (writes, reads) = if round % 2 == 0 { (0, 3) } else { (3, 0) };
-        let _: Wrote = cluster.call(writes, "kv.put", &("round", round)).unwrap();
+        // With a request id a write goes on to the next leader, should a busy machine elect one.
+        let options = WriteOptions { request: Some(format!("rounds/{}", round + 1)), ..WriteOptions::default() };
+        let _: Wrote = cluster.call(writes, "kv.put", &("round", round, options)).unwrap();
         let got: Got = cluster.call(reads, "kv.get", &("round",)).unwrap();
         assert_eq!(got.value.map(|value| shown(&value)), Some(round.to_string()));
     }

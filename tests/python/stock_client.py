@@ -41,7 +41,8 @@ def all_learn(instance, value):
 def proposing():
     first, second = NODES[0], NODES[1]
     assert first.decided() == {"decided": False}
-    answer = first.propose(5)
+    # A ballot that outlasts any stall: a second one would show in the answer.
+    answer = first.propose(5, "default", {"ballot_ms": 60000})
     assert answer == {
         "instance": "default",
         "value": 5,
@@ -172,7 +173,8 @@ def restarting():
     for node in NODES:
         assert node.decided() == {"decided": False}
         assert node.status()["instances"] == []
-    assert NODES[4].propose(6)["outcome"] == "yours"
+    answer = NODES[4].propose(6)
+    assert (answer["instance"], answer["outcome"]) == ("default", "yours"), answer
     all_learn("default", 6)
 
 

@@ -12,7 +12,7 @@ use synod::protocol::faults::UNAVAILABLE;
 use synod::rpc::client::CallError;
 use tempfile::TempDir;
 
-use super::{get, hurried, leader, put, states_become_equal, wait_until_caught_up};
+use super::{get, leader, put, states_become_equal, wait_until_caught_up};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::process::Ran;
 use crate::support::until_so;
@@ -64,7 +64,7 @@ fn a_node_alone_with_a_damaged_entry_serves_nothing_until_a_person_gives_the_ent
     let memory = nodes.status(0).memory;
     assert!(!memory.whole && memory.gaps.len() == 1, "{memory:?}");
     let options = ReadOptions { deadline_ms: Some(1500), ..ReadOptions::default() };
-    let refused = fault(hurried(&nodes, 0).call::<_, super::Got>("kv.get", &("k1", options)));
+    let refused = fault(nodes.client(0).call::<_, super::Got>("kv.get", &("k1", options)));
     assert_eq!(refused.code, UNAVAILABLE.code, "{refused:?}");
     let missing = format!("{} lacks the entries {} to", nodes.ports.at(0), memory.gaps[0].first);
     for part in [&missing, "synod recover"] {

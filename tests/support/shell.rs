@@ -107,6 +107,12 @@ impl Session {
     #[track_caller]
     pub(crate) fn tell(&mut self, command: &str, last: &str) -> Vec<String> {
         writeln!(self.stdin.as_mut().unwrap(), "{command}").unwrap();
+        self.read_on(command, last)
+    }
+
+    /// Reads more of what a command prints, up to the line that begins so.
+    #[track_caller]
+    pub(crate) fn read_on(&mut self, command: &str, last: &str) -> Vec<String> {
         let mut lines = Vec::new();
         loop {
             let line = self.lines.recv_timeout(PATIENCE);

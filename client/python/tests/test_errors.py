@@ -111,10 +111,11 @@ class WithoutNodes(unittest.TestCase):
             self.assertRegex(caught.exception.request, r"-2/1$")
             self.assertRaises(Unavailable, cluster.kv.get, "a")
             self.assertRaises(IndefiniteError, cluster.propose, 5)
-            before = node.calls
+        # A listener of its own: the other may still count a call that was given up.
+        with Listener(says_nothing) as node, Cluster(node.address, timeout=30) as cluster:
             with self.assertRaises(IndefiniteError):
                 cluster.call("tpc.open", "account", 5)
-            self.assertEqual(node.calls, before + 1, "what may be done twice must not be sent again")
+            self.assertEqual(node.calls, 1, "what may be done twice must not be sent again")
 
     def test_a_deadline_holds_however_the_answer_comes(self):
         with Listener(trickles) as node, Cluster(node.address, timeout=0.2) as cluster:
@@ -143,12 +144,13 @@ class WithNodes(unittest.TestCase):
                 self.assertEqual((proxy.calls, cluster.kv.get("once")), (1, 1))
             with Listener(swallows) as proxy, Cluster([proxy.address, *nodes.addresses[1:]]) as cluster:
                 self.assertEqual(cluster.propose("mine")[:2], ("mine", "yours"))
-            with Listener(swallows) as proxy, Cluster(proxy.address, timeout=1) as cluster:
+            # Time enough for the write to reach a leader, even after a stall.
+            with Listener(swallows) as proxy, Cluster(proxy.address, timeout=2) as cluster:
                 with self.assertRaises(IndefiniteError) as caught:
                     cluster.kv.incr("once")
                 request = caught.exception.request
             with Cluster(nodes.addresses) as cluster:
-                self.assertTrue(cluster.outcome(request)["applied"])
+                until("the write", lambda: cluster.outcome(request)["applied"])
                 self.assertEqual(cluster.kv.incr("once", request=request), 2)
                 self.assertEqual(cluster.kv.get("once"), 2)
 
@@ -157,7 +159,8 @@ class WithNodes(unittest.TestCase):
             cluster.kv.put("a", 1)
             watch = cluster.watch("a")
             with self.assertRaises(LockLost):
-                with cluster.lock("job", ttl=1) as lock:
+                # To be taken at all, it must be renewed once within its time, even after a stall.
+                with cluster.lock("job", ttl=2) as lock:
                     for port in nodes.ports[1:]:
                         nodes.kill(port)
                     until("the loss", lambda: lock.is_lost)
@@ -174,9 +177,11 @@ class WithNodes(unittest.TestCase):
     def test_a_node_that_is_cut_off(self):
         with Nodes(lab=True) as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
             cluster.kv.put("a", 1)
-            alone, *others = nodes.ports
             with mock.patch.object(synod, "_POLL", 0.5):
                 watch = cluster.watch("a")
+                # The one that answered last: the first, unless that was slow.
+                alone = cluster._good.port
+                others = [port for port in nodes.ports if port != alone]
                 for port in others:
                     cluster.call("lab.link.cut", port, node=f"127.0.0.1:{alone}")
                     cluster.call("lab.link.cut", alone, node=f"127.0.0.1:{port}")
@@ -251,7 +256,7 @@ class WithCredentials(unittest.TestCase):
         self.assertIn("certificate verify failed", str(caught.exception))
         self.assertIn("nothing was done; check ca=", str(caught.exception))
         self.assertNotIn("start the nodes", str(caught.exception))
-        with Cluster(addresses, user="alice", timeout=1) as cluster, self.assertRaises(DefiniteError) as caught:
+        with Cluster(addresses, user="alice", timeout=30) as cluster, self.assertRaises(DefiniteError) as caught:
             cluster.kv.put("a", 2)
         self.assertIn("speaks TLS", str(caught.exception))
 

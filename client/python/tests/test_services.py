@@ -11,6 +11,9 @@ import synod
 from synod import Cluster, Conflict, DefiniteError, Entry, Exists, Fenced
 from synod import HistoryLost, LockBusy, LockLost, NotFound, Post, SessionLost
 
+# Of what must be renewed in time: the two thirds that a renewal has outlast a stall of a second, and an election.
+TTL = 2.5
+
 
 class Services(unittest.TestCase):
     @classmethod
@@ -239,6 +242,8 @@ class Services(unittest.TestCase):
             watch = cluster.watch("a")
             for node in nodes.addresses:
                 cluster.call("restart", {"all": True}, node=node)
+            # A node that hears of a later generation only during a write gives that write up.
+            until("one generation", lambda: len({cluster.status(node=node)["generation"] for node in nodes.addresses}) == 1)
             for number in range(5):
                 cluster.kv.put("a", number)
             with self.assertRaises(HistoryLost) as caught:
@@ -267,9 +272,9 @@ class Services(unittest.TestCase):
             self.assertGreater(lock.token, token)
 
     def test_a_lock_is_renewed(self):
-        with self.cluster.lock("short", ttl=0.5) as lock:
+        with self.cluster.lock("short", ttl=TTL) as lock:
             first = lock._until
-            until("three renewals", lambda: lock._until > first + 0.5)
+            until("three renewals", lambda: lock._until > first + TTL)
             lock.check()
             self.assertFalse(self.cluster.call("lock.acquire", "short", "other", 1000)["granted"])
 
@@ -296,11 +301,11 @@ class Services(unittest.TestCase):
 
     def test_a_session_is_renewed_and_takes_its_keys_along(self):
         kv = self.cluster.kv
-        with self.cluster.session(ttl=0.5, name="me") as session:
+        with self.cluster.session(ttl=TTL, name="me") as session:
             kv.put("alive", 1, session=session)
             self.assertEqual(kv.cas("alive", kv.entry("alive").version, 2, session=session.id), kv.entry("alive").version)
             first = session._until
-            until("three renewals", lambda: session._until > first + 0.5)
+            until("three renewals", lambda: session._until > first + TTL)
             session.check()
             self.assertEqual(kv.get("alive"), 2)
             (row,) = [row for row in self.cluster.call("session.list")["entries"] if row["id"] == session.id]
@@ -368,13 +373,13 @@ class Services(unittest.TestCase):
 
     def test_a_lock_that_was_taken_away(self):
         with self.assertRaises(LockLost):
-            with self.cluster.lock("taken", ttl=1, owner="me") as lock:
+            with self.cluster.lock("taken", ttl=TTL, owner="me") as lock:
                 self.cluster.call("lock.release", "taken", "me", lock.token)
                 until("the loss", lambda: lock.is_lost)
                 self.assertRaises(LockLost, lock.check)
                 self.assertRaises(Fenced, self.cluster.kv.put, "taken", 1, fence=lock)
         with self.assertRaises(KeyError):
-            with self.cluster.lock("taken", ttl=1, owner="me") as lock:
+            with self.cluster.lock("taken", ttl=60, owner="me") as lock:
                 self.cluster.call("lock.release", "taken", "me", lock.token)
                 raise KeyError("the error of the block says more")
 

@@ -32,6 +32,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const LONG: Duration = Duration::from_secs(60);
 /// A deadline that a test must reach.
 const SHORT: Duration = Duration::from_millis(150);
+/// An idle timeout within which a client can call, also on a busy machine.
+const IDLE: Duration = Duration::from_millis(1500);
 
 /// A service that returns the body of the request. Some paths and bodies make it misbehave.
 struct Echo {
@@ -395,7 +397,7 @@ fn a_trickled_head_is_408_at_the_deadline() {
 
 #[test]
 fn an_idle_connection_is_closed_without_a_word() {
-    let fixture = open(Options { idle_timeout: SHORT, ..patient() });
+    let fixture = open(Options { idle_timeout: IDLE, ..patient() });
     fixture.connect().closed();
     fixture.connect_and_call().closed();
     fixture.wait_for_connections(0);

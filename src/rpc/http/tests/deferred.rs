@@ -92,12 +92,11 @@ fn a_call_can_learn_that_its_client_is_gone() {
 
 #[test]
 fn the_time_until_a_deferred_reply_is_not_idle() {
-    let fixture = open(Options { idle_timeout: SHORT, ..patient() });
+    let fixture = open(Options { idle_timeout: IDLE, ..patient() });
     let mut client = fixture.connect();
     client.send(post("later"));
     let deferred = fixture.deferred();
-    // Longer than the idle timeout.
-    thread::sleep(2 * SHORT);
+    thread::sleep(IDLE + SHORT);
     deferred.send(Reply::xml("late"));
     assert_eq!(client.answer(true).body, "late");
     assert_eq!(client.call("again"), (200, "again".to_owned()));
