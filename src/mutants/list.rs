@@ -195,6 +195,7 @@ mutants! {
     ReadsAfterTransfer: "reads without asking once it has handed the leader's place over", Scripts;
     TransferOutlivesItsCall: "goes on asking for a transfer after the member has led", Scripts;
     FollowsBelowItsLog: "follows the coordinator of an earlier epoch than its log has accepted", Scripts;
+    StandsAgainstSuccessor: "stands for election while its successor saves the log", Scripts;
     LeadsTooEarly: "hands the leader's place over to a node that lacks entries", Scripts;
     AnyoneHandsOver: "takes the leader's place on the word of a node that does not lead", Scripts;
     StolenTokenHolds: "lets the token of a stolen lock write", Scripts;

@@ -86,6 +86,7 @@ const TABLES: &[(&str, fn())] = &[
     ("a_learner", replicas::a_learner_gets_the_log_and_no_majority_counts_it),
     ("a_successor", replicas::a_leader_hands_over_when_its_successor_has_everything),
     ("transfers_in_a_row", transfer::transfers_in_a_row_take_one_epoch_each_and_the_last_one_stands),
+    ("a_slow_successor", transfer::a_successor_with_a_slow_disk_keeps_the_place),
     ("a_leaders_word", replicas::only_its_leader_tells_a_node_to_lead),
     ("a_stolen_lock", locks::a_stolen_lock_is_the_new_owners),
     ("a_writer", locks::a_writer_that_waits_is_before_later_readers),

@@ -116,6 +116,8 @@ struct Node {
     id: NodeId,
     /// `None` while the node is down.
     host: Option<Host>,
+    /// The node while its disk has no room at all. It takes no inputs, and then goes on without a new start.
+    blocked: Option<Host>,
     disk: Disk,
     /// Counts the starts, so that events of an earlier life can be recognised.
     life: u64,
@@ -459,6 +461,7 @@ impl Node {
         Self {
             id,
             host: None,
+            blocked: None,
             disk: Disk::default(),
             life: 0,
             pending: Vec::new(),

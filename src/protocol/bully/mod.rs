@@ -58,8 +58,9 @@
 //! # Invariants
 //!
 //! A coordinator owns its epoch, and the log has reported it as promised. A node never follows itself, an epoch that
-//! was resigned, or a lower one than before or than its log's. It asks for each victory only once. The tests assert that a core gets one
-//! coordinator within a bound and keeps it, and that the messages of an election stay below c·n².
+//! was resigned, or a lower one than before; nor does it begin to follow one below its log's. It asks for each victory
+//! only once. The tests assert that a core gets one coordinator within a bound and keeps it, and that the messages of an
+//! election stay below c·n².
 //!
 //! # Caveats
 //!
@@ -283,7 +284,9 @@ impl Bully {
             return;
         }
         let pause = self.rng.random_range(self.options.answer_ticks..=self.options.silence_ticks);
-        self.look(true, pause, out);
+        // A successor may be silent while it saves its log, and no shorter silence than that of any coordinator means a failure.
+        let has_successor = self.coordinated().is_some() && epoch.node != self.id && !mutant!(StandsAgainstSuccessor);
+        self.look(true, pause + if has_successor { self.options.silence_ticks } else { 0 }, out);
         self.review(out);
     }
 

@@ -139,7 +139,7 @@ impl Method for Transfer {
                 Ok(strong) if !strong.log().members().contains(node) => Err(NO_MEMBER.fault(format!(
                     "{node} is no member of the cluster, so it cannot lead; cluster.members() lists the members"
                 ))),
-                Ok(strong) if strong.leader().is_some_and(|(leader, _)| leader == node) => Ok(StrongStatus::of(strong)),
+                Ok(strong) if strong.is_led_by(node) => Ok(StrongStatus::of(strong)),
                 Ok(_) if !is_last => return None,
                 Ok(strong) => {
                     let leads = strong

@@ -1,7 +1,8 @@
 //! Checks the replicated log, together with its elections and its services.
 //!
 //! [`ledger`] follows what every disk contains, and derives from it which entries are chosen; [`replay`] applies these
-//! on a reference that never fails; [`clients`] make calls and compare the answers. [`rule`] names the invariants.
+//! on a reference that never fails; [`clients`] make calls and compare the answers; [`quorums`] asks whether any
+//! majority could do harm. [`rule`] names the invariants.
 //!
 //! # Faults
 //!
@@ -27,6 +28,8 @@ mod clients;
 mod grants;
 mod ledger;
 mod members;
+mod options;
+mod quorums;
 mod readers;
 mod replay;
 mod rule;
@@ -43,15 +46,15 @@ use super::{Call, Subject, Verdict, Who, ensure};
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::durable::Durable;
 use crate::protocol::host::{Host, Sender};
+use crate::protocol::log::Message;
 use crate::protocol::log::memory::{Memory, Record as LogRecord};
-use crate::protocol::log::{Message, Options as LogOptions};
 use crate::protocol::quorum::Members;
 use crate::protocol::recovery::memory::{Part, Record as Memories};
 use crate::protocol::service::command::{Action, Command};
 use crate::protocol::service::reply::Reply;
-use crate::protocol::strong::{self, Snapshots};
+use crate::protocol::strong;
 use crate::protocol::types::{Ballot, NodeId, RequestId};
-use crate::protocol::{Effect, Event, Message as HostMessage, Record, bully};
+use crate::protocol::{Effect, Event, Message as HostMessage, Record};
 use crate::sim::disk::Harmed;
 use crate::sim::manual::Request;
 use crate::sim::report::Tally;
@@ -74,8 +77,10 @@ pub(in crate::sim) struct Watch {
     readers: Option<Readers>,
     /// How often a leader told another member to lead.
     transfers: u64,
-    /// Founders that have lost their disk.
-    lost: BTreeSet<NodeId>,
+    /// Nodes that do not know yet that their disk was rolled back. The others do, and ignore their votes.
+    rolled_back: BTreeSet<NodeId>,
+    /// What nodes had in a generation before their disk was harmed, until they vote again.
+    had: BTreeMap<(NodeId, u64), quorums::Had>,
     /// The durable state of each disk, and its generation.
     shelves: BTreeMap<NodeId, (u64, Shelf)>,
     ledgers: BTreeMap<u64, Ledger>,
@@ -95,14 +100,27 @@ struct Look {
 
 impl Watch {
     pub(in crate::sim) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
-        let options = draw(rng);
+        let options = options::draw(rng);
         let founded = rng.random_range(0..4) > 0;
         let shelves = members.iter().map(|node| (node, (1, Shelf::default()))).collect();
         let clients = Clients::new(rng);
-        let (ledgers, seen) = (BTreeMap::new(), BTreeMap::new());
-        let (changes, readers, lost) = (None, None, BTreeSet::new());
+        let (had, ledgers, seen) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let (changes, readers, rolled_back) = (None, None, BTreeSet::new());
         let transfers = 0;
-        Self { members, options, founded, clients, changes, readers, transfers, lost, shelves, ledgers, seen }
+        Self {
+            members,
+            options,
+            founded,
+            clients,
+            changes,
+            readers,
+            transfers,
+            rolled_back,
+            had,
+            shelves,
+            ledgers,
+            seen,
+        }
     }
 
     /// Lets the members change, if there is a generator to decide how; `ids` are all nodes.
@@ -162,6 +180,10 @@ impl Watch {
         let taken = self.ledger(generation).take(node, &mut shelf, record);
         self.shelves.insert(node, (generation, shelf));
         taken?;
+        if !matches!(record, LogRecord::Append { .. } | LogRecord::Commit { .. }) {
+            self.check_regained(node, generation)?;
+            self.check_majorities(generation)?;
+        }
         self.take_news(generation)
     }
 
@@ -224,6 +246,9 @@ impl Watch {
                 let has_forgotten = who.incarnation < disk.recovery.life.incarnation;
                 let proven = has_forgotten || self.shelf(who).is_none_or(|shelf| shelf.proven);
                 ensure(proven || !votes, rule::SAVED_FIRST, || format!("{} votes without a memory", who.node))?;
+                if *votes {
+                    self.ledger(who.generation).voted(who.node, *epoch, (holds.accepted, holds.length));
+                }
                 self.ledger(who.generation).committed(who.node, holds.committed)
             }
             Message::Accepted { epoch, length } => {
@@ -232,7 +257,10 @@ impl Watch {
                 self.accepted(who, Some(*epoch), length, true)?;
                 self.votes_for(who, *epoch, length)
             }
-            Message::Accept { committed, .. } => self.ledger(who.generation).committed(who.node, *committed),
+            Message::Accept { epoch, began, committed, .. } => {
+                began.map_or(Ok(()), |began| self.check_adopted(who, *epoch, began))?;
+                self.ledger(who.generation).committed(who.node, *committed)
+            }
             _ => Ok(()),
         }
     }
@@ -290,26 +318,6 @@ impl Watch {
     }
 }
 
-/// Options that make rare paths common: short logs, small pages, few messages in flight.
-fn draw(rng: &mut Pcg64Mcg) -> strong::Options {
-    let defaults = LogOptions::default();
-    let small = rng.random_bool(0.7);
-    let log = LogOptions {
-        batch_entries: if small { rng.random_range(1..=8) } else { defaults.batch_entries },
-        batch_bytes: if small { rng.random_range(20..=600) } else { defaults.batch_bytes },
-        window: rng.random_range(1..=3),
-        thrifty: rng.random_bool(0.5),
-        campaign_ticks: rng.random_range(30..=100),
-        resend_ticks: rng.random_range(5..=40),
-        idle_ticks: rng.random_range(3..=20),
-        newcomer_ticks: defaults.newcomer_ticks,
-        tail: [0, 1, 3, 8][rng.random_range(0..4)],
-    };
-    let bytes = [100, 300, 900, 1 << 20][rng.random_range(0..4)];
-    let bully = bully::Options { preempt: rng.random_bool(0.2), ..bully::Options::default() };
-    strong::Options { bully, log, snapshots: Snapshots { entries: rng.random_range(3..=60), bytes } }
-}
-
 impl Subject for Watch {
     fn strong(&self) -> Option<strong::Options> {
         Some(self.options)
@@ -342,9 +350,10 @@ impl Subject for Watch {
     }
 
     fn lost(&mut self, node: NodeId, disk: &Durable, harmed: Harmed) {
+        self.note_had(node);
         self.shelves.insert(node, (disk.generation, Shelf::of(&disk.log)));
         if harmed.forgot {
-            self.lost.insert(node);
+            self.rolled_back.extend((!harmed.noticed && disk.log.proven).then_some(node));
             self.changes.iter_mut().for_each(|changes| changes.lost(node));
             self.ledgers.values_mut().for_each(|ledger| ledger.lost(node));
         }
@@ -497,6 +506,7 @@ impl Subject for Watch {
                 Record::Recovery(Memories::Found) => self.logged(node, *generation, &LogRecord::Prove)?,
                 Record::Recovery(Memories::Forget { parts }) if parts.contains(&Part::Log) => {
                     self.shelf_of(node).proven = false;
+                    self.rolled_back.remove(&node);
                     self.ledgers.values_mut().for_each(|ledger| ledger.lost(node));
                 }
                 Record::Generation { generation, .. } => {

@@ -18,6 +18,9 @@ impl World {
         if self.nodes[at].host.is_some() {
             return Ok(());
         }
+        if let Some(host) = self.nodes[at].blocked.take() {
+            return self.unblock(at, host);
+        }
         #[cfg(test)]
         if self.blind {
             self.nodes[at].disk.recover_blindly();

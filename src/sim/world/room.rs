@@ -47,6 +47,10 @@ impl World {
         let speaker = self.speaker(at);
         let who = speaker.who;
         for effect in out.drain().collect::<Vec<_>>() {
+            if matches!(effect, Effect::Notify(_)) {
+                // The node may have other addresses now.
+                self.is_addressed(at, &effect, &mut None);
+            }
             match effect {
                 Effect::Send { to, message } => self.send(at, speaker.clone(), to, message)?,
                 Effect::Notify(event) => {
@@ -58,12 +62,22 @@ impl World {
             }
         }
         let node = &mut self.nodes[at];
-        let host: Option<Host> = node.host.take();
-        debug_assert!(host.is_some(), "it was up");
-        node.inbox.clear();
-        (node.flushing, node.paused, node.missed_ticks, node.stalled) = (false, false, 0, 0);
-        self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
         self.queue.push(self.now + fortune.within(1..=300), Event::Recover { at });
+        // Sometimes the operator who makes room also restarts the node.
+        node.blocked = node.host.take().filter(|_| !fortune.is_one_of(4));
+        node.stop();
+        self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
         Ok(())
+    }
+
+    /// The disk of a blocked node has room again. To the other nodes it is the same life; to the checks it is a new one, because
+    /// the node has lost all that was not on its disk.
+    pub(super) fn unblock(&mut self, at: usize, mut host: Host) -> Verdict {
+        host.set_short(false);
+        let node = &mut self.nodes[at];
+        (node.life, node.host) = (node.life + 1, Some(host));
+        self.note(Some(at), Kind::Start, || About::text("its disk has room again"));
+        let who = self.who(at);
+        self.nodes[at].host.iter().try_for_each(|host| self.subjects.check(|subject| subject.recovered(who, host)))
     }
 }

@@ -17,7 +17,8 @@ impl World {
                 self.tally.unreachable += 1;
                 let peer = self.ids[*from].number();
                 self.note_message(Some(at), Kind::Lose, *id, peer, message);
-                if *from != at && self.nodes[at].host.is_none() {
+                // The process of a blocked node lives, and so do its connections.
+                if *from != at && self.nodes[at].blocked.is_none() {
                     self.may_notice(*from, at);
                 }
             }

@@ -17,6 +17,9 @@ use crate::sim::check::{Verdict, ensure};
 /// Consecutive entries as their hashes, with the memberships among them.
 type Rest = Vec<(u64, Option<Members>)>;
 
+/// The epoch that a log has accepted, and its length.
+type Rank = (Option<Ballot>, u64);
+
 /// The durable state of one node's log; of each entry only the hash of the chain.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shelf {
@@ -31,7 +34,7 @@ pub(super) struct Shelf {
     /// The runs after damaged entries: the last damaged slot, its hash, and the hashes after it with their memberships.
     gaps: Vec<(u64, u64, Rest)>,
     /// The highest epoch and length that the log had when another node's log took its place.
-    replaced: (Option<Ballot>, u64),
+    replaced: Rank,
 }
 
 impl Shelf {
@@ -64,7 +67,7 @@ impl Shelf {
     /// The highest epoch and length that a message may report. A vote needs the log as it is now. Any other report need only
     /// have been true: a node that recovers may take over a shorter log while its message waits for the disk, just as it may
     /// while the message travels.
-    pub(super) fn reportable(&self, is_vote: bool) -> (Option<Ballot>, u64) {
+    pub(super) fn reportable(&self, is_vote: bool) -> Rank {
         let now = (self.accepted, self.length());
         if is_vote { now } else { now.max(self.replaced) }
     }
@@ -135,6 +138,8 @@ fn members_in(entry: &Entry) -> Option<&Members> {
 struct Epoch {
     /// The nodes whose current promise is this epoch, and that may vote.
     promised: BTreeSet<NodeId>,
+    /// The lowest log with which each node has given its vote.
+    votes: BTreeMap<NodeId, Rank>,
     /// The log with which its leader began; later entries are appended to it.
     began: Option<Shelf>,
     /// The leader's memberships by slot: the first one, and later changes.
@@ -258,13 +263,30 @@ impl Ledger {
     }
 
     /// The last slot chosen in an epoch for which this holds. Epochs only grow from slot to slot.
-    fn chosen_in(&self, epochs: impl Fn(Ballot) -> bool) -> u64 {
+    pub(super) fn chosen_in(&self, epochs: impl Fn(Ballot) -> bool) -> u64 {
         self.chosen.partition_point(|(_, epoch)| epochs(*epoch)) as u64
     }
 
     /// How many epochs have begun.
     pub(super) fn epochs(&self) -> u64 {
-        self.epochs.values().filter(|epoch| epoch.began.is_some()).count() as u64
+        self.begun().count() as u64
+    }
+
+    /// The epochs that have begun, in order.
+    pub(super) fn begun(&self) -> impl DoubleEndedIterator<Item = Ballot> {
+        self.epochs.iter().filter(|(_, run)| run.began.is_some()).map(|(epoch, _)| *epoch)
+    }
+
+    /// A node gives its vote for an epoch, with its log.
+    pub(super) fn voted(&mut self, node: NodeId, epoch: Ballot, rank: Rank) {
+        let lowest = self.epochs.entry(epoch).or_default().votes.entry(node).or_insert(rank);
+        *lowest = rank.min(*lowest);
+    }
+
+    /// The members with which an epoch has begun, and the votes for it.
+    pub(super) fn campaign(&self, epoch: Ballot) -> Option<(&Members, &BTreeMap<NodeId, Rank>)> {
+        let run = self.epochs.get(&epoch)?;
+        Some((run.members.values().next()?, &run.votes))
     }
 
     /// A record of a node has become durable.
@@ -277,6 +299,10 @@ impl Ledger {
                 })?;
                 shelf.promised = Some(*epoch);
                 self.count_promise(node, shelf);
+                if epoch.node == node {
+                    // A candidate sends no promise to itself.
+                    self.voted(node, *epoch, shelf.reportable(true));
+                }
                 return Ok(());
             }
             Record::Prove => {

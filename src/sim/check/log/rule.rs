@@ -12,6 +12,10 @@ rules! {
     PROMISED = "a majority has promised an epoch before it is used";
     SYNC_WHOLE = "a follower takes the log with which an epoch began whole, or not at all";
     LEADER_KEEPS = "a new leader has every entry that is chosen";
+    ADOPTS_HIGHEST = "a new leader adopts the highest log of a majority's votes";
+    VOTES_AGAIN = "a node votes again only with the chosen entries and the promises that it had";
+    MAJORITY_KEEPS = "every majority that may vote has all that is chosen";
+    MAJORITY_PROMISES = "every majority that may vote refuses the epochs before one that has begun";
     KEEPS_CHOSEN = "who has a chosen entry keeps it";
     ONE_CHOSEN = "a slot has one chosen entry, and it never changes";
     COMMITTED = "what is committed was accepted by a majority in one epoch";

@@ -1,0 +1,161 @@
+//! Checks the steps of the log's safety proof, and not only its conclusion.
+//!
+//! A node that votes with too little loses a chosen entry only if the next election has just the wrong majority. Random
+//! schedules seldom get that far. So these invariants ask at once whether *any* majority could do harm.
+
+use super::ledger::Shelf;
+use super::{Watch, rule};
+use crate::protocol::log::Beginning;
+use crate::protocol::quorum::Members;
+use crate::protocol::types::{Ballot, NodeId};
+use crate::sim::check::{Verdict, Who, ensure};
+
+/// What others may rely on of a node whose disk was harmed.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Had {
+    /// The last chosen slot in its log.
+    slot: u64,
+    /// The highest epoch that has begun and is not above its promise.
+    epoch: Option<Ballot>,
+}
+
+impl Watch {
+    /// The disk of a node is harmed: notes what the node had.
+    pub(super) fn note_had(&mut self, node: NodeId) {
+        let Some((generation, shelf)) = self.shelves.get(&node).filter(|_| self.is_voter(node)) else { return };
+        let Some(ledger) = self.ledgers.get(generation) else { return };
+        let slot = ledger.chosen_in(|epoch| Some(epoch) <= shelf.accepted).min(shelf.length());
+        let slot = ledger.hash_at(slot).filter(|hash| shelf.has(slot, *hash)).map_or(0, |_| slot);
+        let epoch = ledger.begun().rfind(|epoch| Some(*epoch) <= shelf.promised);
+        self.had.insert((node, *generation), Had { slot, epoch });
+    }
+
+    /// A node that may vote has regained what it had.
+    pub(super) fn check_regained(&mut self, node: NodeId, generation: u64) -> Verdict {
+        if !self.is_voter(node) {
+            return Ok(());
+        }
+        let Some(Had { slot, epoch }) = self.had.remove(&(node, generation)) else { return Ok(()) };
+        let hash = self.ledger(generation).hash_at(slot).unwrap_or(0);
+        let shelf = self.shelf_of(node);
+        ensure(shelf.has(slot, hash) && shelf.promised >= epoch, rule::VOTES_AGAIN, || {
+            let (length, promised) = (shelf.length(), shelf.promised);
+            format!("{node} had slot {slot} and the promise {epoch:?}, and votes with {length} slots and {promised:?}")
+        })
+    }
+
+    /// Every majority of the nodes that may vote has a node with all chosen entries, and one that refuses all epochs before the
+    /// newest one that has begun.
+    pub(super) fn check_majorities(&self, generation: u64) -> Verdict {
+        let nodes: Vec<NodeId> = self.shelves.keys().copied().collect();
+        // During a change of members it depends on the log that is adopted which nodes are a majority.
+        let (Some(ledger), [members]) = (self.ledgers.get(&generation), &self.memberships(generation, &nodes)[..])
+        else {
+            return Ok(());
+        };
+        let (chosen, newest) = (ledger.chosen(), ledger.begun().next_back());
+        let hash = ledger.hash_at(chosen).unwrap_or(0);
+        let lacking = self.voters(generation, members, |shelf| !shelf.has(chosen, hash));
+        ensure(lacking.len() < members.majority(), rule::MAJORITY_KEEPS, || {
+            format!("{lacking:?} of {members:?} may vote, and none has slot {chosen}, which is chosen")
+        })?;
+        let below = self.voters(generation, members, |shelf| shelf.promised < newest);
+        ensure(below.len() < members.majority(), rule::MAJORITY_PROMISES, || {
+            format!("{below:?} of {members:?} may vote, and none has promised {newest:?}, which has begun")
+        })
+    }
+
+    /// The members whose vote counts, and of whose disk this is true.
+    fn voters(&self, generation: u64, members: &Members, is_meant: impl Fn(&Shelf) -> bool) -> Vec<NodeId> {
+        let is_so =
+            |node: &NodeId| self.shelves.get(node).is_some_and(|(its, shelf)| *its == generation && is_meant(shelf));
+        members.iter().filter(|node| self.is_voter(*node)).filter(is_so).collect()
+    }
+
+    fn is_voter(&self, node: NodeId) -> bool {
+        self.may_vote(node) && !self.rolled_back.contains(&node)
+    }
+
+    /// A leader tells with which log its epoch began: a majority must have voted with logs that are not above it (P2c).
+    pub(super) fn check_adopted(&self, who: Who, epoch: Ballot, began: Beginning) -> Verdict {
+        let Some((members, votes)) = self.ledgers.get(&who.generation).and_then(|ledger| ledger.campaign(epoch)) else {
+            return Ok(());
+        };
+        let adopted = (began.accepted, began.length);
+        let backs = |node: &NodeId| votes.get(node).is_some_and(|rank| *rank <= adopted);
+        ensure(members.iter().filter(backs).count() >= members.majority(), rule::ADOPTS_HIGHEST, || {
+            format!("{epoch} begins with the log {adopted:?}, and the votes of {members:?} had {votes:?}")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+    use rand_pcg::Pcg64Mcg;
+
+    use super::*;
+    use crate::protocol::durable::Durable;
+    use crate::protocol::log::entries::{Command, Entry};
+    use crate::protocol::log::memory::Record;
+    use crate::sim::check::Subject;
+    use crate::sim::disk::Harmed;
+
+    const WIPED: Harmed = Harmed { forgot: true, noticed: false };
+
+    fn node(number: u32) -> NodeId {
+        NodeId::new(number).unwrap()
+    }
+
+    fn epoch() -> Ballot {
+        Ballot { round: 2, node: node(1) }
+    }
+
+    fn first_entry() -> Record {
+        Record::Sync { epoch: epoch(), after: 0, entries: vec![Entry::after(0, epoch(), Command::Noop)] }
+    }
+
+    /// Of three nodes the first has begun an epoch, with the promise of the second. These nodes have its first entry.
+    fn begun(holders: &[u32]) -> Watch {
+        let mut watch = Watch::new(Members::new((1..=3).map(node)).unwrap(), &mut Pcg64Mcg::seed_from_u64(1));
+        let mut save = |number, record| watch.logged(node(number), 1, &record).unwrap();
+        (1..=3).for_each(|number| save(number, Record::Prove));
+        (1..=2).for_each(|number| save(number, Record::Promise { epoch: epoch() }));
+        holders.iter().for_each(|&number| save(number, first_entry()));
+        watch
+    }
+
+    fn broken(verdict: Verdict) -> String {
+        verdict.err().map(|broken| broken.rule).unwrap_or_default()
+    }
+
+    #[test]
+    fn a_wiped_node_that_votes_too_early_is_found_before_any_election() {
+        let promise = || Record::Promise { epoch: epoch() };
+        for (holders, regained, is_known_to_have_had, rule) in [
+            (&[1][..], vec![], true, rule::VOTES_AGAIN),
+            (&[1, 2], vec![promise()], true, rule::VOTES_AGAIN),
+            (&[1], vec![], false, rule::MAJORITY_PROMISES),
+            (&[1, 2], vec![promise()], false, rule::MAJORITY_KEEPS),
+            (&[1], vec![promise()], true, ""),
+            (&[1, 2], vec![promise(), first_entry()], true, ""),
+        ] {
+            let mut watch = begun(holders);
+            watch.lost(node(2), &Durable::empty(), WIPED);
+            // As if its vote had been counted only after the loss.
+            watch.had.retain(|_, _| is_known_to_have_had);
+            regained.iter().for_each(|record| watch.logged(node(2), 1, record).unwrap());
+            assert_eq!(broken(watch.logged(node(2), 1, &Record::Prove)), rule, "{holders:?}, {regained:?}");
+        }
+    }
+
+    #[test]
+    fn a_leader_that_passes_over_the_log_of_a_vote_is_found_before_anything_is_lost() {
+        let accepted = Some(Ballot { round: 1, node: node(2) });
+        let mut watch = begun(&[1]);
+        watch.ledger(1).voted(node(2), epoch(), (accepted, 5));
+        let leader = Who { node: node(1), life: 1, generation: 1, incarnation: 0 };
+        let adopts = |length| watch.check_adopted(leader, epoch(), Beginning { accepted, length, start: length + 1 });
+        assert_eq!([4, 5].map(adopts).map(broken), [rule::ADOPTS_HIGHEST, ""]);
+    }
+}
