@@ -38,8 +38,13 @@ describe('the members', () => {
 });
 
 describe('the boards', () => {
-  check('a post on one node is seen on another within a second', async () => {
+  check('a post on one node is pushed to the page of another', async () => {
     await withPage(0, {}, async (here) => withPage(3, {}, async (there) => {
+      // A page that polls, or loads itself again, is up to a second late. How long the browser takes is the machine's matter.
+      const asked = [];
+      there.on('request', (request) => {
+        if (request.isNavigationRequest() || request.headers().accept === 'application/json') asked.push(request.url());
+      });
       const times = [];
       for (let round = 0; round < 5; round += 1) {
         const text = `hello ${round} from the first`;
@@ -48,8 +53,8 @@ describe('the boards', () => {
         await post(there, text).waitFor();
         times.push(Date.now() - began);
       }
-      // The best of some: this machine may be busy with other things.
-      assert.ok(Math.min(...times) < 1000, `${times} ms`);
+      assert.deepEqual(asked, []);
+      console.log(`typed, posted and seen on the other node in ${times} ms`);
       await post(here, 'hello 4').getByText('everywhere').waitFor();
       // The news of a post may come before the answer to it.
       await until('the answer', async () => (await here.locator('#said').textContent()) === 'Posted, with id 5.');
