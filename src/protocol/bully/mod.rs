@@ -284,7 +284,7 @@ impl Bully {
             return;
         }
         let pause = self.rng.random_range(self.options.answer_ticks..=self.options.silence_ticks);
-        // A successor may be silent while it saves its log, and no shorter silence than that of any coordinator means a failure.
+        // A successor is silent while it saves its log. It gets as much time as a coordinator that falls silent.
         let has_successor = self.coordinated().is_some() && epoch.node != self.id && !mutant!(StandsAgainstSuccessor);
         self.look(true, pause + if has_successor { self.options.silence_ticks } else { 0 }, out);
         self.review(out);
