@@ -29,6 +29,7 @@ mod tracer;
 mod watches;
 
 pub use self::disk_space::Room;
+pub use crate::compat::in_node::*;
 
 use std::collections::BTreeMap;
 use std::io;

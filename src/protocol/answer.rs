@@ -46,7 +46,7 @@ impl<'de> DeserializeSeed<'de> for MessageOf<'_> {
 /// was ignored.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the members are the interface's, and described in the method table")]
-pub(crate) struct Answer {
+pub struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub promised: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -11,6 +11,7 @@ use super::node::NodeMethods;
 use super::system::SystemMethods;
 use super::validator1::ValidatorMethods;
 use super::wire::Envelope;
+pub use crate::compat::in_rpc_methods::*;
 use crate::protocol::Message;
 use crate::protocol::answer::{self, MessageOf};
 use crate::protocol::method::{

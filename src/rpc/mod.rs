@@ -25,3 +25,5 @@ mod transport;
 mod validator1;
 pub mod wire;
 pub mod xray;
+
+pub use crate::compat::in_rpc::*;

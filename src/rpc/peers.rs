@@ -10,6 +10,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::client::{Calling, Traffic};
 use super::connection::{PeerConnection, Reachability, Shared};
+pub use crate::compat::in_rpc_peers::*;
 use crate::lab::gates::Gates;
 use crate::lab::links::{Fate, Late, Links};
 use crate::lab::trace::Kind as Happening;
@@ -19,7 +20,8 @@ use crate::node::Transport;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::input::Input;
 use crate::protocol::Message;
-use crate::protocol::delivery::{Arrival, Kind, Outgoing};
+use crate::protocol::delivery::Arrival;
+pub use crate::protocol::delivery::{Kind, Outgoing}; // public for compatibility: see `compat`
 use crate::protocol::host::Sender;
 use crate::protocol::types::NodeId;
 

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use serde::de::{self, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::answer::Answer;
+pub use crate::compat::in_rpc_wire::*;
+pub use crate::protocol::answer::Answer; // public for compatibility: see `compat`
 use crate::protocol::clock::Stamp;
 use crate::protocol::host::Sender;
 use crate::protocol::recovery::Identity;

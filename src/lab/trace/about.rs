@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::Facts;
-use crate::protocol::about::About;
+pub use crate::protocol::about::About; // public for compatibility: see `compat`
 use crate::protocol::types::Ballot;
 use crate::protocol::values;
 

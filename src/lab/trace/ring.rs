@@ -13,8 +13,9 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+pub use super::MessageId; // public for compatibility: see `compat`
 use super::kept::{Entry, Kept};
-use super::{Facts, Kind, MessageId};
+use super::{Facts, Kind};
 use crate::protocol::Message;
 use crate::protocol::about::About;
 use crate::protocol::clock::Stamp;

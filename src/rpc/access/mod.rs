@@ -56,7 +56,8 @@ pub use self::hashing::Counts;
 use self::files::{Entries, Entry};
 use self::hashing::Hashing;
 use super::http::while_blocked;
-use crate::protocol::method::{Caller, Role};
+use crate::protocol::method::Caller;
+pub use crate::protocol::method::Role; // public for compatibility: see `compat`
 use crate::protocol::rules::Rules;
 
 /// The name under which nodes call each other.

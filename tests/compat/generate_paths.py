@@ -1,0 +1,193 @@
+#!/usr/bin/env python3
+"""Write tests/compat/paths_COMMIT.rs, which names every public Rust path of a commit.
+
+Usage: tests/compat/generate_paths.py COMMIT
+
+The paths come from rustdoc's JSON output (tested with Rust 1.95). Those listed in paths_COMMIT_omitted.txt, if that
+file exists, are left out with all their members. Set CARGO_TARGET_DIR to reuse compiled dependencies.
+"""
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).resolve().parent
+Json = dict[str, Any]
+
+
+def rustdoc(commit: str) -> Json:
+    """Return rustdoc's description of the library at a commit."""
+    with tempfile.TemporaryDirectory() as source:
+        archive = subprocess.check_output(["git", "archive", commit], cwd=HERE.parent.parent)
+        subprocess.run(["tar", "-xm", "-C", source], input=archive, check=True)
+        target = Path(os.environ.get("CARGO_TARGET_DIR", f"{source}/target")).resolve()
+        env = os.environ | {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(target)}
+        flags = ["-Zunstable-options", "--output-format=json", "--document-hidden-items"]
+        subprocess.run(["cargo", "rustdoc", "--locked", "--lib", "--", *flags], cwd=source, env=env, check=True)
+        return json.loads((target / "doc/synod.json").read_text())
+
+
+def tagged(value: Json) -> tuple[str, Any]:
+    """Split an externally tagged enum into its tag and content."""
+    return next(iter(value.items()))
+
+
+def angled(parts: list[str], prefix: str = "") -> str:
+    """Format generic parameters or arguments; empty if there are none."""
+    return f"{prefix}<{', '.join(parts)}>" if parts else ""
+
+
+class Api:
+    """The public paths of a crate, and the Rust code that names them."""
+
+    def __init__(self, crate: Json, omitted: set[str]) -> None:
+        self.index = crate["index"]
+        self.omitted = omitted
+        self.seen: set[str] = set()
+        self.items = sorted(self.walk("synod", self.index[str(crate["root"])]), key=lambda pair: pair[0])
+        self.paths = {item["id"]: path for path, item in self.items}
+
+    def children(self, parent: str, ids: list[int | None]) -> Iterator[tuple[str, Json]]:
+        """Yield the path and item of each child that is not omitted, following re-exports."""
+        for item in (self.index[str(id_)] for id_ in ids if id_ is not None):
+            use = item["inner"].get("use")
+            if use and use["is_glob"]:
+                yield from self.children(parent, self.index[str(use["id"])]["inner"]["module"]["items"])
+                continue
+            path = f"{parent}::{(use or item)['name']}"
+            if path in self.omitted:
+                self.seen.add(path)
+            else:
+                yield path, self.index[str(use["id"])] if use else item
+
+    def walk(self, path: str, item: Json) -> Iterator[tuple[str, Json]]:
+        """Yield everything that `use` can import from a module, recursively."""
+        for child_path, child in self.children(path, item["inner"]["module"]["items"]):
+            yield child_path, child
+            if "module" in child["inner"]:
+                yield from self.walk(child_path, child)
+
+    def type(self, value: Json | None) -> str:
+        """Format a type that occurs in a bound."""
+        if value is None:
+            return "()"
+        tag, inner = tagged(value)
+        if tag == "borrowed_ref":
+            return ("&mut " if inner["is_mutable"] else "&") + self.type(inner["type"])
+        if tag == "resolved_path":
+            return self.path(inner)
+        if tag in ("generic", "primitive"):
+            return inner
+        raise NotImplementedError(f"cannot format the type {value}")
+
+    def path(self, value: Json) -> str:
+        """Format a type or trait with its arguments. paths.rs imports those of other crates."""
+        name = self.paths.get(value["id"], value["path"].split("::")[-1])
+        if not value["args"]:
+            return name
+        tag, args = tagged(value["args"])
+        if tag == "parenthesized":
+            return f"{name}({', '.join(map(self.type, args['inputs']))}) -> {self.type(args['output'])}"
+        parts = [
+            self.type(arg["type"]) if "type" in arg else "'_" if arg["lifetime"] == "'_" else "'static"
+            for arg in args["args"]
+        ]
+        parts += [f"{c['name']} = {self.type(c['binding']['equality']['type'])}" for c in args["constraints"]]
+        return name + angled(parts)
+
+    def bounds(self, bounds: list[Json]) -> str:
+        """Format the bounds of a type parameter."""
+        traits = [b["trait_bound"] for b in bounds if "trait_bound" in b]
+        return " + ".join([self.path(t["trait"]) for t in traits if t["modifier"] == "none"] + ["'static"])
+
+    def parameters(self, generics: Json) -> dict[str, str]:
+        """Map each named type parameter to its declaration."""
+        clauses = [p["bound_predicate"] for p in generics["where_predicates"] if "bound_predicate" in p]
+        declared = {}
+        for parameter in generics["params"]:
+            name, kind = parameter["name"], parameter["kind"].get("type")
+            if kind and not kind["is_synthetic"]:
+                more = [b for clause in clauses if clause["type"] == {"generic": name} for b in clause["bounds"]]
+                declared[name] = f"{name}: {self.bounds(kind['bounds'] + more)}"
+        return declared
+
+    def member(self, owner: str, item: Json) -> tuple[list[str], str]:
+        """Return a statement that names an associated item, after the type parameters that it needs."""
+        tag, inner = tagged(item["inner"])
+        path = f"{owner}::{item['name']}"
+        if tag == "assoc_type":
+            return [], f"let _: {path};"
+        if tag != "function" or all("lifetime" in p["kind"] for p in inner["generics"]["params"]):
+            return [], f"_ = {path};"
+        # The type of an `impl Trait` argument can only be inferred from a call.
+        named = self.parameters(inner["generics"])
+        declared, arguments = list(named.values()), []
+        for number, (_, type_) in enumerate(inner["sig"]["inputs"]):
+            bounds = type_.get("borrowed_ref", {}).get("type", type_).get("impl_trait")
+            if bounds:
+                declared.append(f"I{number}: {self.bounds(bounds)}")
+            borrow = "&mut " if "borrowed_ref" in type_ else ""
+            arguments.append(f"{borrow}any::<I{number}>()" if bounds else "any()")
+        return declared, f"_ = {path}{angled(list(named), '::')}({', '.join(arguments)});"
+
+    def pattern(self, path: str, name: str, kind: Json | str) -> str:
+        """Return a pattern that names the public fields of a struct or variant."""
+        fields = [] if isinstance(kind, str) else tagged(kind)[1]
+        ids = fields["fields"] if isinstance(fields, dict) else fields
+        return f"{name} {{ {''.join(field['name'] + ': _, ' for _, field in self.children(path, ids))}.. }}"
+
+    def functions(self, path: str, item: Json) -> Iterator[str]:
+        """Yield Rust items that name an item and all its members."""
+        tag, inner = tagged(item["inner"])
+        if tag not in ("struct", "enum", "trait"):
+            yield f"use {path} as _;"
+            return
+        name, statements = path.removeprefix("synod::").replace("::", "__"), []
+        if tag == "trait":
+            generics, owner, groups = [f"X: {path}"], "<X as It>", [inner["items"]]
+        else:
+            impls = [self.index[str(id_)]["inner"]["impl"] for id_ in inner["impls"]]
+            inherent = [impl for impl in impls if impl["trait"] is None]
+            # An impl block has the bounds of its type, and may add more.
+            named = self.parameters((inherent[0] if inherent else inner)["generics"])
+            generics, owner = list(named.values()), "It" + angled(list(named), "::")
+            groups = [impl["items"] for impl in inherent]
+        if tag == "struct":
+            statements.append(f"let {self.pattern(path, owner, inner['kind'])} = any();")
+        if tag == "enum":
+            # Unlike a pattern, the import fails if the enum is replaced with a type alias.
+            statements.append(f"{{ use {path}::*; }}")
+            for variant_path, variant in self.children(path, inner["variants"]):
+                kind = variant["inner"]["variant"]["kind"]
+                pattern = self.pattern(variant_path, f"{owner}::{variant['name']}", kind)
+                statements.append(f"if let {pattern} = any() {{}}")
+        for _, member in self.children(path, [id_ for group in groups for id_ in group]):
+            own, statement = self.member(owner, member)
+            if own:
+                yield f"fn {name}__{member['name']}{angled(generics + own)}() {{ use {path} as It; {statement} }}"
+            else:
+                statements.append(statement)
+        yield f"fn {name}{angled(generics)}() {{ use {path} as It; {' '.join(statements)} }}"
+
+
+def generate(commit: str, crate: Json) -> None:
+    """Write the file for a commit."""
+    listing = HERE / f"paths_{commit}_omitted.txt"
+    lines = listing.read_text().splitlines() if listing.exists() else []
+    api = Api(crate, {line for line in lines if line and not line.startswith("#")})
+    code = [line for path, item in api.items for line in api.functions(path, item)]
+    if unknown := api.omitted - api.seen:
+        sys.exit(f"{listing.name}: not public at {commit}: {', '.join(sorted(unknown))}")
+    header = f"// Generated by `tests/compat/generate_paths.py {commit}`. Do not edit."
+    (HERE / f"paths_{commit}.rs").write_text("\n".join([header, *code, ""]))
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    generate(sys.argv[1], rustdoc(sys.argv[1]))

@@ -1,0 +1,40 @@
+//! Every public Rust path of a release still resolves: modules, items, variants, public fields and associated items.
+//! Signatures are not compared. The test passes if it compiles.
+//!
+//! `generate_paths.py COMMIT` writes the file of a release. `paths_2ffe049_omitted.txt` lists the paths that fa7ad32
+//! removed without an equivalent.
+
+#![allow(dead_code, deprecated, non_snake_case, unused_imports, clippy::all, reason = "generated code that never runs")]
+
+// The types and traits of other crates that occur in bounds.
+use std::borrow::Cow;
+use std::io::{BufRead, Read, Write};
+
+use serde::de::{DeserializeOwned, DeserializeSeed};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use tiny_http::StatusCode;
+
+/// A value of any type, for code that is only type-checked.
+fn any<T>() -> T {
+    unreachable!()
+}
+
+mod release_2ffe049 {
+    // Some inherent methods of this release are now methods of these traits.
+    use synod::protocol::registry::memory::Memory as _;
+    use synod::protocol::registry::{Protocol as _, Steps as _};
+
+    use super::*;
+
+    include!("paths_2ffe049.rs");
+
+    fn rpc__door__Door__open(listener: std::net::TcpListener) {
+        _ = synod::rpc::door::Door::open(listener, any(), any());
+    }
+}
+
+mod release_fa7ad32 {
+    use super::*;
+
+    include!("paths_fa7ad32.rs");
+}
