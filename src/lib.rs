@@ -65,6 +65,7 @@
 //! | [`mutants`] | defects put in on purpose, for tests and for the museum, and the proof that each is found |
 //! | `record` | only in tests: what must not change while the code does, as golden files |
 //! | [`history`] | what clients saw: a recorder, and a checker for linearizability |
+//! | `compat` | deprecated paths of earlier releases |
 //! | [`guide`] | how to use it, chapter by chapter: here, in a terminal and on every node |
 //!
 //! # Invariants, as absences
@@ -86,6 +87,7 @@
 pub mod mutants;
 
 pub mod api;
+mod compat;
 pub mod control;
 pub mod guide;
 pub mod history;
@@ -101,3 +103,5 @@ pub mod store;
 mod sync;
 mod web;
 pub mod xmlrpc;
+
+pub use crate::compat::in_root::*;

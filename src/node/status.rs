@@ -15,7 +15,7 @@ use crate::protocol::recovery::Lack;
 use crate::protocol::recovery::memory::{Damage, Part};
 use crate::protocol::register::Register;
 use crate::protocol::strong::Strong;
-use crate::protocol::strong::status::StrongStatus;
+pub use crate::protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
 use crate::protocol::types::{Ballot, Instance, NodeId};
 
 /// The state of a node's protocols at one moment.
