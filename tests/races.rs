@@ -1,6 +1,7 @@
 //! The four textbook races, through the shell's stdin, on five processes.
 
 mod exact;
+mod resets;
 mod walks;
 
 use crate::support::files::decided_file;
@@ -151,11 +152,6 @@ fn a_race_that_fails_leaves_no_gate_behind() {
     assert_eq!(nodes.gates(2).len(), 1);
     nodes.release(2, "accept", [0]);
     nodes.no_gate_is_left();
-    // A value that was accepted, and not chosen.
-    let _: serde::de::IgnoredAny = nodes.call(4, "accept", &("7.0", "early"));
-    let ran = Shell::connect(p1).commands([format!("A_wins {p1} {p2} 1 2")]);
-    refused(&ran, 1, "type restart");
-    nodes.no_gate_is_left();
 }
 
 #[test]
@@ -179,25 +175,12 @@ fn an_interrupted_race_leaves_no_gate_behind() {
     nodes.process(3).signal("CONT");
     let ran = race.finish();
     ran.ended_with(4);
-    ran.complains(&["interrupted", "restart"]);
+    ran.complains(&["interrupted", "the gates are open again"]);
     nodes.no_gate_is_left();
     // And the lab goes on as if nothing had been.
-    let ran = Shell::connect(p1).commands(["restart".to_owned(), format!("BB_wins {p1} {p2} 1 2")]);
+    let ran = Shell::connect(p1).commands([format!("BB_wins {p1} {p2} 1 2")]);
     ran.good();
     nodes.no_gate_is_left();
-}
-
-#[test]
-fn a_race_on_a_decided_instance_is_refused_and_offers_restart() {
-    let place = Place::new();
-    let [p1, p2] = [place.port(0), place.port(1)];
-    for race in [&A_WINS, &B_WINS, &BB_WINS, &LIVELOCK] {
-        let race = format!("{} {p1} {p2} 1 2", race.command);
-        let ran = place.shell().commands([format!("set value old on {p1}"), race]);
-        ran.ended_with(1);
-        ran.complains(&["'old' is already decided", "restart"]);
-        place.shell().commands(["restart"]).good();
-    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::api::{ProcessState, RestartOptions, Restarted, Status};
 use crate::protocol::types::{Instance, NodeId};
@@ -90,6 +90,12 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     Ok(lines)
 }
 
+/// Heals all links and opens all gates of the nodes that are up.
+pub(crate) fn end_faults(nodes: &impl Nodes) -> Result<(), Error> {
+    let call = |method| call_all::<IgnoredAny>(nodes, method, &()).map(drop);
+    ["lab.link.heal", "lab.gate.clear"].into_iter().try_for_each(call)
+}
+
 /// Has the nodes' parent kill a node. Returns a sentence for people.
 ///
 /// # Errors
@@ -159,9 +165,9 @@ fn statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
     call_all(nodes, "status", &(Instance::default(),))
 }
 
-/// The same, once the founders have heard of each other's restarts.
+/// The same, once the founders have heard of each other's restarts and resets.
 fn settled(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
-    let text = "the nodes have not all heard of the last restart in time; type restart";
+    let text = "the nodes have not all heard of the last restart or reset in time; type restart";
     poll(PATIENCE, || Ok(Some(statuses(nodes)?).filter(have_same_restart)))?
         .ok_or_else(|| Error::Unknown(text.to_owned()))
 }
@@ -169,7 +175,8 @@ fn settled(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
 fn have_same_restart(statuses: &BTreeMap<NodeId, Status>) -> bool {
     // After a wipe, a node that had joined is no member, and hears nothing.
     let founders = statuses.values().filter(|status| status.founders.contains(&status.node));
-    founders.map(|status| (status.generation, status.restarts)).collect::<BTreeSet<_>>().len() <= 1
+    let counts = founders.map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)));
+    counts.collect::<BTreeSet<_>>().len() <= 1
 }
 
 /// Whether all nodes that hear a majority name one leader.

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use log::{error, warn};
 
+use crate::protocol::types::Instance;
 use crate::store::decided_files::{DecidedFiles, Line};
 
 const BURST: f64 = 64.0;
@@ -34,6 +35,7 @@ pub(crate) struct Job {
 
 pub(crate) enum Task {
     Write(Line),
+    Remove(Instance),
     Clear,
 }
 
@@ -130,6 +132,7 @@ impl WriterThread {
                     lines += 1;
                     self.backlog.push(line);
                 }
+                Task::Remove(instance) => self.remove(&instance),
                 Task::Clear => self.clear(),
             }
         }
@@ -140,6 +143,15 @@ impl WriterThread {
             self.write_some(lines);
         }
         (job.then)();
+    }
+
+    fn remove(&mut self, instance: &Instance) {
+        let queued = self.backlog.len();
+        self.backlog.retain(|line| line.instance != *instance);
+        if let Err(error) = self.files.remove(instance) {
+            warn!("cannot remove the decided file of '{instance}': {error}");
+        }
+        self.pending.fetch_sub(queued - self.backlog.len() + 1, Ordering::Relaxed);
     }
 
     fn clear(&mut self) {

@@ -140,7 +140,7 @@ impl Driver {
             Input::Act(act) => act(None)(false),
             Input::Look(look) => look(&self.host),
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
-            Input::Restart { reply, .. } => reply(None),
+            Input::Restart { reply, .. } | Input::Reset { reply } => reply(None),
             // The client may have gone.
             Input::Status { from, limit, reply } => _ = reply.send(self.snapshot(from.as_ref(), limit)),
             Input::Arrived(_) | Input::Disconnected(_) | Input::StateWritten(_) | Input::Waiting | Input::Stop => {}

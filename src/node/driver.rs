@@ -260,6 +260,12 @@ impl Driver {
                 let generation = self.host.generation();
                 self.actions.push(Action::Then(Box::new(move |saved| reply(saved.then_some(generation)))));
             }
+            Input::Reset { reply } => {
+                self.host.reset_default_instance(&mut self.out);
+                self.collect(None);
+                let resets = self.host.resets();
+                self.actions.push(Action::Then(Box::new(move |saved| reply(saved.then_some(resets)))));
+            }
             Input::Disconnected(peer) => {
                 self.host.disconnected(peer, &mut self.out);
                 self.collect(None);
@@ -435,6 +441,10 @@ impl Driver {
             Event::Restarted { generation } => {
                 info!("restarted: this is generation {generation}");
                 actions.push(Action::Write(Task::Clear));
+            }
+            Event::Reset { instance } => {
+                info!("reset the instance '{instance}'");
+                actions.push(Action::Write(Task::Remove(instance)));
             }
             Event::Proposing { .. } => counters.ballots += 1,
             // `collect` has handled these.

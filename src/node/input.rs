@@ -53,6 +53,8 @@ pub(crate) enum Input {
     Waiting,
     /// Forgets the single decisions, or all. `reply` gets the generation, or `None` if the disk is too full to save that.
     Restart { all: bool, reply: Answering<Option<u64>> },
+    /// Deletes the instance `default`. `reply` gets the number of resets, or `None` if the disk is too full to save that.
+    Reset { reply: Answering<Option<u64>> },
     /// Asks for the node's state, with at most `limit` instances, beginning with `from`.
     Status { from: Option<Instance>, limit: usize, reply: SyncSender<Snapshot> },
     /// The last input: the driver writes what is left, and ends.

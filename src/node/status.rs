@@ -25,6 +25,8 @@ pub struct Snapshot {
     pub generation: u64,
     /// How often the lab has restarted the agreement in this generation.
     pub restarts: u64,
+    /// How often the lab has reset the instance `default` since the last restart.
+    pub resets: u64,
     /// The requested instances, in the order of their names.
     pub instances: Vec<InstanceStatus>,
     /// The number of all instances.
@@ -63,6 +65,7 @@ impl Driver {
         Snapshot {
             generation: self.host.generation(),
             restarts: self.host.restarts(),
+            resets: self.host.resets(),
             instances: instances
                 .map(|(instance, state)| InstanceStatus {
                     instance: instance.clone(),
@@ -145,6 +148,13 @@ pub struct DamageRow {
 }
 
 impl MemoryStatus {
+    /// Whether the node sent this status. The first release sends none, which decodes as the default value; a later node
+    /// never sends that, because it counts its starts.
+    #[must_use]
+    pub fn is_reported(&self) -> bool {
+        *self != Self::default()
+    }
+
     pub(super) fn of(host: &Host) -> Self {
         let (status, memory) = (host.memory_status(), host.recovery().memory());
         let log = host.strong().map(Strong::log);

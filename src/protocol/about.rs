@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use super::ask::Done;
 use super::eventual::memory::Stamp;
 use super::paxos::Outcome;
+use super::restart_count::RestartCount;
 use super::types::{Ballot, Instance, Value};
 use super::{Event, Message, Record};
 
@@ -123,6 +124,9 @@ impl Record {
             Self::Accept { instance, ballot, value } => About::single("Accept", instance, *ballot).with_value(value),
             Self::Inherit { instance, ballot, value } => About::single("Inherit", instance, *ballot).with_value(value),
             Self::Decide { instance, ballot, value } => About::single("Decide", instance, *ballot).with_value(value),
+            Self::Restart { restarts } if RestartCount::from(*restarts).is_reset() => {
+                About::named("Restart", format!("the instance {} is deleted", Instance::default()))
+            }
             Self::Restart { restarts } => {
                 About::named("Restart", format!("the agreement is forgotten: restart {restarts}"))
             }
@@ -159,6 +163,8 @@ impl Event {
                 About::named("Correspondents", format!("speaks to {} from now on", nodes.join(", ")))
             }
             Self::Restarted { generation } => About::named("Restarted", format!("lives in generation {generation}")),
+            // Readers of a trace begin a new run at this name.
+            Self::Reset { instance } => About::named("Restarted", format!("has reset the instance {instance}")),
             Self::Ignored { from, reason } => About::named("Ignored", format!("of {from}: {reason}")),
         }
     }

@@ -8,6 +8,7 @@ use super::Record;
 use super::log::memory::Memory;
 use super::recovery;
 use super::registry::Memories;
+use super::restart_count::RestartCount;
 use super::types::{Ballot, Instance, Value};
 
 /// A node's memory.
@@ -17,7 +18,7 @@ pub struct Durable {
     pub generation: u64,
     /// Whether the node followed the others into its generation, and was not itself told to restart since.
     pub followed: bool,
-    /// How often the agreement was restarted in this generation.
+    /// The restarts and resets in this generation, as in [`Record::Restart`].
     pub restarts: u64,
     /// What it promised, accepted and learned, by instance.
     pub instances: BTreeMap<Instance, Remembered>,
@@ -92,8 +93,14 @@ impl Durable {
             }
             Record::Restart { restarts } => {
                 self.restarts = *restarts;
-                self.instances.clear();
-                self.decided.clear();
+                if RestartCount::from(*restarts).is_reset() {
+                    let reset = Instance::default();
+                    self.instances.remove(&reset);
+                    self.decided.retain(|instance| *instance != reset);
+                } else {
+                    self.instances.clear();
+                    self.decided.clear();
+                }
             }
             Record::Log(record) => self.log.apply(record),
             Record::Registered(record) => self.registered.apply(record),

@@ -28,6 +28,14 @@
 //! A plain `restart` forgets only the single decisions. The same three rules hold for it, with a count of its own that
 //! begins at 0 in each generation, and travels in the sender's [`Identity`]. A lower count voids only what a message says
 //! of single decisions: the log and the other protocols go on as if nothing had happened.
+//!
+//! # Resets
+//!
+//! A reset deletes only the instance `default`, so that a race can run again. Resets are counted from 0 after each
+//! restart, and nodes compare the pair (restarts, resets) as they compare restarts. A node that is behind only in resets
+//! deletes `default`; one that has also missed a restart deletes all instances. So it is enough to reset one node: the
+//! others follow at its next message, and a node that was down follows before any of its Paxos messages counts. For the
+//! other instances a reset is at most the loss of some messages.
 
 mod recovering;
 mod restarting;
@@ -339,7 +347,8 @@ impl Host {
         // A promise of an epoch binds as much as what was accepted: forgotten in the same generation it would be broken.
         let logged = self.strong.as_ref().is_some_and(|strong| strong.log().memory().promised.is_some());
         let holds = self.registered.each().any(|protocol| !protocol.is_blank());
-        let stays = self.followed && self.paxos.instances().is_empty() && !logged && !holds && self.restarts() == 0;
+        let stays =
+            self.followed && self.paxos.instances().is_empty() && !logged && !holds && self.identity().restarts == 0;
         let generation = if stays { self.generation } else { self.generation.saturating_add(1) };
         self.enter(generation, false, out);
     }

@@ -42,6 +42,7 @@ pub mod quorum;
 pub mod recovery;
 pub mod register;
 pub mod registry;
+pub(crate) mod restart_count;
 pub mod rules;
 pub mod service;
 pub mod strong;
@@ -211,6 +212,11 @@ pub enum Event {
         /// The generation in which it lives now.
         generation: u64,
     },
+    /// This lab node deleted its state of one instance.
+    Reset {
+        /// The instance.
+        instance: Instance,
+    },
     /// A message was dropped without effect.
     Ignored {
         /// Who sent it.
@@ -264,9 +270,11 @@ pub enum Record {
     Recovery(recovery::memory::Record),
     /// What a protocol of the [`registry`] saves.
     Registered(Box<registry::Record>),
-    /// All earlier records of single-decree Paxos are void (see [`host`]).
+    /// Earlier records of single-decree Paxos are void: all after a restart, those of the instance `default` after a
+    /// reset (see [`host`]).
     Restart {
-        /// How often that has happened in this generation.
+        /// The restarts in this generation (lower 32 bits) and the resets since the last one (upper 32 bits). The record
+        /// is a reset if the latter are not 0.
         restarts: u64,
     },
     /// All earlier records are void; a new generation begins, or a followed one is claimed (see [`host`]).

@@ -163,6 +163,11 @@ impl Handle {
         _ = self.inputs.send(Input::Restart { all, reply });
     }
 
+    /// Deletes the instance `default`. `reply` gets the number of resets, or `None` if the disk is full.
+    pub(crate) fn reset(&self, reply: Answering<Option<u64>>) {
+        _ = self.inputs.send(Input::Reset { reply });
+    }
+
     /// Asks for the node's state, with at most `limit` instances, beginning with `from`.
     pub(crate) fn status(&self, from: Option<Instance>, limit: usize) -> Receiver<Snapshot> {
         let (reply, answer) = sync_channel(1);

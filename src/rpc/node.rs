@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::http::Certified;
 use super::run::stopped;
+use crate::formats::{self, Versions};
 use crate::lab::parent::Request;
 use crate::node::status::{InstanceStatus, MemoryStatus, Snapshot};
 use crate::protocol::clock::Stamp;
@@ -26,14 +27,15 @@ const STATUS_INSTANCES: usize = 100;
 
 methods! {
     /// The methods about a node itself.
-    NodeMethods for Arc<Handle>: AskStatus, Restart, Crash, Start
+    NodeMethods for Arc<Handle>: AskStatus, Restart, Reset, Crash, Start
 }
 
 method! {
     /// How this node is: node, address, members, founders (who decide single values; none if it joined), mode,
-    /// generation, restarts, uptime_ms, counters, log (what bully.status returns), disk (only if that is full: 'reserve' while
+    /// generation, restarts, resets, uptime_ms, counters, log (what bully.status returns), disk (only if that is full: 'reserve' while
     /// writes are refused, 'full' while nothing can be saved), certificate_expiry_s (only with TLS: the seconds until
     /// its certificate expires), register_quorum (the larger of its read and write quorums, if it has registers),
+    /// formats (for each stored format, reads_from and writes: the oldest version that it reads and the one that it writes),
     /// and per instance what it promised, accepted and knows to be decided: of the one named,
     /// or of the first hundred if none is, or ''; a caller with rules sees only those that they name. Options: i8
     /// (boolean: false for an answer without i8, not even in the values).
@@ -74,6 +76,9 @@ pub struct Status {
     /// How often the lab has restarted the agreement in this generation.
     #[serde(default)]
     pub restarts: u64,
+    /// How often the lab has reset the instance `default` since the last restart. Absent before version 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resets: Option<u64>,
     /// Milliseconds since the process started.
     pub uptime_ms: u64,
     /// `reserve` if the node refuses clients' writes because only the disk's reserve is left, `full` if it can save
@@ -98,6 +103,9 @@ pub struct Status {
     pub memory: MemoryStatus,
     /// The logical clocks.
     pub clock: ClockRow,
+    /// The versions of the stored formats that the node reads and writes. Empty before version 0.2.0.
+    #[serde(default)]
+    pub formats: BTreeMap<String, Versions>,
 }
 
 /// A node's logical clocks after its last event.
@@ -188,6 +196,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         mode: if handle.place.lab { "lab" } else { "service" }.to_owned(),
         generation: snapshot.generation,
         restarts: snapshot.restarts,
+        resets: Some(snapshot.resets),
         uptime_ms: Instant::now().saturating_duration_since(handle.since).as_millis() as u64,
         disk: snapshot.disk.map(str::to_owned),
         certificate_expiry_s: handle.tls.as_ref().map(Certified::expires_in),
@@ -196,6 +205,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         register_quorum: snapshot.register_quorum.map(|size| size as u64),
         memory: snapshot.memory,
         clock: ClockRow::from(&snapshot.clock),
+        formats: formats::all(),
         counters: [
             ("ballots", counters.ballots),
             ("ballots_running", snapshot.ballots_running as u64),
@@ -267,6 +277,26 @@ impl Method for Restart {
             let generation = generation.recv().map_err(|_| stopped())?;
             let generation = generation.ok_or_else(|| disk_full(me, "the node was not restarted"))?;
             Ok(Restarted { generation, message: format!("Node on port {me} has been restarted.") })
+        })))
+    }
+}
+
+method! {
+    /// Deletes the promises, acceptances and decision of the instance default in this lab. Other instances, keys and files
+    /// stay. Call one node: the others follow at its next message, and a node that is down when it is started. Returns the
+    /// number of resets since the last restart, which status reports as resets.
+    lab admin "lab.reset" as Reset() -> u64 as "int"
+}
+
+impl Method for Reset {
+    type Node = Arc<Handle>;
+
+    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<u64>, Fault> {
+        let (reply, resets) = sync_channel(1);
+        handle.reset(Box::new(move |resets| _ = reply.send(resets)));
+        let me = handle.place.id;
+        Ok(Plan::Wait(Box::new(move || {
+            resets.recv().map_err(|_| stopped())?.ok_or_else(|| disk_full(me, "the instance was not reset"))
         })))
     }
 }

@@ -93,6 +93,17 @@ impl DecidedFiles {
         self.write(&wanted.into_values().collect::<Vec<_>>())
     }
 
+    /// Removes the file of one instance, if it has one.
+    ///
+    /// # Errors
+    /// The directory cannot be written.
+    pub fn remove(&self, instance: &Instance) -> io::Result<()> {
+        match fs::remove_file(self.dir.join(file_name(instance))) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| self.sync()),
+        }
+    }
+
     /// Removes all files.
     ///
     /// # Errors

@@ -31,7 +31,9 @@ impl Store for Memory {
                     let (instance, value) = (instance.clone(), value.clone());
                     self.decisions.push(Decision { instance, value, at: at.to_owned() });
                 }
-                Record::Restart { .. } | Record::Generation { .. } => self.decisions.clear(),
+                Record::Restart { .. } | Record::Generation { .. } => {
+                    self.decisions.retain(|decision| self.durable.instances.contains_key(&decision.instance));
+                }
                 Record::Promise { .. }
                 | Record::Accept { .. }
                 | Record::Inherit { .. }

@@ -1,17 +1,32 @@
-//! How often a lab has restarted its agreement: a row of `protocol_rows`, which a node in service never has.
+//! The count of a lab's restarts and resets: a row of `protocol_rows`, which a production node never has.
 
 use rusqlite::types::ValueRef;
 
 use super::digest::Writer;
-use super::schema::{Table, as_text, text};
+use super::schema::{Table, as_text, int, text};
+use crate::protocol::restart_count::RestartCount;
+use crate::protocol::types::Instance;
 
 const PROTOCOL: &str = "paxos";
 const KEY: &str = "restarts";
 
-/// Deletes the single decisions, and stores the new count.
+/// Deletes the Paxos instances that a restart or a reset voids, and stores the new count.
 pub(super) fn write(writer: &mut Writer<'_>, restarts: u64) -> rusqlite::Result<()> {
-    [Table::Promised, Table::Accepted, Table::Decided].into_iter().try_for_each(|table| writer.clear(table))?;
+    if RestartCount::from(restarts).is_reset() {
+        delete_instance(writer, Instance::default().as_str())?;
+    } else {
+        [Table::Promised, Table::Accepted, Table::Decided].into_iter().try_for_each(|table| writer.clear(table))?;
+    }
     writer.put(Table::ProtocolRows, &[text(PROTOCOL), text(KEY), text(&restarts.to_string())])
+}
+
+fn delete_instance(writer: &mut Writer<'_>, instance: &str) -> rusqlite::Result<()> {
+    writer.remove(Table::Promised, &[text(instance)])?;
+    writer.remove(Table::Accepted, &[text(instance)])?;
+    // A decision can have two rows: see `Record::Decide`.
+    let mut decisions = writer.connection.prepare("SELECT seq FROM decided WHERE instance = ?1")?;
+    let rows: Vec<i64> = decisions.query_map([instance], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    rows.into_iter().try_for_each(|seq| writer.remove(Table::Decided, &[int(seq)]))
 }
 
 /// Whether this row holds the count.

@@ -147,8 +147,12 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
             Reply::new(200_u16, page::HTML, page::notice("Overlays", &done.message, done.back_to))
         }
         Ok(done) if wants_html(request) => Reply::new(303_u16, "", "").with_header("Location", done.back_to),
-        Ok(Done { status, message, location, .. }) => {
-            let reply = json(status, &serde_json::json!({ "ok": true, "message": message }));
+        Ok(Done { status, message, notice, location, .. }) => {
+            let mut body = serde_json::json!({ "ok": true, "message": message });
+            if let Some(notice) = notice {
+                body["notice"] = notice.into();
+            }
+            let reply = json(status, &body);
             location.into_iter().fold(reply, |reply, location| reply.with_header("Location", &location))
         }
         Err(Undone { status, why }) => refusal(request, status, &why),
@@ -184,6 +188,7 @@ fn post(web: &Web, caller: &Caller, board: Board, form: &Form) -> Result<Done, U
     Ok(Done {
         status: 201,
         message: format!("Posted, with id {id}."),
+        notice: None,
         location: Some(format!("{}/{id}/", board.path())),
         back_to: board.section(),
     })
@@ -213,7 +218,7 @@ fn change(web: &Web, caller: &Caller, (board, id): (Board, &str), form: &Form) -
         }
         _ => return Err(bad("The field delete is 0, to change the post, or 1, to delete it; nothing was done.")),
     };
-    Ok(Done { status: 200, message, location: None, back_to: board.section() })
+    Ok(Done { status: 200, message, notice: None, location: None, back_to: board.section() })
 }
 
 fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Done, Undone> {
@@ -222,7 +227,7 @@ fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Done, Undone> {
         form.value("instance").filter(|name| !name.is_empty()).map_or_else(|| Ok(Instance::default()), str::parse);
     let instance = instance.map_err(|error| bad(&format!("{error}; nothing was proposed")))?;
     let proposed: Proposed = web.nodes.here(caller, "propose", &(&value, instance))?;
-    Ok(Done { status: 200, message: outcome(&value, proposed)?, location: None, back_to: page::STAGE })
+    Ok(Done { status: 200, message: outcome(&value, proposed)?, notice: None, location: None, back_to: page::STAGE })
 }
 
 /// The node's message if the user's value was chosen. Otherwise that message would read like a success.
@@ -254,7 +259,7 @@ fn overlay(web: &Web, caller: &Caller, form: &Form) -> Result<Done, Undone> {
     let route: Vec<String> = answer.hops.iter().map(ToString::to_string).collect();
     let count = answer.messages.map(|count| format!(" Messages: {count}.")).unwrap_or_default();
     let message = format!("'{key}' is {result}. Route: {}.{count}", route.join(" → "));
-    Ok(Done { status: 200, message, location: None, back_to: "/overlays" })
+    Ok(Done { status: 200, message, notice: None, location: None, back_to: "/overlays" })
 }
 
 /// The value in a field.

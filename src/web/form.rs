@@ -66,6 +66,8 @@ pub(super) struct Done {
     pub(super) status: u16,
     /// A sentence for the user.
     pub(super) message: String,
+    /// A side effect that the page reports even where it does not show `message`.
+    pub(super) notice: Option<String>,
     /// The path of a new post.
     pub(super) location: Option<String>,
     /// The address to which a browser without scripts returns.

@@ -9,7 +9,7 @@ use super::actions::{outcome, value};
 use super::form::{Done, Form, Undone, bad};
 use super::nodes::{Caller, Nodes};
 use super::page::STAGE;
-use crate::control::race::{Case, Race};
+use crate::control::race::{Case, Observer, Race};
 use crate::control::{self, Scope};
 use crate::protocol::types::NodeId;
 use crate::rpc::client::CallError;
@@ -38,17 +38,27 @@ pub(super) fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Done, Undo
     let (first, wanted) = (node(nodes, form, "p1")?, value(form, "v1")?);
     let busy = || Undone { status: 409, why: "Another race is running; try again in a moment.".to_owned() };
     let _alone = web.racing.try_lock().ok_or_else(busy)?;
+    let mut notice = ResetNotice(None);
     let message = if matches!(case, Case::Single) {
         let proposed = nodes.patiently(first, caller, "propose", &(&wanted,));
         outcome(&wanted, proposed.map_err(|error| control::Error::Call(first, error))?)?
     } else {
         let race = Race { case, proposers: [first, node(nodes, form, "p2")?], values: [wanted, value(form, "v2")?] };
-        // What would stop the race must be found before the restart, which cannot be undone.
+        // What would stop the race must be found before anything is changed.
         race.check_nodes(&(nodes, caller))?;
-        control::restart(&(nodes, caller), Scope::Agreement)?;
-        format!("The race has chosen '{}'.", race.play(&(nodes, caller), &mut ())?.value)
+        control::end_faults(&(nodes, caller))?;
+        format!("The race has chosen '{}'.", race.play(&(nodes, caller), &mut notice)?.value)
     };
-    Ok(Done { back_to: "/stage?step=1", ..done(message) })
+    Ok(Done { back_to: "/stage?step=1", notice: notice.0, ..done(message) })
+}
+
+/// Keeps the line in which a race reports a reset.
+struct ResetNotice(Option<String>);
+
+impl Observer for ResetNotice {
+    fn instance_reset(&mut self, line: &str) {
+        self.0 = Some(line.to_owned());
+    }
 }
 
 /// Carries out a form about nodes or links.
@@ -78,7 +88,7 @@ fn permit(nodes: &Nodes, caller: &Caller) -> Result<IgnoredAny, Undone> {
 }
 
 fn done(message: String) -> Done {
-    Done { status: 200, message, location: None, back_to: STAGE }
+    Done { status: 200, message, notice: None, location: None, back_to: STAGE }
 }
 
 /// The node in a field.

@@ -39,14 +39,14 @@ impl Topic {
     }
 }
 
-/// The events of all nodes since the last `restart`.
+/// The events of all nodes since the last restart or reset.
 pub(super) struct Tracer {
     started: Instant,
     logs: BTreeMap<NodeId, Log>,
 }
 
-/// The `generation` and the `restarts` in the status of a node. Every kind of restart makes the pair greater.
-type Generation = (u64, u64);
+/// `generation`, `restarts` and `resets` in the status of a node. Every restart or reset makes the triple greater.
+type Generation = (u64, u64, u64);
 
 /// What is known of one node.
 #[derive(Default)]
@@ -138,7 +138,7 @@ impl Tracer {
             rows.extend(page.events);
         }
         // Asked after the events, so that no event is of a later generation.
-        let generation = status().map(|status| (status.generation, status.restarts))?;
+        let generation = status().map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)))?;
         Ok(Fetched { next, uptime_us, origin_us, life, generation, rows })
     }
 

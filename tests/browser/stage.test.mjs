@@ -21,7 +21,7 @@ const shoot = (page, name) => page.screenshot({ path: join(WORK, `${name}.png`),
 async function race(page, name) {
   await press(page, name);
   await page.locator('#stage[aria-busy="false"]').waitFor();
-  assert.equal(await page.locator('#said').textContent(), '');
+  assert.match(await page.locator('#said').textContent(), /^$|^Reset the instance 'default'/);
   await slide(page, 0);
 }
 
@@ -131,6 +131,14 @@ describe('the stage at each size', () => {
 });
 
 describe('the races', () => {
+  check('a race on a decided instance resets it, and says so', () => onStage({}, async (page) => {
+    await race(page, 'B wins');
+    await race(page, 'BB wins');
+    await page.locator('#said:not(.bad)').getByText("Reset the instance 'default' ('red' was decided)").waitFor();
+    await press(page, 'Now');
+    await shows(page, "'blue' is chosen.");
+  }));
+
   check('a race from the shell plays by itself, with the same steps', () => onStage({}, async (page) => {
     await race(page, 'B wins');
     const told = await sentences(page);

@@ -680,6 +680,7 @@ fault 125 'no member' lab.node.crash "$(i 1)"
 fault 125 'no member' lab.node.start "$(i 1)"
 gives "$(b 1)" lab.trace.mark "$(s here)"
 gives "$(b 1)" lab.propose "$(i 1)"
+gives "$(i 1)" lab.reset
 for port in "$first" "$second" "$third"; do
   call_on "$port" restart
   has "$result" "<name>message</name><value>$(s "Node on port $port has been restarted.")</value>" restart

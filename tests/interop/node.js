@@ -586,6 +586,7 @@ async function restarting() {
   await fault(125, "no member", "lab.node.start", 1);
   same(await call("lab.trace.mark", "here"), true);
   same(await call("lab.propose", 1), true);
+  same(await call("lab.reset") > 0, true);
   const before = (await call("status")).generation;
   for (const [node, port] of PORTS.entries()) {
     const answer = await callOn(node, "restart", { all: true });

@@ -646,6 +646,7 @@ sub restarting {
     fault(125, 'no member', 'lab.node.start', int_(1));
     same(call('lab.trace.mark', text('here')), boolean(1));
     same(call('lab.propose', int_(1)), boolean(1));
+    call('lab.reset')->value > 0 or die 'lab.reset counts no reset';
     my $before = call('status')->{generation}->value;
     for my $node (0 .. 2) {
         my $answer = call_on($node, 'restart', record(all => boolean(1)));

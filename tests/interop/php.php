@@ -638,6 +638,7 @@ $parts[] = function () use ($ports): string {
     fault(125, 'no member', 'lab.node.start', 1);
     same(call('lab.trace.mark', 'here'), true);
     same(call('lab.propose', 1), true);
+    same(call('lab.reset') > 0, true);
     $before = call('status')['generation'];
     foreach ($ports as $node => $port) {
         $answer = call_on($node, 'restart', ['all' => true]);

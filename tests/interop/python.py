@@ -951,6 +951,7 @@ def restarting():
     fault(125, "no member", "lab.node.start", 1)
     same(call("lab.trace.mark", "here"), True)
     same(call("lab.propose", 1), True)
+    assert call("lab.reset") > 0
     before = call("status")["generation"]
     for port, node in zip(PORTS, NODES):
         answer = call("restart", {"all": True}, on=node)

@@ -570,6 +570,7 @@ def restarting
   fault(125, "no member", "lab.node.start", 1)
   same(call("lab.trace.mark", "here"), true)
   same(call("lab.propose", 1), true)
+  same(call("lab.reset").positive?, true)
   before = call("status")["generation"]
   PORTS.each_with_index do |port, node|
     answer = call_on(node, "restart", { "all" => true })

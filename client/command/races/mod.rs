@@ -142,6 +142,10 @@ struct Narrator<'a> {
 }
 
 impl Observer for Narrator<'_> {
+    fn instance_reset(&mut self, line: &str) {
+        self.console.tell(line);
+    }
+
     fn told(&mut self, line: &str) {
         if self.is_live {
             self.console.tell(line);

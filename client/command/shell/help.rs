@@ -139,7 +139,7 @@ accepted is chosen, for good. Files, keys, a board and locks stand on it.
 
 const CONCLUSION: &str = "\
 'help <name>' explains a command, a group or a chapter; 'help all' lists all.
-Start with 'set value 5 on 8000' and 'explain'; then 'restart', a race and
+Start with 'set value 5 on 8000' and 'explain'; then try a race and
 'diagram'. Or 'put color blue', 'leader', 'crash' that node, and 'get color'.
 ";
 

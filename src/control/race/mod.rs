@@ -9,6 +9,8 @@
 //!   clock. So each node sees the same messages in the same order, however slow the machine is.
 //! - `order` makes one trace of the nodes' events, without what else the nodes did meanwhile.
 //!
+//! A race needs an unused instance `default`. If a node has voted in it, the race first resets that instance.
+//!
 //! *Caveat*: a race does not lock the lab. A client that proposes during a race takes part in it, and the race fails.
 
 mod cases;
@@ -18,6 +20,7 @@ mod schedule;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde::de::IgnoredAny;
 
 use super::{Error, Nodes, PATIENCE, call_all, poll, settled, statuses};
 use crate::api::{GateRow, InstanceRow, LinkRow, Status};
@@ -68,6 +71,9 @@ pub struct Race {
 
 /// Follows a race while it runs. `()` is the observer that only wants the result.
 pub trait Observer {
+    /// Takes the line that reports a reset of the instance `default`, before the narration begins.
+    fn instance_reset(&mut self, _line: &str) {}
+
     /// Takes the next line of the narration.
     fn told(&mut self, _line: &str) {}
 
@@ -163,15 +169,15 @@ impl Case {
 }
 
 impl Race {
-    /// Plays the race in the instance `default`. However it ends, it leaves no gate closed.
+    /// Plays the race in the instance `default`, which it resets first if a node has voted in it. However it ends, it
+    /// leaves no gate closed.
     ///
     /// # Errors
-    /// A proposer or a majority is down, a link is broken, or the nodes have promised something since their last restart:
-    /// then nothing was done. Or the race was interrupted, or a node failed during it.
+    /// A proposer or a majority is down, or a link is broken: then nothing was done. Or the race was interrupted, or a node failed during it.
     pub fn play(&self, nodes: &impl Nodes, observer: &mut dyn Observer) -> Result<Played, Error> {
         let acceptors = self.acceptors(nodes)?;
         check_network(nodes)?;
-        check_memories(nodes, &acceptors)?;
+        reset_if_used(nodes, self.proposers[0], &voting_statuses(nodes, &acceptors)?, observer)?;
         let mut schedule = Schedule::begin(nodes, observer, self.running(), &acceptors)?;
         let chosen = cases::play(self, &acceptors, &mut schedule)?;
         schedule.deliver_the_rest()?;
@@ -191,7 +197,7 @@ impl Race {
         if self.case == Case::Single { &self.proposers[..1] } else { &self.proposers }
     }
 
-    /// Refuses a race that these nodes could not play even after a restart. Changes nothing.
+    /// Refuses a race that these nodes could not play even with all links healed. Changes nothing.
     pub(crate) fn check_nodes(&self, nodes: &impl Nodes) -> Result<(), Error> {
         self.acceptors(nodes).map(|_| ())
     }
@@ -257,24 +263,44 @@ fn check_network(nodes: &impl Nodes) -> Result<(), Error> {
     Err(Error::Refused(format!("node {node} holds messages, by 'hold' or for another race; type restart first")))
 }
 
-fn check_memories(nodes: &impl Nodes, acceptors: &Acceptors) -> Result<(), Error> {
+/// The status of each acceptor that is up, once all of them vote.
+fn voting_statuses(nodes: &impl Nodes, acceptors: &Acceptors) -> Result<BTreeMap<NodeId, Status>, Error> {
     // A node that has just been started may still ask the others whether it has forgotten something.
     let votes = |status: &Status| status.memory.forgotten.is_empty() && status.memory.blank_until.is_empty();
     let all_vote = |all: &BTreeMap<NodeId, Status>| acceptors.up.iter().filter_map(|node| all.get(node)).all(votes);
-    let statuses = poll(PATIENCE, || Ok(Some(settled(nodes)?).filter(all_vote)))?.ok_or_else(|| {
+    let mut statuses = poll(PATIENCE, || Ok(Some(settled(nodes)?).filter(all_vote)))?.ok_or_else(|| {
         Error::Unavailable("a node has lost its memory, and does not vote yet; 'status' says what it needs".to_owned())
     })?;
+    statuses.retain(|node, _| acceptors.up.contains(node));
+    Ok(statuses)
+}
+
+/// Resets the instance `default` through `via` if an acceptor has state in it, and waits until all that are up have followed.
+///
+/// The acceptors that are down need no check: a value that one of them has accepted was preceded by promises of a majority,
+/// and so by a promise of an acceptor that is up.
+fn reset_if_used(
+    nodes: &impl Nodes,
+    via: NodeId,
+    statuses: &BTreeMap<NodeId, Status>,
+    observer: &mut dyn Observer,
+) -> Result<(), Error> {
     let rows = || statuses.iter().filter_map(|(node, status)| Some((node, row(status)?)));
     let decided = rows().find_map(|(_, row)| row.value.as_ref());
     let promised = rows().find_map(|(node, row)| Some((node, row.promised_ballot?)));
     let why = match (decided, promised) {
-        (Some(value), _) => format!("'{}' is already decided, so there is nothing to race for", shown(value)),
-        (None, Some((node, ballot))) => {
-            format!("node {node} has voted in ballot {ballot}, which would change the race")
-        }
+        (Some(value), _) => format!("'{}' was decided", shown(value)),
+        (None, Some((node, ballot))) => format!("{node} had promised {ballot}"),
         (None, None) => return Ok(()),
     };
-    Err(Error::Refused(format!("{why}; type restart first")))
+    if let Some((node, _)) = statuses.iter().find(|(_, status)| status.resets.is_none()) {
+        let text = format!("{why}, and node {node} runs an older release that cannot reset one instance");
+        return Err(Error::Refused(format!("{text}; type restart first")));
+    }
+    let _: IgnoredAny = nodes.call(via, "lab.reset", &()).map_err(|error| Error::Call(via, error))?;
+    settled(nodes)?;
+    observer.instance_reset(&format!("Reset the instance 'default' ({why}); all other data stays."));
+    Ok(())
 }
 
 fn wait_until_all_know(nodes: &impl Nodes, acceptors: &Acceptors, chosen: &Value) -> Result<(), Error> {
@@ -304,7 +330,7 @@ fn row(status: &Status) -> Option<&InstanceRow> {
 }
 
 fn in_vain(what: &str) -> Error {
-    Error::Unknown(format!("waited in vain for {what}; the gates are open again; type restart and try again"))
+    Error::Unknown(format!("waited in vain for {what}; the gates are open again; try again"))
 }
 
 /// `8000, 8001 and 8002`.

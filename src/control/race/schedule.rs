@@ -199,7 +199,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
             has_left && event.peer == Some(to.number()) && matches!(event.kind, Happening::Receive | Happening::Lose)
         })?;
         if (end.kind == Happening::Lose) != self.acceptors.down.contains(&to) {
-            let text = format!("node {to} has gone or come during the race; the gates are open again; type restart");
+            let text = format!("node {to} has gone or come during the race; the gates are open again; try again");
             return Err(Error::Unknown(text));
         }
         Ok(end)
@@ -220,7 +220,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
     }
 
     fn wait<T>(&mut self, what: &str, mut look: impl FnMut(&mut Self) -> Result<Option<T>, Error>) -> Result<T, Error> {
-        let text = "interrupted; the gates are open again. What had begun may still be decided; type restart";
+        let text = "interrupted; the gates are open again. What had begun may still be decided";
         let look = || if self.observer.is_interrupted() { Err(Error::Unknown(text.to_owned())) } else { look(self) };
         poll(PATIENCE, look)?.ok_or_else(|| in_vain(what))
     }

@@ -1,10 +1,11 @@
-//! Restarts of the agreement: a lab forgets its single decisions, and keeps the rest. [`super`] has the rules.
+//! Restarts and resets: a lab deletes all Paxos instances, or only `default`, and keeps the rest. [`super`] has the rules.
 
 use super::{Host, MAX_GENERATION_LEAP, drawn};
 use crate::protocol::ask::Done;
 use crate::protocol::durable::Durable;
 use crate::protocol::paxos::{Outcome, Paxos};
-use crate::protocol::types::NodeId;
+use crate::protocol::restart_count::RestartCount;
+use crate::protocol::types::{Instance, NodeId};
 use crate::protocol::{Event, Message, Out, Record};
 
 impl Host {
@@ -12,7 +13,8 @@ impl Host {
     /// `restart`.
     pub fn restart_agreement(&mut self, out: &mut Out) {
         let stays = self.followed_restart && self.paxos.instances().is_empty();
-        self.enter_restart(self.restarts().saturating_add(u64::from(!stays)), false, out);
+        let count = self.restart_count();
+        self.enter_restart(if stays { count } else { count.after_restart() }, false, out);
         // One election is enough, so only the node holds it that wins in a new cluster.
         if let Some(strong) = &mut self.strong
             && strong.bully().status().hears.iter().all(|peer| *peer <= self.id)
@@ -21,38 +23,73 @@ impl Host {
         }
     }
 
+    /// Deletes all promises, acceptances and the decision of the instance `default`. The lab's `lab.reset`.
+    pub fn reset_default_instance(&mut self, out: &mut Out) {
+        self.enter_reset(self.restart_count().after_reset(), out);
+    }
+
     /// How often the agreement was restarted in this generation.
     #[must_use]
     pub fn restarts(&self) -> u64 {
-        self.identity().restarts
+        self.restart_count().restarts.into()
     }
 
-    /// Follows a sender that has counted more restarts. Returns whether to handle its message.
+    /// How often the instance `default` was reset since the last restart.
+    #[must_use]
+    pub fn resets(&self) -> u64 {
+        self.restart_count().resets.into()
+    }
+
+    fn restart_count(&self) -> RestartCount {
+        self.identity().restarts.into()
+    }
+
+    /// Follows a sender that has counted more restarts or resets. Returns whether to handle its message.
     pub(super) fn meet_restarts(&mut self, from: NodeId, theirs: u64, message: &Message, out: &mut Out) -> bool {
-        if self.options.lab && (1..=MAX_GENERATION_LEAP).contains(&theirs.saturating_sub(self.restarts())) {
-            self.enter_restart(theirs, true, out);
+        let (theirs, ours) = (RestartCount::from(theirs), self.restart_count());
+        if self.options.lab && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
+            if theirs.restarts > ours.restarts {
+                self.enter_restart(theirs, true, out);
+            } else {
+                self.enter_reset(theirs, out);
+            }
         }
         let is_of_agreement = match message {
             Message::Paxos(_) => true,
             Message::Recovery(message) => message.tells_single_decisions(),
             _ => false,
         };
-        if theirs == self.restarts() || !is_of_agreement {
+        if theirs == self.restart_count() || !is_of_agreement {
             return true;
         }
-        if theirs < self.restarts() {
+        if theirs < self.restart_count() {
             out.send(from, Message::Elsewhere);
         }
         out.ignore(from, "a restart of the agreement lies between the sender and this node");
         false
     }
 
-    fn enter_restart(&mut self, restarts: u64, followed: bool, out: &mut Out) {
-        self.forget_agreement(restarts, followed, out);
+    fn enter_restart(&mut self, count: RestartCount, followed: bool, out: &mut Out) {
+        self.forget_agreement(count.into(), followed, out);
         self.set_short(self.short);
         self.look_at_memory();
-        out.save(Record::Restart { restarts });
+        out.save(Record::Restart { restarts: count.at_last_restart().into() });
+        if count.is_reset() {
+            out.save(Record::Restart { restarts: count.into() });
+        }
         out.notify(Event::Restarted { generation: self.generation });
+    }
+
+    fn enter_reset(&mut self, count: RestartCount, out: &mut Out) {
+        let instance = Instance::default();
+        // Before the waiting clients are answered, so that the answers wait for the save.
+        out.save(Record::Restart { restarts: count.into() });
+        for request in self.paxos.delete(&instance) {
+            out.done(request, Done::Chosen(Outcome::Restarted));
+        }
+        self.followed_restart = false;
+        self.recovery.begin_anew(count.into());
+        out.notify(Event::Reset { instance });
     }
 
     /// Empties single-decree Paxos in memory, and tells the clients that wait for it.

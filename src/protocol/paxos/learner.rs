@@ -103,7 +103,7 @@ impl Learner {
             .map(|(instance, _)| (instance.clone(), 0))
             .collect();
         let mut learner = Self {
-            life: rng.random::<u64>() >> 1,
+            life: random_life(rng),
             order: Vec::new(),
             digest: 0,
             open,
@@ -127,6 +127,17 @@ impl Learner {
         self.accepted_by.remove(instance);
         self.digest ^= digest_of(instance);
         self.order.push(instance.clone());
+    }
+
+    pub(super) fn delete(&mut self, instance: &Instance, rng: &mut Pcg64Mcg) {
+        self.open.remove(instance);
+        self.accepted_by.remove(instance);
+        if let Some(index) = self.order.iter().position(|decided| decided == instance) {
+            self.order.remove(index);
+            self.digest ^= digest_of(instance);
+            // The later decisions have new numbers, so the peers' offsets are invalid.
+            self.life = random_life(rng);
+        }
     }
 
     pub(super) fn decided_count(&self) -> usize {
@@ -281,6 +292,11 @@ fn accepted_by_majority(by: &BTreeMap<NodeId, Ballot>, ballot: Ballot, members: 
     by.values().filter(|&&accepted| accepted == ballot || mutant!(LearnerAddsUpBallots)).count()
         + usize::from(mutant!(LearnerMinusOne))
         >= members.majority()
+}
+
+/// 63 random bits, which fit into an XML-RPC integer.
+fn random_life(rng: &mut Pcg64Mcg) -> u64 {
+    rng.random::<u64>() >> 1
 }
 
 /// FNV-1a with 63 bits, which fit into an XML-RPC integer. It does not protect against deliberate collisions.

@@ -307,6 +307,15 @@ impl Paxos {
         self.short = short;
     }
 
+    /// Deletes all state of one instance, and returns the clients that waited for it. This is safe only as part of a
+    /// reset of the whole lab: see [`super::host`].
+    pub(super) fn delete(&mut self, instance: &Instance) -> Vec<RequestId> {
+        self.instances.remove(instance);
+        self.noted.remove(instance);
+        self.learner.delete(instance, &mut self.rng);
+        self.proposers.remove(instance).iter().flat_map(Proposer::waiting).collect()
+    }
+
     // Recovery: see [`super::recovery`].
 
     /// Sets whether this node may have forgotten promises and acceptances.

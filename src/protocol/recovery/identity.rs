@@ -14,7 +14,7 @@ pub struct Identity {
     pub life: Life,
     /// The known incarnations of nodes that have lost their memory at least once.
     pub incarnations: BTreeMap<NodeId, u64>,
-    /// How often its lab has restarted the agreement in this generation; see [`crate::protocol::host`].
+    /// The restarts and resets of its lab in this generation, as in [`crate::protocol::Record::Restart`].
     pub restarts: u64,
 }
 

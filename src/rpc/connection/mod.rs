@@ -38,6 +38,7 @@ use crate::protocol::Message;
 use crate::protocol::answer::Answer;
 use crate::protocol::delivery::{Arrival, Kind, Outgoing};
 use crate::protocol::host::Sender;
+use crate::protocol::restart_count::RestartCount;
 use crate::protocol::types::NodeId;
 use crate::xmlrpc::{EncodeError, Fault, to_call};
 
@@ -242,7 +243,8 @@ impl PeerConnection {
         if let Some(reason) = &answer.ignored {
             debug!("{} ignored a message: {reason}", self.peer.peer());
         }
-        let was_restarted = identity.as_ref().is_some_and(|theirs| theirs.restarts > asked.identity.restarts);
+        let ours = RestartCount::from(asked.identity.restarts);
+        let was_restarted = identity.as_ref().is_some_and(|theirs| RestartCount::from(theirs.restarts) > ours);
         let elsewhere = (generation != asked.generation || was_restarted).then_some(Message::Elsewhere);
         let message = answer.understood(&asked.message).or(elsewhere)?;
         let sender = Sender { from: self.peer.peer(), generation: Some(generation), identity };

@@ -259,9 +259,9 @@ async function send(action, fields) {
   const isRace = action === '/race';
   if (action === '/lab') stage?.showNow();
   const answer = post(action, fields);
-  const { ok, message } = await (isRace ? stage.awaitRace(answer) : answer);
+  const { ok, message, notice = '' } = await (isRace ? stage.awaitRace(answer) : answer);
   // An error is always shown, even if a newer request was answered before. The end of a race is for the stage to tell.
-  if (isNewest() || !ok) say(ok && isRace ? '' : message, !ok);
+  if (isNewest() || !ok) say(ok && isRace ? notice : message, !ok);
   return ok;
 }
 

@@ -564,6 +564,7 @@ pub(super) fn told(id: NodeId, event: &Event) -> String {
             format!("{id} learns {}'{value}' in {ballot}\n", label(instance))
         }
         Event::Restarted { generation } => format!("{id} is empty, in generation {generation}\n"),
+        Event::Reset { instance } => format!("{id} resets {instance}\n"),
         Event::Proposing { instance, ballot } => format!("{id} runs {}{ballot}\n", label(instance)),
     }
 }
