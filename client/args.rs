@@ -31,7 +31,7 @@ use crate::command::Port;
 use crate::command::find;
 use crate::command::shell::help;
 use crate::grade::{GradeArgs, LabAction};
-use crate::place::default_data;
+use crate::place::{DataDir, default_data};
 use crate::shell::Status;
 
 pub(crate) use backup::{BackupAction, BackupArgs, ExportArgs, ImportArgs, RestoreArgs};
@@ -50,13 +50,24 @@ pub(crate) use variables::each_option;
 pub(crate) use variables::variables;
 
 use serve::to_listen_address;
+use synod::formats::Versions;
+
+/// What `--version` prints after the program's name: one line, because scripts take its second word.
+fn version() -> String {
+    let format = |(name, Versions { reads_from, writes })| match reads_from == writes {
+        true => format!("{name} {writes}"),
+        false => format!("{name} {writes} (reads {reads_from}-{writes})"),
+    };
+    let formats: Vec<String> = synod::formats::all().into_iter().map(format).collect();
+    format!("{} with formats: {}", env!("CARGO_PKG_VERSION"), formats.join(", "))
+}
 
 /// A small cluster that agrees, and shows how: five Paxos nodes and a shell to drive them.
 ///
 /// Without a subcommand it opens the shell. If no nodes listen on the ports yet, the shell starts them and stops them
 /// when it leaves; their state stays on disk. If nodes answer there, it uses them.
 #[derive(Debug, Parser)]
-#[command(name = "synod", version, disable_help_subcommand = true)]
+#[command(name = "synod", version = version(), disable_help_subcommand = true)]
 #[command(mut_args(variables::of_program), mut_subcommands(variables::of_subcommand))]
 #[command(after_help = format!("{EXAMPLES}\n\n{}\n{}", exit_codes(), help::chapters()))]
 pub(crate) struct Args {
@@ -209,7 +220,7 @@ pub(crate) struct LocalArgs {
     pub(crate) base_port: u32,
 
     /// Where the nodes keep their state, each in a directory named after its port [default: `data` in a checkout of
-    /// this project, and else `synod` in $XDG_STATE_HOME or ~/.local/state].
+    /// this project or if only `data` has their state, and else `synod` in $XDG_STATE_HOME or ~/.local/state].
     #[arg(long, value_name = "DIR", default_value_os_t = default_data(), hide_default_value = true)]
     pub(crate) data: PathBuf,
 
@@ -225,6 +236,16 @@ impl LocalArgs {
     /// The ports of the nodes.
     pub(crate) fn ports(&self) -> Vec<Port> {
         (self.base_port..self.base_port + self.nodes).filter_map(Port::new).collect()
+    }
+
+    /// The parent of the nodes' directories.
+    pub(crate) fn data_dir(&self) -> DataDir {
+        if self.given.contains(&"data") { DataDir::named(&self.data) } else { DataDir::of_nodes(&self.ports()) }
+    }
+
+    fn record_given(&mut self, matches: &ArgMatches) {
+        let is_given = |id: &&str| matches.value_source(id) != Some(ValueSource::DefaultValue);
+        self.given = Self::OPTIONS.into_iter().filter(is_given).collect();
     }
 }
 
@@ -317,8 +338,12 @@ impl Args {
         match &mut args.action {
             None => {
                 args.shell.connection.unless_local(&matches)?;
-                let is_given = |id: &&str| matches.value_source(id) != Some(ValueSource::DefaultValue);
-                args.shell.local.given = LocalArgs::OPTIONS.into_iter().filter(is_given).collect();
+                args.shell.local.record_given(&matches);
+            }
+            Some(Action::Up(local)) => {
+                if let Some(matches) = matches.subcommand_matches("up") {
+                    local.record_given(matches);
+                }
             }
             Some(Action::Config(config)) if config.action.is_none() => {
                 matches.subcommand_matches("config").map_or(Ok(()), |matches| config.look_at(matches))?;

@@ -1,6 +1,7 @@
 //! Where nodes keep their state, and that only their user can read it.
 
 use std::env;
+use std::fmt::Display;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -12,12 +13,60 @@ use rustix::fs::{Access, Mode, access};
 use rustix::process::umask;
 use serde::Deserialize;
 
+/// The default directory in a checkout. Early releases used it everywhere.
+const LOCAL_DATA: &str = "data";
+
+/// A data directory, and how it was chosen.
+#[derive(Debug)]
+pub(crate) struct DataDir {
+    path: PathBuf,
+    /// Why `./data` is used or ignored, if it holds state and is not the default directory.
+    notice: Option<String>,
+}
+
+impl DataDir {
+    /// The directory that an option names.
+    pub(crate) fn named(path: &Path) -> Self {
+        Self { path: path.to_owned(), notice: None }
+    }
+
+    /// The parent of these nodes' directories if no option names one: [`default_data`], or `./data` if only that has
+    /// state of one of them.
+    pub(crate) fn of_nodes(ids: &[impl Display]) -> Self {
+        let (default, local) = (default_data(), Path::new(LOCAL_DATA));
+        let has_state = |dir: &Path| ids.iter().any(|id| is_node_dir(&dir.join(id.to_string())));
+        if !has_state(local) || fs::canonicalize(local).ok() == fs::canonicalize(&default).ok() {
+            return Self::named(&default);
+        }
+        let shown = default.display();
+        let (path, notice) = if has_state(&default) {
+            (&*default, format!("using the state in {shown} and ignoring that in ./data; --data selects another"))
+        } else {
+            (local, format!("using the state in ./data, because the default directory {shown} has none"))
+        };
+        Self { path: path.to_owned(), notice: Some(notice) }
+    }
+
+    /// Logs the notice and returns the path.
+    pub(crate) fn announce(self) -> PathBuf {
+        if let Some(notice) = self.notice {
+            warn!("{notice}");
+        }
+        self.path
+    }
+}
+
+/// Whether a node has run in this directory. A seal without a database counts: that node has lost state, and must know it.
+fn is_node_dir(dir: &Path) -> bool {
+    ["node.db", "seal"].iter().any(|name| dir.join(name).is_file())
+}
+
 /// Where nodes keep their state unless an option says otherwise: in `data` if the current directory is a checkout of this
 /// project, and else in the user's directory for state. Who has no home has `data` everywhere.
 pub(crate) fn default_data() -> PathBuf {
     // The command line asks for it once for each subcommand that has it.
     static FOUND: LazyLock<PathBuf> = LazyLock::new(|| {
-        let here = || PathBuf::from("data");
+        let here = || PathBuf::from(LOCAL_DATA);
         if is_checkout(Path::new("")) { here() } else { state_home().map_or_else(here, |home| home.join("synod")) }
     });
     FOUND.clone()
@@ -71,14 +120,15 @@ const OWN_FILES: [&str; 7] = ["node.", "state-", "decided", "seal", "reserve", "
 const STICKY: u32 = 0o1000;
 const OTHERS: u32 = 0o077;
 
-/// Takes from other users what earlier versions left them: the directory of a node, and its files. What cannot be changed
-/// is told, and the node runs all the same.
+/// Removes the group's and others' permissions, which earlier releases left, from a node's directory and files. Logs at
+/// most one line. The node runs even if some cannot be changed.
 fn tighten(dir: &Path) {
     let is_own = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         OWN_FILES.iter().any(|own| name.starts_with(own))
     };
     let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_own);
+    let (mut is_changed, mut failures) = (false, Vec::new());
     for path in [dir.to_owned()].into_iter().chain(files) {
         // Behind a link there may be anything, and a socket has a mode of its own choice.
         let Ok(about) = fs::symlink_metadata(&path) else { continue };
@@ -91,13 +141,18 @@ fn tighten(dir: &Path) {
             _ => Err(io::Error::other("it is a directory for all users")),
         };
         match changed {
-            Ok(()) => warn!("other users could open {}; now only its own user can", path.display()),
-            Err(error) => warn!(
-                "other users can open {}, and this cannot be changed: {error}; keep the state in a directory that \
-                 belongs to the user of the node",
-                path.display()
-            ),
+            Ok(()) => is_changed = true,
+            Err(error) => failures.push(format!("{} ({error})", path.display())),
         }
+    }
+    if !failures.is_empty() {
+        warn!(
+            "other users can open {}, and this cannot be changed; keep the state in a directory that belongs to the user \
+             of the node",
+            failures.join(", ")
+        );
+    } else if is_changed {
+        warn!("other users could open {} or files in it; now only its own user can", dir.display());
     }
 }
 

@@ -32,7 +32,7 @@ use synod::server::{LocalSocket, Node, Settings};
 use crate::args::{LocalArgs, ServeArgs};
 use crate::cluster::{Cluster, Mode, this_program};
 use crate::output;
-use crate::place;
+use crate::place::{self, DataDir};
 use crate::shell::Status;
 use crate::text::{self, Kind};
 
@@ -160,9 +160,9 @@ fn parent() -> io::Result<Parent> {
     Ok(Parent::new(io::stdout().as_fd().try_clone_to_owned()?.into()))
 }
 
-/// Where a node keeps its state.
+/// Where a node keeps its state. Logs the choice if `./data` has state that is not in the default directory.
 fn data_of(args: &ServeArgs) -> PathBuf {
-    args.data.clone().unwrap_or_else(|| place::default_data().join(args.id.to_string()))
+    args.data.clone().unwrap_or_else(|| DataDir::of_nodes(&[args.id]).announce().join(args.id.to_string()))
 }
 
 /// Looks at how the files of secrets and keys begin, for what their readers would not understand.
@@ -292,8 +292,8 @@ pub(crate) fn up(local: &LocalArgs) -> Status {
 
 fn try_up(local: &LocalArgs) -> Result<Status, String> {
     let stop = requests(&[SIGINT, SIGTERM], false).map_err(|error| format!("signals: {error}"))?;
-    let ports = local.ports();
-    let mut cluster = Cluster::start(&ports, &local.data, Mode::Lab, None).map_err(|error| error.to_string())?;
+    let (ports, data) = (local.ports(), local.data_dir().announce());
+    let mut cluster = Cluster::start(&ports, &data, Mode::Lab, None).map_err(|error| error.to_string())?;
     let mut ready = String::new();
     for (port, member) in cluster.members() {
         ready.push_str(&format!("node {port} listens on http://{}\n", member.address));
@@ -307,7 +307,7 @@ fn try_up(local: &LocalArgs) -> Result<Status, String> {
         match stop.recv_timeout(LOOK) {
             Err(RecvTimeoutError::Timeout) => {
                 for port in cluster.reap() {
-                    let log: PathBuf = local.data.join(port.to_string()).join("node.log");
+                    let log: PathBuf = data.join(port.to_string()).join("node.log");
                     error!("node {port} has ended; its log is {}", log.display());
                 }
             }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde_json::Value as Json;
 use synod::api::{Got, Wrote};
@@ -11,7 +11,8 @@ use tempfile::TempDir;
 
 use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::ports::Ports;
-use crate::support::process::Ran;
+use crate::support::process::{Process, Ran, Running};
+use crate::support::shell::Shell;
 use crate::support::until_so;
 
 /// The program in this directory, of a user whose home is this one.
@@ -66,6 +67,113 @@ fn the_state_is_in_the_home_of_its_user_who_alone_can_read_it() {
     // In a checkout it is as the README says.
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     assert_eq!(told(&mut synod(root, home.path())), *root.join("data").to_str().unwrap());
+}
+
+/// A working directory and a home, with a lab of three nodes.
+struct User {
+    dir: TempDir,
+    home: TempDir,
+    ports: Ports,
+}
+
+impl User {
+    fn new() -> Self {
+        Self { dir: TempDir::new().unwrap(), home: TempDir::new().unwrap(), ports: Ports::take(3) }
+    }
+
+    /// Runs the program with these arguments and the lab's ports.
+    fn run(&self, args: &[&str], script: &str) -> Ran {
+        let first = self.ports.first().to_string();
+        Ran::of(self.synod().args(args).args(["--nodes", "3", "--base-port", &first]), script)
+    }
+
+    fn synod(&self) -> Command {
+        synod(self.dir.path(), self.home.path())
+    }
+
+    fn default_dir(&self) -> PathBuf {
+        self.home.path().join(".local/state/synod")
+    }
+}
+
+const USING_LOCAL: &str = "using the state in ./data";
+
+#[test]
+fn state_that_is_only_in_the_working_directory_is_used() {
+    let user = User::new();
+    user.run(&["--data", "data"], "put color blue\n").good();
+
+    let ran = user.run(&[], "get color\n");
+    assert!(ran.ended_with(0).concat().contains("blue"), "{ran:?}");
+    assert!(ran.stderr.contains(USING_LOCAL) && ran.stderr.lines().count() == 1, "{ran:?}");
+
+    let ran = user.run(&["config", "--output", "json"], "");
+    let config: Json = serde_json::from_str(ran.ended_with(0)[0]).unwrap();
+    assert_eq!(config["data"], *user.dir.path().canonicalize().unwrap().join("data").to_str().unwrap());
+
+    let (first, address) = (user.ports.first().to_string(), address_of(user.ports.first()));
+    let mut serve = user.synod();
+    serve.args(["serve", "--lab", "--until-stdin-closes", "--id", &first, "--listen", &address]);
+    serve.args(user.ports.all().into_iter().map(|port| format!("--member={port}={}", address_of(port))));
+    let ran = Ran::of(&mut serve, "");
+    ran.ended_with(0);
+    ran.complains(&[USING_LOCAL]);
+
+    let mut up = user.synod();
+    up.args(["up", "--nodes", "3", "--base-port", &first]).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let up = Running::gather(Process(up.spawn().unwrap()));
+    until_so("the key", || Shell::connect(user.ports.first()).commands(["get color"]).stdout.contains("blue"));
+    up.process.signal("TERM");
+    up.finish().complains(&[USING_LOCAL]);
+    assert!(!user.default_dir().exists());
+}
+
+#[test]
+fn the_default_directory_wins_if_both_have_state() {
+    let user = User::new();
+    user.run(&[], "put color green\n").good();
+    user.run(&["--data", "data"], "put color blue\n").good();
+    let ran = user.run(&[], "get color\n");
+    assert!(ran.ended_with(0).concat().contains("green"), "{ran:?}");
+    ran.complains(&["ignoring that in ./data"]);
+}
+
+#[test]
+fn an_unrelated_data_directory_is_left_alone() {
+    let user = User::new();
+    let data = user.dir.path().join("data");
+    // A directory with a node's name and no state, and the state of a node that is not in this lab.
+    for file in [data.join(user.ports.first().to_string()).join("notes.txt"), data.join("1/node.db")] {
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, "").unwrap();
+    }
+    let before = below(&data);
+    user.run(&[], "put color green\n").good();
+    assert!(user.default_dir().join(user.ports.first().to_string()).join("node.db").exists());
+    assert_eq!(below(&data), before);
+}
+
+#[test]
+fn permission_fixes_take_one_log_line_per_node() {
+    let user = User::new();
+    let data = user.dir.path().join("state");
+    user.run(&["--data", "state"], &format!("set value 5 on {}\n", user.ports.first())).good();
+    // The modes that the first release left under the usual umask.
+    for (path, _) in below(&data) {
+        fs::set_permissions(&path, fs::Permissions::from_mode(if path.is_dir() { 0o755 } else { 0o644 })).unwrap();
+    }
+    let ran = user.run(&["--data", "state"], "status\n");
+    ran.ended_with(0);
+    assert_eq!(ran.stderr.lines().count(), 3, "{ran:?}");
+    for port in user.ports.all() {
+        ran.complains(&[&format!("other users could open state/{port} ")]);
+        let dir = data.join(port.to_string());
+        assert!(!fs::read_to_string(dir.join("node.log")).unwrap().contains("other users"));
+        for name in ["", "node.db", "seal", "decided"] {
+            assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
+        }
+    }
+    user.run(&["--data", "state"], "status\n").good();
 }
 
 #[test]

@@ -97,6 +97,7 @@ impl ConfigArgs {
     /// Takes what clap has read of the options that are not about a running cluster.
     pub(super) fn look_at(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         self.connection.unless_local(matches)?;
+        self.local.record_given(matches);
         let program = Args::command();
         let all = program.find_subcommand("config").into_iter().flat_map(Command::get_arguments);
         self.settings = settings(all.filter(|arg| OF_SHELL.contains(&arg.get_id().as_str())), matches);

@@ -16,7 +16,9 @@ impl Cluster {
     pub(crate) fn open(local: &LocalArgs) -> Result<Self, ClusterError> {
         let ports = local.ports();
         let listening: Vec<Port> = ports.iter().copied().filter(|&port| is_listening(port)).collect();
-        let Some(&first) = listening.first() else { return Self::start(&ports, &local.data, Mode::Lab, None) };
+        let Some(&first) = listening.first() else {
+            return Self::start(&ports, &local.data_dir().announce(), Mode::Lab, None);
+        };
         for &port in &listening {
             let answer: Result<Version, _> = Client::new(&address_of(port), QUICK_TIMEOUT).call("synod.version", &());
             if let Err(error) = answer {

@@ -73,7 +73,7 @@ fn show(args: &ConfigArgs, console: &mut Console) -> Result<(), ClusterError> {
     });
     let mut settings = Vec::from(running);
     settings.extend(args.settings.iter().cloned());
-    let data = absolute(&args.local.data);
+    let data = absolute(&args.local.data_dir().announce());
     for setting in settings.iter_mut().filter(|setting| setting.name == "data") {
         setting.given.iter_mut().for_each(|given| given.value.clone_from(&data));
     }
