@@ -73,7 +73,11 @@ fn about(seen: &Seen, findings: &[Finding]) -> Vec<Part> {
     let mut parts = vec![part("findings.txt", lines), part("members.json", format!("{members:#}\n"))];
     for node in &seen.nodes {
         let Ok(said) = &node.said else { continue };
-        let status = json!(redact::status(said.status.clone()));
+        let mut status = json!(redact::status(said.status.clone()));
+        // The default value would read as lost state.
+        if let Some(members) = status.as_object_mut().filter(|_| !said.status.memory.is_reported()) {
+            members.remove("memory");
+        }
         parts.push(part(&format!("status-{}.json", node.id), format!("{status:#}\n")));
         parts.push(part(&format!("metrics-{}.txt", node.id), said.metrics.0.clone()));
     }

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::sync::Arc;
+use std::thread;
 
 use flate2::read::GzDecoder;
 use serde::de::IgnoredAny;
@@ -79,6 +81,64 @@ fn unpacked(file: &Path) -> Vec<(String, String)> {
         (entry.path().unwrap().to_str().unwrap().to_owned(), text)
     });
     entries.collect()
+}
+
+/// Replays the responses of a one-node cluster of release 2ffe049, recorded with curl after one `put` and one decision.
+struct RecordedNode(Arc<tiny_http::Server>);
+
+impl RecordedNode {
+    const RECORDED_ADDRESS: &str = "127.0.0.1:23701";
+
+    fn start() -> Self {
+        let node = Self(Arc::new(tiny_http::Server::http("127.0.0.1:0").unwrap()));
+        let (server, address) = (Arc::clone(&node.0), node.address());
+        thread::spawn(move || {
+            for mut request in server.incoming_requests() {
+                let mut call = String::new();
+                request.as_reader().read_to_string(&mut call).unwrap();
+                let body = match request.url() {
+                    "/metrics" => include_str!("doctor/2ffe049/metrics.txt"),
+                    _ if call.contains(">status<") => include_str!("doctor/2ffe049/status.xml"),
+                    _ if call.contains(">synod.version<") => include_str!("doctor/2ffe049/synod.version.xml"),
+                    url => panic!("no recorded response: {url} {call}"),
+                };
+                let body = body.replace(Self::RECORDED_ADDRESS, &address);
+                request.respond(tiny_http::Response::from_data(body)).unwrap();
+            }
+        });
+        node
+    }
+
+    fn address(&self) -> String {
+        self.0.server_addr().to_string()
+    }
+}
+
+impl Drop for RecordedNode {
+    fn drop(&mut self) {
+        self.0.unblock();
+    }
+}
+
+#[test]
+fn a_node_of_the_first_release_is_older_and_not_corrupt() {
+    let (node, dir) = (RecordedNode::start(), TempDir::new().unwrap());
+    let synod = |args: &[&str]| Shell::bare().with(args).with(["--connect", &node.address()]).run("");
+
+    let ran = synod(&["doctor", "--output", "json"]);
+    let said: Json = serde_json::from_str(ran.ended_with(1)[0]).unwrap();
+    let findings = said["findings"].as_array().unwrap();
+    assert_eq!(findings.iter().map(|finding| &finding["name"]).collect::<Vec<_>>(), ["older_release"], "{said}");
+
+    let ran = synod(&["status"]);
+    assert_eq!(ran.good().last(), Some(&"1 of 1 nodes are up; 0 more may fail."));
+
+    let file = dir.path().join("report.tar.gz");
+    synod(&["report", file.to_str().unwrap()]).good();
+    let parts = unpacked(&file);
+    let part = |name: &str| &parts.iter().find(|part| part.0.ends_with(name)).unwrap().1;
+    assert!(part("findings.txt").starts_with("warning: node 7001 runs version 0.1.0, which is older"), "{parts:?}");
+    assert!(!part("status-7001.json").contains("whole"), "{parts:?}");
 }
 
 #[test]

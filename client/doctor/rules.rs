@@ -79,7 +79,7 @@ const SLOW_PART: f64 = 0.01;
 const REFUSED_A_SECOND: f64 = 0.1;
 
 /// All that can be wrong.
-pub(crate) const RULES: [Rule; 18] = [
+pub(crate) const RULES: [Rule; 19] = [
     Rule {
         name: "no_leader",
         severity: Severity::Error,
@@ -217,6 +217,13 @@ pub(crate) const RULES: [Rule; 18] = [
         check: versions_differ,
         advice: "give all nodes the newest version, one after another",
     },
+    Rule {
+        name: "older_release",
+        severity: Severity::Warning,
+        meaning: "a node runs an older release than this program",
+        check: |seen| each(seen, older_release),
+        advice: "upgrade it; until then, the checks that need newer status members or metrics skip it",
+    },
 ];
 
 /// The members that answer.
@@ -313,6 +320,10 @@ fn left_behind(seen: &Seen) -> Vec<String> {
 
 fn memory_damaged(said: &Said) -> Option<String> {
     let memory = &said.status.memory;
+    if !memory.is_reported() {
+        let abstains = said.status.log.as_ref().is_some_and(|log| !log.votes);
+        return abstains.then(|| "does not vote, because its state is empty or corrupt".to_owned());
+    }
     if memory.whole {
         return None;
     }
@@ -410,4 +421,15 @@ fn versions_differ(seen: &Seen) -> Vec<String> {
     let each: Vec<String> =
         versions.iter().map(|(version, nodes)| format!("{version} on {}", nodes.join(", "))).collect();
     vec![format!("the nodes run different versions ({})", each.join("; "))]
+}
+
+fn older_release(said: &Said) -> Option<String> {
+    let own = env!("CARGO_PKG_VERSION");
+    (version_numbers(&said.version)? < version_numbers(own)?)
+        .then(|| format!("runs version {}, which is older than this program ({own})", said.version))
+}
+
+/// The numbers of a version such as `1.2.3-rc.1`, without its suffix.
+fn version_numbers(version: &str) -> Option<Vec<u64>> {
+    version.split(['-', '+']).next()?.split('.').map(|number| number.parse().ok()).collect()
 }

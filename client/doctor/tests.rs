@@ -57,6 +57,8 @@ fn node(number: u32) -> Node {
         mode: "service".to_owned(),
         generation: 1,
         restarts: 0,
+        resets: Some(0),
+        formats: BTreeMap::new(),
         uptime_ms: 3_600_000,
         disk: None,
         certificate_expiry_s: Some(90 * 86_400),
@@ -173,6 +175,25 @@ const CASES: &[Case] = &[
     // Too uncertain to be said.
     (|seen| said(seen, 1).clock = Some(Clock { ahead: 5.0, within: 1.5 }), &[], ""),
     (|seen| said(seen, 1).version = "0.9.0".to_owned(), &["versions_differ"], "(0.9.0 on 2; 1.0.0 on 1, 3)"),
+    (
+        |seen| (0..3).for_each(|node| said(seen, node).version = "0.1.0".to_owned()),
+        &["older_release"; 3],
+        "warning: node 1 runs version 0.1.0, which is older than this program",
+    ),
+    // The first release has no `memory` in its status.
+    (
+        |seen| (said(seen, 1).version, said(seen, 1).status.memory) = ("0.1.0".to_owned(), MemoryStatus::default()),
+        &["versions_differ", "older_release"],
+        "(0.1.0 on 2; 1.0.0 on 1, 3)",
+    ),
+    (
+        |seen| {
+            (said(seen, 1).version, said(seen, 1).status.memory) = ("0.1.0".to_owned(), MemoryStatus::default());
+            log(seen, 1).votes = false;
+        },
+        &["memory_damaged", "versions_differ", "older_release"],
+        "node 2 does not vote",
+    ),
     // The worst first; and a node that shows no metrics is judged by the rest.
     (
         |seen| {

@@ -48,8 +48,11 @@ pub(super) fn health(view: &View) -> Html {
                 Some("reserve") => "▲ only the reserve is left",
                 Some(_) => "✕ full",
             };
-            let memory =
-                if status.memory.whole && status.memory.damage.is_empty() { "whole" } else { "▲ needs repair" };
+            let memory = match &status.memory {
+                memory if !memory.is_reported() => "not reported: older release",
+                memory if memory.whole && memory.damage.is_empty() => "whole",
+                _ => "▲ needs repair",
+            };
             let certificate = match status.certificate_expiry_s.map(u64::try_from) {
                 None => "no TLS".to_owned(),
                 Some(Ok(seconds)) => format!("{} left", roughly(seconds)),

@@ -1,0 +1,1 @@
+<?xml version="1.0"?><methodResponse><params><param><value><struct><member><name>synod</name><value><string>0.1.0</string></value></member><member><name>protocol</name><value><int>1</int></value></member><member><name>process</name><value><int>17617</int></value></member></struct></value></param></params></methodResponse>
