@@ -35,6 +35,8 @@ use crate::protocol::types::{Ballot, NodeId};
 
 /// The first bytes of a backup: its type and version.
 const MAGIC: [u8; 8] = *b"synodBK\x01";
+/// The version of the format.
+pub(crate) const VERSION: u8 = MAGIC[7];
 /// The length of the head: these bytes, six numbers, and a checksum, all little-endian.
 const HEAD_BYTES: usize = 64;
 

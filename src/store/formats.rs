@@ -6,7 +6,7 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, params, params_from_iter};
 
 use super::digest::{Counts, Digests, Writer};
-use super::log_tables::{self, Epochs, row_checksum};
+use super::log_tables::{self, row_checksum};
 use super::schema::{self, Cell, FORMAT, Table, as_blob, as_flag, as_int, as_text, text};
 use super::{loading, recovery_tables};
 use crate::protocol::log::entries::decode;
@@ -14,7 +14,7 @@ use crate::protocol::recovery::memory::Life;
 use crate::protocol::registry;
 
 /// The tables whose columns did not change between the formats.
-const SAME: [Table; 5] = [Table::Node, Table::Promised, Table::Accepted, Table::Decided, Table::LogEpoch];
+const SAME: [Table; 4] = [Table::Node, Table::Promised, Table::Accepted, Table::Decided];
 
 /// The table in which rows had no checksum: whether the node left the ring of the hash table.
 const LEFT: &str = "overlay_left";
@@ -33,18 +33,16 @@ pub(super) fn convert(old: &Connection, new: &Connection, found: i64) -> rusqlit
     let mut is_used = false;
     for table in SAME.into_iter().chain(registry::tables().map(Table::Protocol)) {
         let rows = take_over(old, &mut writer, table, found)?;
-        is_used |= rows > 0 && table != Table::Node && table != Table::LogEpoch;
+        is_used |= rows > 0 && table != Table::Node;
     }
     is_used |= take_log(old, new, found)? > 0;
     is_used |= take_snapshot(old, &mut writer, found)?;
-    let epochs: Option<(bool, i64)> =
-        new.query_row("SELECT proven, batch FROM log_epoch", [], |row| Ok((row.get(0)?, row.get(1)?))).optional()?;
-    if epochs.is_some() {
-        mend_floor(new, &mut writer)?;
-    }
+    // After the log and the snapshot, because the row records where they end.
+    take_over(old, &mut writer, Table::LogEpoch, found)?;
+    let proven: Option<bool> = new.query_row("SELECT proven FROM log_epoch", [], |row| row.get(0)).optional()?;
     let committed: Option<i64> = old.query_row("SELECT slot FROM log_committed", [], |row| row.get(0)).optional()?;
     log_tables::write_committed(new, committed.unwrap_or(0).cast_unsigned())?;
-    if is_used || epochs.is_some_and(|(proven, _)| proven) {
+    if is_used || proven == Some(true) {
         recovery_tables::write_life(&mut writer, Life::default(), true)?;
     }
     let single: Option<i64> = match found {
@@ -81,10 +79,7 @@ pub(super) fn told(connection: &Connection) -> Option<i64> {
 /// Copies a database of format 5, which lacks one table, or 6. All rows keep their checksums, right or wrong. The state of
 /// the snapshot stays in its row until the next snapshot replaces it.
 fn copy(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<()> {
-    for (table, _, sql) in schema::description(old)? {
-        if !sql.starts_with("CREATE TABLE") || table == "batches" {
-            continue;
-        }
+    for table in schema::tables(old)?.into_iter().filter(|table| table != "batches") {
         let mut rows = old.prepare(&format!("SELECT * FROM {table}"))?;
         let width = rows.column_count();
         let places: Vec<String> = (1..=width).map(|at| format!("?{at}")).collect();
@@ -110,8 +105,13 @@ fn take_over(old: &Connection, writer: &mut Writer<'_>, table: Table, found: i64
     }
     let columns = match table {
         Table::Protocol(table) if table.name == LEFT => "only, 0".to_owned(),
-        Table::LogEpoch if found == 2 => "only, promised, accepted, proven, 0, 0, 0, 0, 0, crc".to_owned(),
-        Table::LogEpoch => "only, promised, accepted, proven, 0, 0, 0, 0, batch, crc".to_owned(),
+        Table::LogEpoch => {
+            // The floor is the present end of the log: only later entries must be of the accepted epoch.
+            let (floor, hash) = log_tables::end(writer.connection)?;
+            let (floor, hash, batch) =
+                (floor.cast_signed(), hash.cast_signed(), if found == 2 { "0" } else { "batch" });
+            format!("only, promised, accepted, proven, {floor}, 0, {floor}, {hash}, {batch}, crc")
+        }
         Table::Node => "id, generation, followed, crc".to_owned(),
         Table::Decided => "seq, instance, ballot, value, at, crc".to_owned(),
         _ => "*".to_owned(),
@@ -209,22 +209,4 @@ fn take_snapshot(old: &Connection, writer: &mut Writer<'_>, found: i64) -> rusql
         writer.put_damaged(Table::Snapshot, &fields)?;
     }
     Ok(true)
-}
-
-/// Sets the floor to the current end of the log: all later entries are of the accepted epoch.
-fn mend_floor(new: &Connection, writer: &mut Writer<'_>) -> rusqlite::Result<()> {
-    let floor = log_tables::end(new)?;
-    let mut statement = new.prepare(
-        "SELECT only, promised, accepted, proven, start, since, floor, floor_hash, batch, crc FROM log_epoch",
-    )?;
-    let row = statement.query_row([], |row| {
-        let fields: Vec<ValueRef<'_>> = (0..9).map(|at| row.get_ref(at)).collect::<Result<_, _>>()?;
-        let is_whole = as_int(row.get_ref(9)?) == Some(i64::from(schema::checksum("log_epoch", &fields)));
-        Ok(Epochs::parse(&fields).filter(|_| is_whole))
-    })?;
-    drop(statement);
-    match row {
-        Some(epochs) => Epochs { start: floor.0, floor, ..epochs }.write(writer),
-        None => Ok(()),
-    }
 }

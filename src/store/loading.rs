@@ -3,7 +3,7 @@
 //! [`Inspection::of`] only reads: all rows with their checksums, the digests, the log's hash chain, and the seal. It
 //! leaves damaged rows out of the node's memory, notes them, and marks the parts of the memory that they may affect as
 //! forgotten. [`Inspection::repair`] then writes these findings to the database, so that the next start knows them too.
-//! Intact rows stay.
+//! Intact rows stay, and the caller sets the others aside (`store::quarantine`).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -82,7 +82,7 @@ pub(super) struct Inspection {
     bad_notes: Vec<i64>,
     known_lost: Option<(u64, u64)>,
     is_committed_bad: bool,
-    is_snapshot_bad: bool,
+    pub(super) is_snapshot_bad: bool,
 }
 
 /// The evidence of the seal and the row of counts, combined.

@@ -18,7 +18,8 @@
 //! until they are repaired. It durably marks the parts of the memory that the damage may affect as forgotten: the node
 //! takes no part in their protocols until they are recovered. Damaged entries of the log become gaps between known
 //! hashes, which any other node can fill. If SQLite cannot use the database, the store builds a new one from all
-//! readable rows, and keeps the old one as `node.db.damaged-1`.
+//! readable rows, and keeps the old one as `node.db.damaged-1`. Rows that a repair removes are set aside in
+//! `quarantine-1.db`.
 //!
 //! **What it repairs itself.** The row of counts, the commit index, the node's own row, the seal, a row of the log with
 //! correct entries, a description of the tables: each of these is stored elsewhere too, or follows from the rest.
@@ -28,18 +29,21 @@
 //! tell. Sums and hashes of 64 bits do not protect against deliberate forgery.
 //!
 //! **What it refuses.** A disk that cannot be read or written, a directory that belongs to another node or is in use,
-//! and an unknown format: each with a reason, and without any change.
+//! an unknown format, and a migration that it cannot verify: each with a reason, and without any change.
 
 pub mod backup;
 pub mod decided_files;
 mod digest;
+mod files;
 mod folder;
 mod formats;
 mod loading;
 mod log_reading;
 mod log_tables;
 pub mod memory;
+mod migration;
 mod opening;
+mod quarantine;
 pub mod recover;
 mod recovery_tables;
 mod reserve;
@@ -50,6 +54,8 @@ mod seal;
 pub mod sqlite;
 mod states;
 pub mod verify;
+
+pub(crate) use schema::{FORMAT, OLDEST_FORMAT};
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -175,6 +181,16 @@ pub enum StoreError {
         found: i64,
         /// The format that this program writes.
         expected: i64,
+    },
+    /// A database of an older format could not be migrated, and is unchanged.
+    #[error("cannot migrate {file} from format {found} to {FORMAT}, so nothing was changed: {why}")]
+    Migration {
+        /// The database.
+        file: PathBuf,
+        /// Its format.
+        found: i64,
+        /// The cause, and what to do.
+        why: String,
     },
     /// The file system returned an error.
     #[error("{path}: {source}")]

@@ -2,8 +2,8 @@
 //!
 //! SQLite trusts the structure of its files: it may notice a wrong page reference only much later, during a write. So
 //! opening reads all pages once, and compares the tables with those of a new database. If that fails, the store builds
-//! a new database from all readable rows (`store::salvage`); from an earlier format it converts all rows
-//! (`store::formats`). The new database is complete and on disk before it replaces the old one.
+//! a new database from all readable rows (`store::salvage`). A database of an older format is migrated
+//! (`store::migration`). The new database is complete and on disk before it replaces the old one.
 //!
 //! SQLite reports the same error for a page that the disk failed to return and for a damaged one. So before it calls
 //! anything damaged, the store reads all files itself and checks the database again. If the disk cannot be read, the
@@ -11,15 +11,18 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use ::log::warn;
 use rusqlite::{Connection, ErrorCode};
 
 use super::digest::Counts;
+use super::files::{build_database, io_error, remove};
 use super::loading::{self, Note};
+use super::migration::{self, IfCorrupt, Migration};
 use super::recovery_tables::DATABASE;
-use super::schema::{self, FORMAT};
+use super::schema::{self, FORMAT, OLDEST_FORMAT};
+use super::seal::Line;
 use super::{StoreError, formats, salvage, seal, sync_directory};
 use crate::protocol::types::NodeId;
 
@@ -55,7 +58,7 @@ const CACHE_KIB: i64 = 4 << 10;
 const ATTEMPTS: usize = 5;
 
 impl Opening {
-    pub(super) fn of(dir: &Path, id: NodeId) -> Result<Self, StoreError> {
+    pub(super) fn of(dir: &Path, id: NodeId, seal: Option<&Line>, if_corrupt: IfCorrupt) -> Result<Self, StoreError> {
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
         finish_exchange(dir)?;
@@ -80,12 +83,10 @@ impl Opening {
                     transaction.commit().map_err(failed)?;
                     sync_directory(dir)?;
                 }
-                Kind::Old(found) if (2..FORMAT).contains(&found) => {
+                Kind::Old(found) if (OLDEST_FORMAT..FORMAT).contains(&found) => {
                     check_owner_of_old(&connection, dir, id)?;
                     was_old = true;
-                    make(dir, |new| formats::convert(&connection, new, found).map_err(failed))?;
-                    connection.close().map_err(|(_, source)| failed(source))?;
-                    exchange(dir, None)?;
+                    Migration { dir, id, found, seal, if_corrupt }.run(connection)?;
                 }
                 Kind::Old(found) => {
                     return Err(StoreError::Format { file: file.clone(), found, expected: FORMAT });
@@ -98,7 +99,7 @@ impl Opening {
                 }
                 Kind::Damaged(why) => {
                     _ = connection.close();
-                    notes.push(salvage_from(dir, id, &why)?);
+                    notes.push(salvage_from(dir, id, &why, if_corrupt)?);
                 }
             }
         }
@@ -122,31 +123,34 @@ fn read_through(dir: &Path) -> Result<(), StoreError> {
 }
 
 /// Builds a new database from the readable rows of a damaged one, and keeps the damaged one beside it.
-fn salvage_from(dir: &Path, id: NodeId, why: &str) -> Result<Note, StoreError> {
+fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Result<Note, StoreError> {
     let file = dir.join("node.db");
-    let failed = |source| StoreError::Sqlite { file: file.clone(), source };
     let found = salvage::Source::open(dir).map_err(|source| refusal(&file, source))?;
     if let Some(owner) = found.owner.filter(|owner| *owner != id.number()) {
         return Err(StoreError::Foreign { dir: dir.to_owned(), owner, id: id.number() });
     }
+    let is_old = found.format != FORMAT;
+    if is_old && if_corrupt == IfCorrupt::Refuse {
+        return Err(migration::refusal(dir, found.format, migration::corrupt(why)));
+    }
     let mut is_read = false;
-    make(dir, |new| {
-        is_read = found.copy(new).map_err(failed)?;
+    build_database(&dir.join("node.db.new"), |new| {
+        is_read = found.copy(new)?;
         if !is_read {
-            schema::create(new).map_err(failed)?;
-            loading::begin(new, id).map_err(failed)?;
+            schema::create(new)?;
+            loading::begin(new, id)?;
         }
         Ok(())
     })?;
     drop(found);
-    let aside = (1..).map(|number| format!("node.db.damaged-{number}")).find(|name| !dir.join(name).exists());
-    let aside = aside.unwrap_or_else(|| "node.db.damaged".to_owned());
-    exchange(dir, Some(&aside))?;
+    let aside = damaged_name(damaged_count(dir) + 1);
+    fs::rename(&file, dir.join(&aside)).map_err(io_error(&file))?;
+    finish_exchange(dir)?;
     let what = if is_read { "made anew from what could be read" } else { "nothing of it could be read" };
     let what = format!("{why}; {what}, and kept as {aside}");
     warn!("{}: {what}", file.display());
-    // The digests show which rows could not be read, unless not even those were readable.
-    Ok(Note { table: DATABASE, what, lasts: !is_read })
+    // The digests show which rows could not be read, unless not even those were readable, or the format had none.
+    Ok(Note { table: DATABASE, what, lasts: !is_read || is_old })
 }
 
 /// Classifies an error of SQLite: an error of the disk, or one that the store cannot repair.
@@ -245,47 +249,17 @@ fn is_ours(owner: Option<u32>, dir: &Path, id: NodeId) -> Result<(), StoreError>
     }
 }
 
-fn io_error(path: &Path) -> impl FnOnce(io::Error) -> StoreError {
-    let path = path.to_owned();
-    move |source| StoreError::Io { path, source }
+fn damaged_name(number: usize) -> String {
+    format!("node.db.damaged-{number}")
 }
 
-/// Creates a complete new database on disk, beside the present one.
-fn make(dir: &Path, fill: impl FnOnce(&Connection) -> Result<(), StoreError>) -> Result<(), StoreError> {
-    let file = dir.join("node.db.new");
-    let failed = |source| StoreError::Sqlite { file: file.clone(), source };
-    remove(&file)?;
-    let connection = Connection::open(&file).map_err(failed)?;
-    // An incomplete database is never used, so it needs no rollback journal.
-    connection.pragma_update(None, "journal_mode", "OFF").map_err(failed)?;
-    connection.pragma_update(None, "synchronous", "OFF").map_err(failed)?;
-    connection.execute_batch("BEGIN").map_err(failed)?;
-    fill(&connection)?;
-    connection.execute_batch("COMMIT").map_err(failed)?;
-    connection.close().map_err(|(_, source)| failed(source))?;
-    File::open(&file).and_then(|file| file.sync_all()).map_err(io_error(&file))?;
-    sync_directory(dir)
+/// How many corrupt databases have been set aside.
+fn damaged_count(dir: &Path) -> usize {
+    (1..).take_while(|number| dir.join(damaged_name(*number)).exists()).count()
 }
 
-/// Replaces the old database with the new one. The old one is kept under another name, or deleted.
-fn exchange(dir: &Path, aside: Option<&str>) -> Result<(), StoreError> {
-    for end in ["", "-wal", "-shm"] {
-        let old = dir.join(format!("node.db{end}"));
-        match aside {
-            Some(aside) if old.exists() => {
-                fs::rename(&old, dir.join(format!("{aside}{end}"))).map_err(io_error(&old))?;
-            }
-            // The rename replaces the database itself in one step.
-            None if !end.is_empty() => remove(&old)?,
-            _ => {}
-        }
-    }
-    let new = dir.join("node.db.new");
-    fs::rename(&new, dir.join("node.db")).map_err(io_error(&new))?;
-    sync_directory(dir)
-}
-
-/// Completes an interrupted exchange, or removes a new database whose exchange had not begun.
+/// Puts a salvaged database in place if the corrupt one has been set aside, and deletes it otherwise: then it may be
+/// incomplete.
 fn finish_exchange(dir: &Path) -> Result<(), StoreError> {
     let new = dir.join("node.db.new");
     if !new.exists() {
@@ -294,19 +268,15 @@ fn finish_exchange(dir: &Path) -> Result<(), StoreError> {
     if dir.join("node.db").exists() {
         return remove(&new);
     }
-    // The old database is already renamed, so the new one is complete; some of the old one's other files may remain.
+    let aside = damaged_name(damaged_count(dir));
     for end in ["-wal", "-shm"] {
-        remove(&dir.join(format!("node.db{end}")))?;
+        let old = dir.join(format!("node.db{end}"));
+        if old.exists() {
+            fs::rename(&old, dir.join(format!("{aside}{end}"))).map_err(io_error(&old))?;
+        }
     }
     fs::rename(&new, dir.join("node.db")).map_err(io_error(&new))?;
     sync_directory(dir)
-}
-
-fn remove(file: &PathBuf) -> Result<(), StoreError> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error(file)(error)),
-        _ => Ok(()),
-    }
 }
 
 /// The owner of the directory, by its database or its seal; `None` if neither tells.

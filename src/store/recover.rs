@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Zoned;
 use tempfile::TempDir;
 
+use super::migration::IfCorrupt;
 use super::sqlite::{self, Sqlite};
 use super::verify::{VerifyError, verify};
 use super::{Store, StoreError, seal, states};
@@ -102,7 +103,7 @@ impl Plan {
     }
 
     fn open(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<Self, RecoverError> {
-        let mut store = Sqlite::open_with(dir, id, seal_dir)?;
+        let mut store = Sqlite::open_migrating(dir, id, seal_dir, IfCorrupt::Migrate)?;
         let at = Zoned::now().strftime("%Y-%m-%d %H:%M:%S").to_string();
         let resort = store.load()?.give_up(&at, getrandom::u64().map_err(RecoverError::Random)?);
         Ok(Self { id, store, resort, at })

@@ -22,14 +22,14 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, params_from_iter};
 use tempfile::TempDir;
 
-use super::schema::{self, Cell, FORMAT};
+use super::schema::{self, Cell, FORMAT, OLDEST_FORMAT};
 use super::{formats, loading};
 
 /// A damaged database.
 pub(super) struct Source {
     connection: Connection,
     /// The format, and the tables with their `CREATE` statements; empty if nothing can be read.
-    format: i64,
+    pub(super) format: i64,
     tables: Vec<(String, String)>,
     /// The node that owns it, if a row tells.
     pub(super) owner: Option<u32>,
@@ -51,7 +51,8 @@ impl Source {
         let expected = schema::expected()?;
         let format = direct.pragma_query_value(None, "user_version", |row| row.get(0)).unwrap_or(0);
         let description = schema::description(&direct);
-        let is_old = (2..FORMAT).contains(&format) && description.as_ref().is_ok_and(|tables| *tables != expected);
+        let is_old =
+            (OLDEST_FORMAT..FORMAT).contains(&format) && description.as_ref().is_ok_and(|tables| *tables != expected);
         if let (Ok(tables), true) = (&description, is_old) {
             let owner = formats::owner(&direct).unwrap_or(None);
             let tables = tables.iter().map(|(name, _, sql)| (name.clone(), sql.clone()));

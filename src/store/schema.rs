@@ -15,7 +15,9 @@ use crate::protocol::registry::memory::Field;
 
 /// Format 7 moved the state of the snapshot to a file of its own, 6 added a table, 5 digests and a checksum per row, 4 the
 /// eventual board and the registers, 3 the number of batches of the log.
-pub(super) const FORMAT: i64 = 7;
+pub(crate) const FORMAT: i64 = 7;
+/// The oldest format that can be migrated.
+pub(crate) const OLDEST_FORMAT: i64 = 2;
 
 /// The tables that come first. Numbers of 64 bits are stored as text, or as signed integers with the same bits, because
 /// SQLite's integers are signed.
@@ -86,6 +88,13 @@ pub(super) fn description(connection: &Connection) -> rusqlite::Result<Vec<(Stri
         connection.prepare("SELECT name, rootpage, coalesce(sql, '') FROM sqlite_master ORDER BY rowid")?;
     let rows = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))?;
     rows.collect()
+}
+
+/// The names of a database's tables.
+pub(super) fn tables(connection: &Connection) -> rusqlite::Result<Vec<String>> {
+    let tables = description(connection)?.into_iter().filter(|(_, _, sql)| sql.starts_with("CREATE TABLE"));
+    // `ANALYZE` in the sqlite3 shell adds tables of SQLite's own.
+    Ok(tables.map(|(name, ..)| name).filter(|name| !name.starts_with("sqlite_")).collect())
 }
 
 /// SQLite's description of the tables of a new database.

@@ -35,13 +35,14 @@ use rusqlite::{Connection, ffi};
 use super::digest::{Counts, Writer};
 use super::folder::Folder;
 use super::loading::{self, Inspection, Note};
+use super::migration::{self, IfCorrupt};
 use super::opening::Opening;
 use super::reserve::{Reserve, is_want_of_room};
 use super::restarts;
 use super::schema::{INHERITED, Table, text};
 use super::seal::{Found, Line, More, Seal};
 use super::states::{Location, States};
-use super::{Decision, StateWriter, Store, StoreError, log_tables, recovery_tables};
+use super::{Decision, StateWriter, Store, StoreError, log_tables, quarantine, recovery_tables};
 use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 use crate::protocol::log;
@@ -84,6 +85,8 @@ pub struct Sqlite {
     /// The damage found before the load.
     notes: Vec<Note>,
     is_loaded: bool,
+    /// Whether the original of a migration is still kept.
+    has_original: bool,
     reserve: Reserve,
     /// Whether the store needed the reserve and has found no room since.
     is_short: bool,
@@ -104,18 +107,28 @@ impl Sqlite {
     /// disk. A database that SQLite cannot use is rebuilt from its readable rows; the old one is kept beside it.
     ///
     /// # Errors
-    /// The directory is in use, belongs to another node, or cannot be read or written.
+    /// The directory is in use, belongs to another node, or cannot be read or written; or it has an older format and
+    /// cannot be migrated.
     pub fn open_with(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<Self, StoreError> {
+        Self::open_migrating(dir, id, seal_dir, IfCorrupt::Refuse)
+    }
+
+    pub(super) fn open_migrating(
+        dir: &Path,
+        id: NodeId,
+        seal_dir: Option<&Path>,
+        if_corrupt: IfCorrupt,
+    ) -> Result<Self, StoreError> {
         fs::create_dir_all(dir).map_err(|source| StoreError::Io { path: dir.to_owned(), source })?;
         let lock = lock(dir, LOCK_PATIENCE)?;
         // First of all: on a full disk this frees the reserve, and SQLite needs room for its own files.
         let reserve = Reserve::open(dir);
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
-        let Opening { connection, mut notes, was_old, is_new } = Opening::of(dir, id)?;
+        let sealed = found.line();
+        let Opening { connection, mut notes, was_old, is_new } = Opening::of(dir, id, sealed.as_ref(), if_corrupt)?;
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
         let folder = Folder::open(&file).map_err(failed)?;
-        let sealed = found.line();
         match found {
             Found::Unreadable => notes.push(Note::passing("seal", "it cannot be read".to_owned())),
             Found::Told(line) if is_new && line.counts() => {
@@ -146,6 +159,7 @@ impl Sqlite {
             forgotten: None,
             notes,
             is_loaded: false,
+            has_original: migration::has_original(dir),
             reserve,
             is_short,
             _lock: lock,
@@ -156,6 +170,10 @@ impl Sqlite {
         // Makes durable what an earlier process wrote without a sync, because the node relies on it from now on.
         store.checkpoint()?;
         Ok(store)
+    }
+
+    fn dir(&self) -> &Path {
+        self.file.parent().unwrap_or_else(|| Path::new("."))
     }
 
     fn failed(&self, source: rusqlite::Error) -> StoreError {
@@ -295,8 +313,7 @@ impl Sqlite {
 
     /// Loads everything, and stores the damage found for the next start.
     fn look(&mut self) -> Result<Durable, StoreError> {
-        let dir = self.file.parent().unwrap_or_else(|| Path::new("."));
-        let inspected = Inspection::of(&self.connection, dir, self.id, self.sealed.as_ref());
+        let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref());
         let mut inspection = inspected.map_err(|source| self.failed(source))?;
         inspection.add(std::mem::take(&mut self.notes));
         (self.log, self.counts) = (inspection.batches, inspection.counts);
@@ -306,7 +323,7 @@ impl Sqlite {
                 warn!("{}: damage in {table}: {what}", self.file.display());
             }
             self.with_reserve(|store| {
-                store.counts = store.transact(|store| inspection.repair(&store.connection, &at))?;
+                store.counts = store.transact(|store| store.repair(&inspection, &at))?;
                 Ok(())
             })?;
             self.since_checkpoint += CHECKPOINT_RECORDS;
@@ -323,6 +340,33 @@ impl Sqlite {
         }
         self.is_loaded = true;
         Ok(inspection.into_memory(&at))
+    }
+
+    /// Repairs the database inside a transaction, and sets aside what that removes.
+    fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<Counts> {
+        let counts = inspection.repair(&self.connection, at)?;
+        let file = match quarantine::keep(self.dir(), &self.connection, inspection.is_snapshot_bad) {
+            Ok(file) => file,
+            // Unwrapped, so that a full disk is recognized.
+            Err(StoreError::Sqlite { source, .. }) => return Err(source),
+            Err(error) => return Err(rusqlite::Error::ToSqlConversionFailure(error.into())),
+        };
+        warn!("{}: the rows that the repair removes are set aside in {}", self.file.display(), file.display());
+        Ok(counts)
+    }
+
+    /// Deletes the original of a migration if these durable records are a vote: a promise or an acceptance of a node whose
+    /// state is intact.
+    fn discard_original_after_vote(&mut self, records: &[Record]) -> Result<(), StoreError> {
+        if self.has_original && records.iter().any(is_vote) {
+            let query = "SELECT EXISTS (SELECT * FROM log_epoch WHERE proven)
+                         AND NOT EXISTS (SELECT * FROM forgotten) AND NOT EXISTS (SELECT * FROM damage)";
+            if self.connection.query_row(query, [], |row| row.get(0)).map_err(|source| self.failed(source))? {
+                migration::discard_original(self.dir());
+                self.has_original = false;
+            }
+        }
+        Ok(())
     }
 
     /// Copies the write-ahead log into the database. Data written without a sync are durable afterwards; if there is no
@@ -441,6 +485,7 @@ impl Store for Sqlite {
         written?;
         if sync {
             self.write_seal()?;
+            self.discard_original_after_vote(records)?;
         }
         if self.is_short && !was_short {
             // After a checkpoint SQLite overwrites the log from its beginning, and needs no more room for long.
@@ -513,6 +558,16 @@ fn follow(writer: &mut Writer<'_>, record: &recovery::Record, batch: u64) -> rus
         }
         _ => Ok(()),
     }
+}
+
+const fn is_vote(record: &Record) -> bool {
+    use log::memory::Record::{Install, Promise, Sync};
+    matches!(
+        record,
+        Record::Promise { .. }
+            | Record::Accept { .. }
+            | Record::Log(Promise { .. } | Append { .. } | Sync { .. } | Install { .. })
+    )
 }
 
 /// What a full disk means for the node.

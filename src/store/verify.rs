@@ -9,7 +9,7 @@ use rusqlite::Connection;
 
 use super::loading::{self, Inspection};
 use super::opening::{Kind, examine, owner};
-use super::schema::{FORMAT, shown};
+use super::schema::{FORMAT, OLDEST_FORMAT, shown};
 use super::seal::{self, Found};
 use super::{StoreError, formats, sqlite};
 use crate::protocol::recovery::memory::Damage;
@@ -22,6 +22,8 @@ pub struct Report {
     pub dir: PathBuf,
     /// The node that owns it; `None` if that cannot be read.
     pub id: Option<NodeId>,
+    /// The format of the database, if it is older than the current one. That is not corruption.
+    pub older_format: Option<i64>,
     /// The tables that could be read.
     pub tables: Vec<Table>,
     /// The log, if the database could be read.
@@ -115,14 +117,13 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
         }
     }
     let failed = |source| StoreError::Sqlite { file: file.clone(), source };
-    let mut is_old = false;
     let mut connection = Connection::open(copy.path().join("node.db")).map_err(failed)?;
     match examine(&connection).map_err(failed)? {
         Kind::Current => {}
         Kind::Empty => report.damages.push("node.db is empty".to_owned()),
         Kind::Damaged(why) => report.damages.push(format!("node.db: {why}")),
-        Kind::Old(found) if (2..FORMAT).contains(&found) => {
-            is_old = true;
+        Kind::Old(found) if (OLDEST_FORMAT..FORMAT).contains(&found) => {
+            report.older_format = Some(found);
             let new = Connection::open(copy.path().join("converted.db")).map_err(failed)?;
             formats::convert(&connection, &new, found).map_err(failed)?;
             connection = new;
@@ -140,7 +141,10 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     if found == Found::Unreadable {
         report.damages.push("seal: it cannot be read".to_owned());
     }
-    if found == Found::Nothing && !is_old && loading::counts_batches(&connection).map_err(failed)? {
+    if found == Found::Nothing
+        && report.older_format.is_none()
+        && loading::counts_batches(&connection).map_err(failed)?
+    {
         report.damages.push("seal: it is gone, or in another directory: name that with --seal".to_owned());
     }
     // Without an id no row fits, and the report says so.
@@ -192,6 +196,12 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let whose = self.id.map_or_else(|| "a node that cannot be told".to_owned(), |id| format!("node {id}"));
         writeln!(f, "{}: the directory of {whose}", self.dir.display())?;
+        if let Some(found) = self.older_format {
+            writeln!(
+                f,
+                "  format {found}, from an older release: this version migrates it to {FORMAT} at its first start"
+            )?;
+        }
         for Table { name, rows, damaged, is_digest_right } in &self.tables {
             let digest = match is_digest_right {
                 Some(true) => ", digest right",

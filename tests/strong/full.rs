@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use synod::api::{Consistency, ReadOptions, WriteOptions};
 use synod::api::{Got, Wrote};
@@ -14,6 +14,7 @@ use synod::xmlrpc::Fault;
 
 use super::{all_but, get, hurried, leader, put, states_become_equal, wait_until_caught_up};
 use crate::support::nodes::Nodes;
+use crate::support::tools::{may_mount, runs};
 use crate::support::{until, until_so};
 
 /// Room on a disk of its own, and how much of that is taken when the test begins.
@@ -222,19 +223,4 @@ fn within(nodes: &mut Nodes, node: usize, name: &str) -> PathBuf {
     let data = nodes.data_of(node);
     let process = nodes.process(node).0.id();
     PathBuf::from(format!("/proc/{process}/root")).join(data.strip_prefix("/").unwrap()).join(name)
-}
-
-/// Whether a process may have a disk of its own here; says so if not, since the test then shows nothing.
-fn may_mount() -> bool {
-    runs("unshare", &["-rm", "mount", "-t", "tmpfs", "tmpfs", "/mnt"])
-}
-
-fn runs(program: &str, args: &[&str]) -> bool {
-    let mut command = Command::new(program);
-    command.args(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    let runs = command.status().is_ok_and(|status| status.success());
-    if !runs {
-        eprintln!("SKIPPED: '{program} {}' does not work here; util-linux brings it", args.join(" "));
-    }
-    runs
 }

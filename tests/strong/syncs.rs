@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use synod::api::WriteOptions;
@@ -11,6 +10,7 @@ use synod::rpc::client::{CallError, Client};
 
 use super::{get, put};
 use crate::support::nodes::{Nodes, address_of};
+use crate::support::tools::has_strace;
 use crate::support::until;
 
 /// How many operations a run has in which the node is killed, unless that happens before.
@@ -133,16 +133,4 @@ fn strace(nodes: &Nodes, inject: &str) -> Vec<String> {
 
 fn trace(nodes: &Nodes) -> PathBuf {
     nodes.data().join("trace")
-}
-
-/// Whether strace is there and may trace; says so if not, since the test then shows nothing.
-fn has_strace() -> bool {
-    let mut command = Command::new("strace");
-    command.args(["-f", "-qq", "-o", "/dev/null", "true"]).stdout(Stdio::null()).stderr(Stdio::null());
-    let works = command.status().is_ok_and(|status| status.success());
-    if !works {
-        assert!(std::env::var_os("SYNOD_NEEDS_STRACE").is_none(), "strace is missing, or may not trace");
-        eprintln!("SKIPPED: strace is not installed, or may not trace; 'apt-get install strace' brings it");
-    }
-    works
 }

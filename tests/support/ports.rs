@@ -8,7 +8,8 @@
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::{fs, process};
+use std::time::Instant;
+use std::{fs, process, thread};
 
 /// Consecutive ports that belong to one test until it drops them.
 #[derive(Debug)]
@@ -32,6 +33,19 @@ impl Ports {
             }
         }
         panic!("no {count} consecutive free ports in {range:?}");
+    }
+
+    /// These very ports, once no other test has them: for stored data that names its addresses.
+    pub(crate) fn wait_for(first: u16, count: u16) -> Self {
+        // Several tests take turns, so this may take longer than any single wait.
+        let deadline = Instant::now() + 10 * super::PATIENCE;
+        loop {
+            if let Some(ports) = Self::lease(first, count) {
+                return ports;
+            }
+            assert!(Instant::now() < deadline, "another program uses one of the {count} ports from {first} on");
+            thread::sleep(super::POLL);
+        }
     }
 
     fn lease(first: u16, count: u16) -> Option<Self> {

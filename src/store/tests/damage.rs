@@ -292,6 +292,40 @@ fn a_changed_row_is_known() {
     }
 }
 
+/// All rows of a table; none if the database lacks it.
+fn rows_of(file: &Path, table: &str) -> Vec<Vec<rusqlite::types::Value>> {
+    let connection = Connection::open(file).unwrap();
+    let Ok(mut rows) = connection.prepare(&format!("SELECT * FROM {table}")) else { return Vec::new() };
+    let width = rows.column_count();
+    let rows = rows.query_map([], |row| (0..width).map(|column| row.get(column)).collect()).unwrap();
+    rows.map(Result::unwrap).collect()
+}
+
+#[test]
+fn a_repair_sets_aside_every_row_that_it_removes() {
+    let bed = Bed::new();
+    let changes = TABLES.map(|(table, field, _)| format!("UPDATE {table} SET {field}"));
+    let of_log =
+        ["UPDATE log SET entries = x'00' WHERE first > 50", "UPDATE log SET hash = 7, crc = 7 WHERE first > 50"];
+    for what in changes.iter().map(String::as_str).chain(of_log) {
+        let dir = bed.again();
+        assert!(change(dir.path(), what) > 0, "{what}");
+        let (database, quarantine) = (dir.path().join("node.db"), dir.path().join("quarantine-1.db"));
+        let tables = super::super::schema::tables(&Connection::open(&database).unwrap()).unwrap();
+        let before: Vec<_> = tables.iter().map(|table| rows_of(&database, table)).collect();
+        bed.load(dir.path(), what);
+        assert!(quarantine.exists(), "{what}");
+        for (table, before) in tables.iter().zip(before) {
+            let kept = [rows_of(&database, table), rows_of(&quarantine, table)].concat();
+            assert!(before.iter().all(|row| kept.contains(row)), "{what}: a row of {table} is gone");
+        }
+        for (number, state) in super::super::states::files(dir.path()).unwrap() {
+            let kept = fs::read(dir.path().join(format!("quarantine-1.state-{number}"))).ok();
+            assert_eq!(kept, what.starts_with("UPDATE snapshot").then(|| fs::read(state).unwrap()), "{what}");
+        }
+    }
+}
+
 #[test]
 fn a_row_that_is_gone_is_known() {
     let bed = Bed::new();

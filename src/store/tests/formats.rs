@@ -1,8 +1,10 @@
-//! The store converts databases of earlier formats completely, and damage in them remains damage.
+//! Migration of the unreleased formats 2 and 3, and of corrupt databases. These are derived from a current database;
+//! `tests/upgrade.rs` has those that the releases wrote.
 
 use rusqlite::Connection;
 use tempfile::TempDir;
 
+use super::super::migration::IfCorrupt;
 use super::super::schema::{checksum, text};
 use super::super::sqlite::Sqlite;
 use super::*;
@@ -206,7 +208,11 @@ fn a_format_of_the_future_is_refused() {
 }
 
 #[test]
-fn what_was_damaged_in_an_earlier_format_is_damaged() {
+fn a_corrupt_database_is_migrated_only_by_force_and_stays_corrupt() {
+    let force = |dir: &Path| {
+        assert!(matches!(Sqlite::open(dir, id(8000)), Err(StoreError::Migration { found: 4, .. })));
+        Sqlite::open_migrating(dir, id(8000), None, IfCorrupt::Migrate).unwrap().load().unwrap()
+    };
     for (change, part) in [
         ("UPDATE accepted SET value = '<int>6</int>'", Part::Single),
         ("UPDATE log_epoch SET promised = '9.8000'", Part::Log),
@@ -215,7 +221,7 @@ fn what_was_damaged_in_an_earlier_format_is_damaged() {
         Sqlite::open(dir.path(), id(8000)).unwrap().write(&records(4), "now", true).unwrap();
         write_old(dir.path(), 4);
         Connection::open(dir.path().join("node.db")).unwrap().execute(change, []).unwrap();
-        let recovery = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap().recovery;
+        let recovery = force(dir.path()).recovery;
         assert_eq!(recovery.forgotten, [part].into(), "{change}: {recovery:?}");
     }
     let dir = TempDir::new().unwrap();
@@ -223,6 +229,6 @@ fn what_was_damaged_in_an_earlier_format_is_damaged() {
     write_old(dir.path(), 4);
     let change = "UPDATE log SET entries = x'00'";
     Connection::open(dir.path().join("node.db")).unwrap().execute(change, []).unwrap();
-    let durable = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap();
+    let durable = force(dir.path());
     assert!(!durable.log.votes(), "{durable:?}");
 }

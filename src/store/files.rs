@@ -1,0 +1,48 @@
+//! File operations shared by migration, salvage and quarantine.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use rusqlite::Connection;
+
+use super::{StoreError, sync_directory};
+
+pub(super) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> StoreError + use<> {
+    let path = path.to_owned();
+    move |source| StoreError::Io { path, source }
+}
+
+/// Writes a new database and makes it durable. It has no journal, so the caller must not use an incomplete one.
+pub(super) fn build_database(
+    file: &Path,
+    fill: impl FnOnce(&Connection) -> rusqlite::Result<()>,
+) -> Result<(), StoreError> {
+    remove(file)?;
+    let build = || {
+        let connection = Connection::open(file)?;
+        connection.pragma_update(None, "journal_mode", "OFF")?;
+        connection.pragma_update(None, "synchronous", "OFF")?;
+        connection.execute_batch("BEGIN")?;
+        fill(&connection)?;
+        connection.execute_batch("COMMIT")?;
+        connection.close().map_err(|(_, source)| source)
+    };
+    build().map_err(|source| StoreError::Sqlite { file: file.to_owned(), source })?;
+    File::open(file).and_then(|file| file.sync_all()).map_err(io_error(file))?;
+    sync_directory(file.parent().unwrap_or_else(|| Path::new(".")))
+}
+
+/// Gives a file a second name, or copies it on a file system without hard links. The caller syncs the directory.
+pub(super) fn link_or_copy(from: &Path, to: &Path) -> Result<(), StoreError> {
+    let copy = |_| fs::copy(from, to).and_then(|_| File::open(to)?.sync_all());
+    fs::hard_link(from, to).or_else(copy).map_err(io_error(to))
+}
+
+/// Deletes a file if it exists.
+pub(super) fn remove(file: &Path) -> Result<(), StoreError> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(file)(error)),
+        _ => Ok(()),
+    }
+}

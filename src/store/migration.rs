@@ -1,0 +1,145 @@
+//! Migrates a database of an older format to the current one, without putting its data at risk.
+//!
+//! 1. Convert the source into a new file (`store::formats`), and sync that file. The source is only read.
+//! 2. Reopen the copy and verify it against the source ([`check`]). If that fails, delete the copy and refuse to start.
+//! 3. Checkpoint the source, so that it is a single file, and link it into `before-upgrade/` together with its seal.
+//! 4. Rename the copy to `node.db`.
+//!
+//! The rename is the only step that changes what a node loads. After a crash before it, either release can open the
+//! directory; after it, the current one can. The original is deleted once the node has voted again.
+
+mod check;
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use log::{info, warn};
+use rusqlite::config::DbConfig;
+use rusqlite::{Connection, OpenFlags};
+
+use super::files::{build_database, io_error, link_or_copy, remove};
+use super::schema::FORMAT;
+use super::seal::Line;
+use super::{StoreError, formats, sync_directory};
+use crate::protocol::types::NodeId;
+
+/// The converted database, until it is verified.
+const COPY: &str = "node.db.migrating";
+/// The directory that keeps the original database and its seal.
+const ORIGINAL: &str = "before-upgrade";
+
+/// What to do with a database of an older format that is corrupt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfCorrupt {
+    /// Change nothing.
+    Refuse,
+    /// Migrate it with its corruption, which the next load finds. Only forced recovery does this.
+    Migrate,
+}
+
+/// A pending migration of `dir/node.db`.
+#[derive(Debug)]
+pub(super) struct Migration<'a> {
+    pub(super) dir: &'a Path,
+    pub(super) id: NodeId,
+    /// The format of the source.
+    pub(super) found: i64,
+    pub(super) seal: Option<&'a Line>,
+    pub(super) if_corrupt: IfCorrupt,
+}
+
+impl Migration<'_> {
+    pub(super) fn run(&self, source: Connection) -> Result<(), StoreError> {
+        let (file, copy) = (self.dir.join("node.db"), self.dir.join(COPY));
+        let switch = |()| fs::rename(&copy, &file).map_err(|error| error.to_string());
+        if let Err(why) = self.prepare(source, &copy).and_then(switch) {
+            _ = remove(&copy);
+            return Err(refusal(self.dir, self.found, why));
+        }
+        sync_directory(self.dir)?;
+        let (file, found) = (file.display(), self.found);
+        info!("{file}: migrated from format {found} to {FORMAT}; the original is in {ORIGINAL}/ until this node votes");
+        Ok(())
+    }
+
+    /// Does everything but the rename. An error is the reason for the refusal.
+    fn prepare(&self, source: Connection, copy: &Path) -> Result<(), String> {
+        let wal = self.dir.join("node.db-wal");
+        let skip_checkpoint = |skip| source.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, skip);
+        // A refusal leaves the files byte for byte as they were.
+        skip_checkpoint(fs::metadata(&wal).is_ok_and(|wal| wal.len() > 0)).map_err(|error| error.to_string())?;
+
+        build_database(copy, |new| formats::convert(&source, new, self.found))
+            .map_err(|error| format!("cannot write the copy, which needs as much free space as node.db: {error}"))?;
+        self.verify(&source, copy).map_err(|error| format!("cannot verify the copy: {error}"))??;
+
+        skip_checkpoint(false)
+            .and_then(|_| source.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())))
+            .and_then(|()| source.close().map_err(|(_, error)| error))
+            .map_err(|error| format!("cannot checkpoint the original: {error}"))?;
+        // SQLite deletes the write-ahead log when the last connection closes. It must not meet the new database.
+        if wal.exists() {
+            return Err("another program has node.db open; close it and start again".to_owned());
+        }
+        self.keep_original().map_err(|error| format!("cannot keep the original: {error}"))
+    }
+
+    fn verify(&self, source: &Connection, copy: &Path) -> rusqlite::Result<Result<(), String>> {
+        let copy = Connection::open_with_flags(copy, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        if let Some(table) = check::differing_table(source, &copy)? {
+            return Ok(Err(format!("table {table} of the copy differs from the original")));
+        }
+        Ok(match check::loss(source, &copy, self)? {
+            Some(what) if self.if_corrupt == IfCorrupt::Refuse => Err(corrupt(&what)),
+            _ => Ok(()),
+        })
+    }
+
+    fn keep_original(&self) -> Result<(), StoreError> {
+        let original = self.dir.join(ORIGINAL);
+        // An interrupted migration may have left one, and the older release may have run since.
+        remove_directory(&original).and_then(|()| fs::create_dir(&original)).map_err(io_error(&original))?;
+        link_or_copy(&self.dir.join("node.db"), &original.join("node.db"))?;
+        // A copy, because the seal is overwritten in place.
+        let (seal, kept) = (self.dir.join("seal"), original.join("seal"));
+        if seal.exists() {
+            fs::copy(&seal, &kept).and_then(|_| File::open(&kept)?.sync_all()).map_err(io_error(&kept))?;
+        }
+        sync_directory(&original)?;
+        sync_directory(self.dir)
+    }
+}
+
+/// The error for a migration that changed nothing.
+pub(super) fn refusal(dir: &Path, found: i64, why: String) -> StoreError {
+    StoreError::Migration { file: dir.join("node.db"), found, why }
+}
+
+/// The reason for refusing a corrupt source, with what to do about it.
+pub(super) fn corrupt(what: &str) -> String {
+    format!(
+        "it is corrupt ({what}). Start the previous release so that its peers repair it, or move the directory away and \
+         let the node recover from its peers; without peers, 'synod recover' keeps what is intact"
+    )
+}
+
+/// Whether the directory still holds the original of a migration.
+pub(super) fn has_original(dir: &Path) -> bool {
+    dir.join(ORIGINAL).exists()
+}
+
+/// Deletes the original. The node has voted, so going back to it would break a promise.
+pub(super) fn discard_original(dir: &Path) {
+    let original = dir.join(ORIGINAL);
+    if let Err(error) = remove_directory(&original) {
+        warn!("cannot delete {}, which is now out of date and must not be restored: {error}", original.display());
+    }
+}
+
+fn remove_directory(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}

@@ -1,0 +1,65 @@
+//! Sets aside what a repair removes from the database.
+//!
+//! A row that fails a check may still hold the only copy of its data, and the check itself may be wrong. So before a
+//! repair commits, every row that it deletes or replaces is written to `quarantine-N.db`, into a table of the same name.
+//! The state files of a corrupt snapshot are kept as `quarantine-N.state-M`. The node never reads or deletes these files.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use rusqlite::types::ToSqlOutput;
+use rusqlite::{Connection, OpenFlags, Row, params_from_iter};
+use xxhash_rust::xxh3::Xxh3Default;
+
+use super::files::{build_database, io_error, link_or_copy, remove};
+use super::{StoreError, schema, states, sync_directory};
+
+/// Saves the committed rows of `dir/node.db` that the open transaction of `repairing` no longer has. Returns the file.
+pub(super) fn keep(dir: &Path, repairing: &Connection, with_states: bool) -> Result<PathBuf, StoreError> {
+    let names = (1_u64..).map(|number| dir.join(format!("quarantine-{number}.db")));
+    let file = names.into_iter().find(|file| !file.exists()).unwrap_or_default();
+    let fill = |quarantine: &Connection| {
+        let committed = Connection::open_with_flags(dir.join("node.db"), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        let tables = schema::tables(repairing)?;
+        tables.iter().try_for_each(|table| copy_removed(table, &committed, repairing, quarantine))
+    };
+    build_database(&file, fill).inspect_err(|_| _ = remove(&file))?;
+    if with_states {
+        for (number, state) in states::files(dir).map_err(io_error(dir))? {
+            let kept = file.with_extension(format!("state-{number}"));
+            remove(&kept)?;
+            link_or_copy(&state, &kept)?;
+        }
+        sync_directory(dir)?;
+    }
+    Ok(file)
+}
+
+/// Copies the rows of a table that `before` has and `after` lacks.
+fn copy_removed(table: &str, before: &Connection, after: &Connection, to: &Connection) -> rusqlite::Result<()> {
+    let query = format!("SELECT * FROM {table}");
+    let remaining: BTreeSet<u128> = after.prepare(&query)?.query_map([], hash)?.collect::<Result<_, _>>()?;
+    let mut rows = before.prepare(&query)?;
+    // Columns without a type or a constraint store any value as it is.
+    let create = format!("CREATE TABLE IF NOT EXISTS {table} ({})", rows.column_names().collect::<Vec<_>>().join(", "));
+    let width = rows.column_count();
+    let insert = format!("INSERT INTO {table} VALUES ({})", vec!["?"; width].join(", "));
+    let mut rows = rows.query([])?;
+    while let Some(row) = rows.next()? {
+        if !remaining.contains(&hash(row)?) {
+            let values = (0..width).map(|column| row.get_ref(column).map(ToSqlOutput::Borrowed));
+            let values: Vec<ToSqlOutput<'_>> = values.collect::<Result<_, _>>()?;
+            to.prepare_cached(&create)?.execute([])?;
+            to.prepare_cached(&insert)?.execute(params_from_iter(values))?;
+        }
+    }
+    Ok(())
+}
+
+fn hash(row: &Row<'_>) -> rusqlite::Result<u128> {
+    let mut hasher = Xxh3Default::new();
+    for column in 0..row.as_ref().column_count() {
+        schema::feed(row.get_ref(column)?, |bytes| hasher.update(bytes));
+    }
+    Ok(hasher.digest128())
+}

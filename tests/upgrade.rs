@@ -1,0 +1,124 @@
+//! Everything that a release has stored opens whole in the current binary.
+//!
+//! The fixtures are written by the releases' own binaries. Rolling upgrades need those binaries running, so they are
+//! in `tests/upgrade/run`.
+
+mod fixture;
+mod migration;
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::json;
+use synod::api::Status;
+
+use self::fixture::{Fixture, RELEASES, Recorded, call, file};
+use crate::support::nodes::{Nodes, SYNOD, address_of};
+use crate::support::process::Ran;
+use crate::support::shell::Shell;
+use crate::support::until_so;
+
+#[test]
+fn directories_of_2ffe049_open_whole() {
+    directories_open_whole("2ffe049", true);
+}
+
+#[test]
+fn directories_of_fa7ad32_open_whole() {
+    directories_open_whole("fa7ad32", false);
+}
+
+fn directories_open_whole(release: &str, is_migrated: bool) {
+    for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
+        let fixture = Fixture::unpack(release, name);
+        let nodes = &fixture.recorded.nodes;
+        let has_original = |node| fixture.data(node).join("before-upgrade/node.db").exists();
+        for node in nodes {
+            let report = Ran::of(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "");
+            assert_eq!(report.good().last(), Some(&"whole"), "{name}: {}", report.stdout);
+            assert_eq!(report.stdout.contains("format 4, from an older release"), is_migrated, "{}", report.stdout);
+
+            let _alone = fixture.start(node);
+            fixture.assert_intact(node);
+            assert_eq!(has_original(node), is_migrated, "{name}: node {} has not voted yet", node.id);
+        }
+
+        let _cluster = fixture.start_all();
+        fixture.recorded.replay(&fixture.client(&nodes[0]), |_| true);
+        // A new request of a client that the release knew is applied, and then recognized, as usual.
+        let put = json!(["after the upgrade", 1, {"request": "put-first/8"}]);
+        let answers: Vec<_> = nodes.iter().map(|node| call(&fixture.client(node), "kv.put", &put)).collect();
+        assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
+        until_so("all nodes to vote and delete their originals", || !nodes.iter().any(has_original));
+        let state = |node| call(&fixture.client(node), "bully.status", &json!([]))["state_hash"].clone();
+        until_so("equal state hashes", || nodes.iter().all(|node| state(node) == state(&nodes[0])));
+    }
+}
+
+#[test]
+fn the_main_job_runs_on_an_upgraded_lab() {
+    for release in RELEASES {
+        let fixture = Fixture::unpack(release, "lab");
+        let (first, last) = (fixture.recorded.nodes[0].id, fixture.recorded.nodes[4].id);
+        let script = format!(
+            "set value 5 on {first}\nA_wins {first} {last} 123 456\nB_wins {first} {last} 456 123\nrestart\n\
+             BB_wins {first} {last} 456 123\nlivelock {first} {last} 111 333\nget a\nget b\nread lab\n"
+        );
+        let shell = Shell::bare().with(["--base-port", &first.to_string(), "--data"]);
+        let ran = shell.with([fixture.dir.path().join("data")]).run(&script);
+        let lines = ran.ended_with(0);
+        assert_eq!(lines.iter().filter(|line| line.starts_with("Checked: all 5 nodes")).count(), 4, "{}", ran.stdout);
+        assert!(lines.ends_with(&["1", "2", "first", "second"]), "{}", ran.stdout);
+    }
+}
+
+#[test]
+fn a_saved_trace_of_each_release_is_drawn() {
+    for release in RELEASES {
+        let fixture = Fixture::unpack(release, "lab");
+        let diagram = format!("diagram --from {}", fixture.dir.path().join("race.jsonl").display());
+        let ran = Shell::bare().commands([diagram]);
+        assert!(ran.ended_with(0).iter().any(|line| line.contains("Accept")), "{}", ran.stdout);
+    }
+}
+
+#[test]
+fn a_backup_of_fa7ad32_restores_whole() {
+    let mut nodes = Nodes::service(1);
+    nodes.kill(0);
+    fs::remove_dir_all(nodes.data_of(0)).unwrap();
+    let mut restore = Command::new(SYNOD);
+    restore.arg("restore").arg(file("fa7ad32", "snapshot.backup")).arg("--data").arg(nodes.data_of(0));
+    Ran::of(&mut restore, "").ended_with(0);
+    nodes.start(0);
+    // A backup holds the replicated state, and a restore releases all locks.
+    let is_in_backup = |method: &str| {
+        ["kv.list", "kv.limits", "files.read", "files.list", "files.history", "board.strong.list", "service.list"]
+            .contains(&method)
+    };
+    Recorded::read("fa7ad32", "snapshot").replay(nodes.client(0), is_in_backup);
+}
+
+#[test]
+fn an_export_of_fa7ad32_imports_whole() {
+    let (nodes, export) = (Nodes::service(1), file("fa7ad32", "snapshot.export"));
+    let synod = |action: &str| {
+        let mut command = Command::new(SYNOD);
+        command.args([action, "--connect", &address_of(nodes.ports.at(0))]);
+        command
+    };
+    Ran::of(synod("import").arg(&export), "").ended_with(0);
+    assert_eq!(Ran::of(&mut synod("export"), "").stdout, fs::read_to_string(export).unwrap());
+}
+
+#[test]
+fn the_binary_reports_its_formats() {
+    let version = Shell::bare().with(["--version"]).run("");
+    let [line] = version.good()[..] else { panic!("not one line: {}", version.stdout) };
+    assert_eq!(line.split(' ').nth(1), Some(env!("CARGO_PKG_VERSION")));
+    let status: Status = Nodes::service(1).status(0);
+    assert_eq!(status.formats["database"].reads_from, 2);
+    for (name, versions) in status.formats {
+        assert!(line.contains(&format!("{name} {}", versions.writes)), "{name} in {line}");
+    }
+}
