@@ -235,10 +235,10 @@ fn capabilities_are_what_holds() {
         let fault = read::<Value>(&answer(&nodes, method, params)).unwrap_err();
         assert!(fault.string.contains("nil"), "{method}: {fault}");
     }
-    // Where a parameter may be left out, nil leaves it out; a lock's token may not be.
+    // Where a parameter may be left out, nil leaves it out.
     for params in [&["named", "web1", "<nil/>"][..], &["named", "web1", "<nil/>", "<int>1</int>"]] {
         let fault = read::<Value>(&answer(&nodes, "lock.renew", params)).unwrap_err();
-        assert!(fault.code == -32602 && fault.string.contains("give the token of the grant"), "{fault}");
+        assert!(fault.string.contains("'web1' does not hold lock 'named'"), "{fault}");
     }
 }
 

@@ -14,12 +14,13 @@ use std::thread;
 
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT};
 use signal_hook::flag;
-use synod::api::{LockAnswer, LockRow, WriteOptions, Wrote};
+use synod::api::{LockAnswer, LockOptions, LockRow, WriteOptions, Wrote};
 use synod::protocol::faults::{NOT_HOLDER, UNAVAILABLE, UNKNOWN};
 use synod::rpc::client::CallError;
 use synod::xmlrpc::Value;
 use tempfile::TempDir;
 
+use crate::support::http::post;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::process::{Process, Running};
 use crate::support::shell::Shell;
@@ -152,21 +153,42 @@ fn who_holds_is_known_by_the_token_and_not_by_its_name() {
 }
 
 #[test]
-fn a_lock_is_renewed_with_its_token_only() {
+fn a_lock_is_renewed_with_its_token_or_by_its_only_owner() {
     let site = Site::new();
     let token = site.take("named", "web1");
-    // Another one of this name, who might also cut the time short.
     let renew = |more: Vec<Value>| {
         let params = [vec!["named".into(), "web1".into()], more].concat();
         site.nodes.client(1).call::<_, LockAnswer>("lock.renew", &params)
     };
-    let refused = fault(renew(vec![]));
-    assert!(refused.code == -32602 && refused.string.contains("give the token of the grant"), "{refused}");
+    assert_eq!(renew(vec![]).unwrap().token, Some(token));
     let token = i64::try_from(token).unwrap();
     let refused = fault(renew(vec![Value::Int(token + 1), Value::Int(1)]));
     assert_eq!(refused.code, NOT_HOLDER.code, "{refused}");
     let renewed = renew(vec![Value::Int(token)]).unwrap();
     assert_eq!((renewed.granted, renewed.token), (true, u64::try_from(token).ok()));
+}
+
+#[test]
+fn renewing_without_a_token_is_refused_if_the_owner_has_several_grants() {
+    let site = Site::new();
+    let share = |owner: &str| {
+        let options = LockOptions { shared: Some(true), ..LockOptions::default() };
+        site.nodes.call::<LockAnswer>(0, "lock.acquire", &("named", owner, 600_000, 0, options)).token.unwrap()
+    };
+    // With JSON, because the Rust client cannot omit the token and still pass options.
+    let renew = |owner: &str, request: &str| -> serde_json::Value {
+        let call = serde_json::json!({"name": "named", "owner": owner, "options": {"request": request}}).to_string();
+        let response = post(site.nodes.ports.at(1), "/v1/lock.renew", &call, &["Content-Type: application/json"]);
+        serde_json::from_str(&response.body).unwrap()
+    };
+    let (first, second) = (share("web1"), share("web2"));
+    assert_eq!(renew("web2", "b/1")["token"], second);
+    assert_eq!(renew("web1", "a/1")["token"], first);
+    share("web1");
+    assert_eq!(renew("web1", "a/1")["token"], first, "a retry gets its first answer");
+    let (ambiguous, unknown) = (renew("web1", "a/2").to_string(), renew("web3", "c/1").to_string());
+    assert!(ambiguous.contains("'web1' has 2 grants"), "{ambiguous}");
+    assert!(unknown.contains("'web3' does not hold"), "{unknown}");
 }
 
 #[test]

@@ -50,6 +50,11 @@ impl Bully {
         self.members.iter().find(|node| knows(node) < version)
     }
 
+    /// The newest version of commands that a peer knows; `None` before its first heartbeat.
+    pub(in crate::protocol) fn version_of(&self, node: NodeId) -> Option<u8> {
+        self.peers.get(&node).filter(|peer| peer.rank.is_some()).map(|peer| peer.version)
+    }
+
     /// Whether a member has said that it knows fewer commands than this node.
     pub(in crate::protocol) fn has_heard_older(&self) -> bool {
         self.peers.values().any(|peer| peer.rank.is_some() && peer.version < VERSION)

@@ -16,9 +16,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
 use super::command::RequestKey;
+use super::legacy::LastRequest;
 use super::limits::Limits;
 use super::locks::By;
 use super::reply::{Outcome, Position, Refusal, Reply, Standing};
+use super::request::unscoped;
 use super::table::{Rows, Table};
 
 #[cfg(test)]
@@ -82,6 +84,19 @@ impl Answers {
         } else {
             Seen::Before(kept.reply.clone())
         }
+    }
+
+    pub(super) fn last_request(&self, client: &str) -> Option<LastRequest> {
+        self.clients.get(client).map(|kept| LastRequest { sequence: kept.sequence, fingerprint: kept.fingerprint })
+    }
+
+    /// The ID under which a request is stored: without its caller's name if only that form of the client is known.
+    pub(super) fn stored_id<'a>(&self, request: &RequestKey<'a>) -> RequestKey<'a> {
+        // The first release had no transactions, and their results hold values that this caller may not read.
+        let is_legacy =
+            |client: &&str| self.clients.get(*client).is_some_and(|it| !matches!(it.reply, Reply::Txn { .. }));
+        let legacy = unscoped(request.client).filter(is_legacy).filter(|_| self.clients.get(request.client).is_none());
+        RequestKey { client: legacy.unwrap_or(request.client), ..*request }
     }
 
     /// The fencing token in this client's last answer.

@@ -20,6 +20,7 @@
 //! | file | content |
 //! |---|---|
 //! | [`command`] | the content of an entry, and its encoding |
+//! | `legacy` | commands as the first release wrote them |
 //! | [`reply`] | answers, refusals, and notices to waiting clients |
 //! | [`kv`] | `kv.*`: keys and values with versions |
 //! | [`board`] | `board.strong.*`: posts in the leader's order |
@@ -62,6 +63,7 @@ pub mod files;
 pub mod journal;
 pub mod kv;
 pub mod learners;
+pub(crate) mod legacy;
 pub mod limits;
 pub mod locks;
 pub mod outcome;
@@ -91,6 +93,7 @@ use kv::limits::KvUsage;
 use kv::lives::Life;
 use kv::{Kv, KvEntry, KvEvent, Page, page};
 use learners::Learners;
+use legacy::LastRequest;
 use limits::Limits;
 use locks::{Acquire, By, LockInfo, Locks, Now, Settled, Share, Span, Terms, Whose};
 use queues::Item;
@@ -479,12 +482,17 @@ impl Services {
     /// The position at which a request waits for a lock; `None` if it does not wait.
     #[must_use]
     pub fn lock_place(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
-        self.state.locks.place(name, request)
+        self.state.locks.place(name, &self.state.answers.stored_id(request))
     }
 
     /// The outcome of a request.
     #[must_use]
     pub fn outcome(&self, request: &RequestKey<'_>) -> Outcome {
-        self.state.answers.outcome(request)
+        self.state.answers.outcome(&self.state.answers.stored_id(request))
+    }
+
+    /// The last applied request of a client.
+    pub(crate) fn last_request(&self, client: &str) -> Option<LastRequest> {
+        self.state.answers.last_request(client)
     }
 }

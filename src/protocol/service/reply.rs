@@ -268,8 +268,9 @@ impl Reply {
 
     /// The memory that it takes to keep the answer.
     pub(super) fn bytes(&self) -> u64 {
-        /// That of an answer within another one, without its texts.
-        const RESULT: u64 = size_of::<Reply>() as u64;
+        /// The charge for each result of a transaction, without its strings. It is part of the state hash and decides
+        /// what is evicted, so it must never change.
+        const RESULT: u64 = 64;
         let texts = match self {
             Self::Txn { results, .. } => return results.iter().map(|result| RESULT + result.bytes()).sum(),
             Self::Got { entry: Some(entry) } => entry.value.as_str().len(),

@@ -3,7 +3,8 @@
 //!
 //! Two clients with different credentials may choose the same name. So if a caller has credentials, the replicated
 //! state stores its ids with the name of the credentials: no client can get another's answer, and no write is mistaken
-//! for a repetition of another client's. Without credentials an id is stored unchanged.
+//! for a repetition of another client's. Without credentials an id is stored unchanged, as the first release
+//! stored all of them: see `legacy`.
 //!
 //! # Caveats
 //!
@@ -28,6 +29,11 @@ const OF_CALLER: char = '\u{ffff}';
 /// A request id with the name of the caller's credentials.
 pub(super) fn caller_key(caller: &Caller<'_>, request: &str) -> String {
     caller.name.map_or_else(|| request.to_owned(), |caller| format!("{caller}{OF_CALLER}{request}"))
+}
+
+/// A client's name without the name of its credentials; `None` if it has none.
+pub(super) fn unscoped(client: &str) -> Option<&str> {
+    client.split_once(OF_CALLER).map(|(_, client)| client)
 }
 
 /// Parses `client/sequence`.

@@ -9,7 +9,8 @@ use super::{Strong, done};
 use crate::protocol::Out;
 use crate::protocol::ask::Done;
 use crate::protocol::log::members::{Change, Unchanged};
-use crate::protocol::service::command::{stamp, version};
+use crate::protocol::service::command::stamp;
+use crate::protocol::service::legacy::required_version;
 use crate::protocol::service::reply::{Refusal, Reply};
 use crate::protocol::service::sessions::SessionIds;
 use crate::protocol::types::{Ballot, NodeId, RequestId};
@@ -189,7 +190,7 @@ impl Call {
     /// The version that all members must know.
     fn version(&self) -> u8 {
         match &self.order {
-            Order::Command(command) => version(command),
+            Order::Command(command) => required_version(command),
             Order::Change(change) => change.version(),
         }
     }
@@ -328,13 +329,15 @@ impl Strong {
         {
             // Once per epoch: the leader treats a repetition as the same message.
             let id = request.0;
-            match &call.order {
+            let message = match call.order.clone() {
                 Order::Command(command) => {
-                    out.send(to, Message::Forward { id, epoch: Some(epoch), command: command.to_vec() });
+                    let Some(command) = self.for_leader(to, &command) else { return };
+                    Message::Forward { id, epoch: Some(epoch), command }
                 }
-                Order::Change(change) => out.send(to, Message::Change { id, change: change.clone() }),
-            }
-            call.hand_to(epoch);
+                Order::Change(change) => Message::Change { id, change },
+            };
+            out.send(to, message);
+            self.calls.entry(request).and_modify(|call| call.hand_to(epoch));
         }
     }
 
@@ -372,7 +375,7 @@ impl Strong {
                 out.ignore(from, "this call was handed over before, or to the leader of an earlier epoch");
             }
             Message::Forward { id, .. } if self.is_full() => self.turn_away(from, id, out),
-            Message::Forward { id, command, .. } if !self.is_known_to_all(version(&command)) => {
+            Message::Forward { id, command, .. } if !self.is_known_to_all(required_version(&command)) => {
                 out.send(from, Message::Answer { id, reply: None });
             }
             Message::Forward { id, command, .. } => {

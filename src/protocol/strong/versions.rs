@@ -13,15 +13,22 @@
 //!   it, finds entries that it does not know. It keeps them and votes, but it applies none, answers no reads and does not
 //!   lead, until the newer program runs there.
 //!
-//! *Caveat*: programs before version 2 know nothing of this. They take such an entry for an invalid one, and their
-//! state then differs.
+//! # The first release
+//!
+//! It knows version 1 without the additions listed in `service::legacy`. While a member may run it, the leader
+//! appends commands in their legacy form, and `kv.incr`, which has none, waits. Once all members are upgraded, the first
+//! command with an addition raises the cluster's version. A retry always takes the form of its first attempt.
+//!
+//! *Caveat*: the first release does not check versions. If it is started again after the version was raised, it treats
+//! newer entries as malformed, and its state diverges.
 
 use std::sync::Arc;
 
 use ::log::error;
 
 use super::{Ballot, Command, NodeId, Strong};
-use crate::protocol::service::command::{VERSION, raise, version};
+use crate::protocol::service::command::{Command as ServiceCommand, VERSION, raise, version};
+use crate::protocol::service::legacy::{ADDITIONS, LastRequest};
 
 /// The first command of the services in the log.
 enum First<'a> {
@@ -69,10 +76,53 @@ impl Strong {
 
     /// Appends a command of the services, if this node leads. The first one of a cluster says its version.
     pub(super) fn append_command(&mut self, mut command: Arc<[u8]>) -> Option<(Ballot, u64)> {
-        if matches!(self.first_command(), First::ToCome) && self.first_version() == VERSION {
+        let mut raises = matches!(self.first_command(), First::ToCome) && self.first_version() == VERSION;
+        if let Some(sent) = with_additions(&command) {
+            let is_raised = self.is_raised();
+            let logged =
+                sent.compatible(!is_raised && !self.is_known_to_all(ADDITIONS), |client| self.last_request(client));
+            raises |= !is_raised && logged.has_additions() && self.is_known_to_all(VERSION);
+            if logged != sent {
+                command = logged.encode().into();
+            }
+        }
+        if raises {
             raise(Arc::make_mut(&mut command));
         }
         self.log.append(Command::Service(command))
+    }
+
+    /// The form of a command that this leader understands; `None` while its release is not known. A leader of the first
+    /// release appends what it gets, so the legacy form must be chosen here.
+    pub(super) fn for_leader(&self, leader: NodeId, command: &[u8]) -> Option<Vec<u8>> {
+        let sent = if self.is_known_to_all(ADDITIONS) { None } else { with_additions(command) };
+        Some(match sent {
+            Some(sent) if self.bully.version_of(leader)? < ADDITIONS => {
+                sent.compatible(true, |client| self.last_request(client)).encode()
+            }
+            _ => command.to_vec(),
+        })
+    }
+
+    /// Whether the log has a command that the first release cannot apply.
+    fn is_raised(&self) -> bool {
+        self.services.version() >= ADDITIONS || self.unapplied().any(|command| version(command) >= ADDITIONS)
+    }
+
+    /// A client's last request in the log. Only a retry gets the legacy form after the version is raised, so unapplied
+    /// entries matter only until then.
+    fn last_request(&self, client: &str) -> Option<LastRequest> {
+        let logged = || self.unapplied().find_map(|command| LastRequest::of(command, client));
+        (self.services.version() < ADDITIONS).then(logged).flatten().or_else(|| self.services.last_request(client))
+    }
+
+    /// The commands that are in the log and not applied yet, newest first.
+    fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
+        let memory = self.log.memory();
+        (self.applied + 1..=memory.length()).rev().filter_map(|slot| match &memory.entries.get(slot)?.command {
+            Command::Service(command) => Some(&**command),
+            Command::Noop | Command::Members(_) => None,
+        })
     }
 
     /// Whether an entry is for a newer program than this one, which then goes no further.
@@ -90,6 +140,10 @@ impl Strong {
     }
 }
 
+fn with_additions(command: &[u8]) -> Option<ServiceCommand<'_>> {
+    ServiceCommand::decode(command).ok().filter(ServiceCommand::has_additions)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -98,8 +152,9 @@ mod tests {
     use crate::protocol::bully::{Heartbeat, Message as Election, Rank};
     use crate::protocol::log::memory::Memory;
     use crate::protocol::quorum::Members;
-    use crate::protocol::service::command::{Action, Command};
+    use crate::protocol::service::command::{Action, Command, RequestKey};
     use crate::protocol::service::kv::limits::KvLimitsChange;
+    use crate::protocol::service::legacy::required_version;
     use crate::protocol::strong::snapshots::tests::Alone;
     use crate::protocol::strong::{Failure, Message, Options};
     use crate::protocol::types::RequestId;
@@ -217,6 +272,50 @@ mod tests {
         };
         assert_eq!((version_at(first), version_at(first + 1)), (VERSION, 1));
         assert_eq!(follower(&[], Some(VERSION - 1)).first_version(), 0);
+    }
+
+    fn keyed<'a>(client: &'a str, sequence: u64, action: Action<'a>) -> Command<'a> {
+        Command { request: Some(RequestKey { client, sequence }), time_ms: 0, author: 1, action }
+    }
+
+    const SCOPED: &str = "alice\u{ffff}me";
+    const TAKE: Action<'static> = Action::LockTake { name: "l", owner: "o", ttl_ms: 9, wait_ms: 0, token: None };
+    const ACQUIRE: Action<'static> = Action::LockAcquire { name: "l", owner: "o", ttl_ms: 9, wait_ms: 0 };
+    const INCR: Action<'static> = Action::KvIncr { key: "n", by: 1, fence: None };
+
+    #[test]
+    fn a_leader_of_the_first_release_gets_commands_in_their_legacy_form() {
+        let mut strong = follower(&[encoded(Action::Expire)], Some(0));
+        let sent = keyed(SCOPED, 1, TAKE).encode();
+        assert_eq!(strong.for_leader(node(2), &sent), Some(keyed("me", 1, ACQUIRE).encode()));
+        assert_eq!(strong.for_leader(node(3), &sent), Some(sent.clone()), "a newer leader decides itself");
+        assert_eq!(strong.lacking(required_version(&encoded(INCR))), Some(node(2)), "it has no legacy form");
+        strong = follower(&[encoded(Action::Expire)], None);
+        assert_eq!(strong.for_leader(node(2), &sent), None, "its release is not known yet");
+    }
+
+    #[test]
+    fn a_retry_takes_the_form_of_its_first_attempt() {
+        let mut alone = Alone::new();
+        // Unapplied, as a new leader finds the entries of the one before.
+        let legacy = keyed("me", 5, ACQUIRE);
+        alone.strong.log.append(super::Command::Service(legacy.encode().into()));
+        for is_applied in [false, true] {
+            let mut logged = |command: Command<'_>| {
+                let (_, slot) = alone.strong.append_command(command.encode().into()).unwrap();
+                let entry = &alone.strong.log().memory().entries.get(slot).unwrap().command;
+                let super::Command::Service(bytes) = entry else { panic!("{entry:?}") };
+                bytes.to_vec()
+            };
+            assert_eq!(logged(keyed(SCOPED, 5, TAKE)), legacy.encode(), "{is_applied}");
+            assert_eq!(logged(keyed("me", 5, TAKE)), legacy.encode(), "{is_applied}");
+            alone.step(Strong::on_tick);
+            assert_eq!(alone.strong.services().version(), 0, "legacy commands do not raise the version");
+        }
+        alone.step(|strong, out| strong.command(RequestId(1), keyed(SCOPED, 6, INCR).encode(), true, 100, out));
+        assert_eq!(alone.strong.services().version(), VERSION);
+        let last = |client| alone.strong.services().last_request(client).map(|last| last.sequence);
+        assert_eq!((last("me"), last(SCOPED)), (Some(5), Some(6)), "a new request is scoped");
     }
 
     #[test]

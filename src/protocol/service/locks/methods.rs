@@ -2,22 +2,23 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 pub(in crate::protocol::service) use super::holders::held_for_ms;
 use super::waiting::Wanted;
 use super::{LockInfo, Share};
-use crate::protocol::ask::Done;
+use crate::protocol::ask::{Ask, Done};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::host::Host;
 use crate::protocol::method::{
-    Caller, MAX_DEADLINE, Method, Options, Place, Plan, Topic, method, methods, ticks, typed,
+    Caller, MAX_DEADLINE, Method, Options, Place, Plan, Topic, deadline, method, methods, ticks,
 };
 use crate::protocol::rules::{Concerns as _, Object, Space, Use};
-use crate::protocol::service::calls::{AnyWrote, ReadOptions, WriteOptions};
+use crate::protocol::service::calls::{AnyWrote, ReadOptions, WriteOptions, failed, log_of};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::queues::methods::ItemRow;
-use crate::protocol::service::reply::{Reply, Standing, Wrote};
+use crate::protocol::service::reply::{Outcome, Reply, Standing, Wrote};
+use crate::protocol::service::request::{caller_key, request_key};
 use crate::protocol::strong::Strong;
 use crate::xmlrpc::Fault;
 
@@ -160,36 +161,42 @@ pub(super) fn lock_answer(reply: Reply) -> Result<LockAnswer, Fault> {
 }
 
 method! {
-    /// Holds a lock for longer: for ttl_ms from now, or for as long as when it was taken. The token is that of the grant:
-    /// another client may use the same name. Returns granted and token.
+    /// Extends a grant: to ttl_ms from now, or by its original TTL. The token identifies the grant, because other clients may
+    /// use the same owner name. Omitting it is deprecated, and works only if exactly one grant has this owner. Returns
+    /// granted and token.
     writes(Lock name) "lock.renew" as Renew(
-        name: String, owner: String, token: GrantToken, ttl_ms: Option<u64>; options: WriteOptions
+        name: String, owner: String, token: Option<u64>, ttl_ms: Option<u64>; options: WriteOptions
     ) -> LockAnswer
-}
-
-/// The token of a grant. Only this identifies the holder of a lock: other clients may have the same name.
-#[derive(Debug)]
-pub(crate) struct GrantToken(u64);
-
-typed! { "int" => GrantToken; }
-
-impl<'de> Deserialize<'de> for GrantToken {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Option::deserialize(deserializer)?.map(Self).ok_or_else(|| {
-            serde::de::Error::custom(
-                "give the token of the grant: a name does not tell who holds a lock; nothing was done",
-            )
-        })
-    }
 }
 
 impl Method for Renew {
     type Node = Place;
 
     fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
-        let Self { name, owner, token: GrantToken(token), ttl_ms, options } = &self;
-        let action = Action::LockRenew { name, owner, token: Some(*token), ttl_ms: *ttl_ms };
-        options.write(place, caller, action, lock_answer)
+        let Self { name, owner, token, ttl_ms, options } = self;
+        let action = Action::LockRenew { name: &name, owner: &owner, token, ttl_ms };
+        let renew = options.write(place, caller, action, lock_answer)?;
+        if token.is_some() {
+            return Ok(renew);
+        }
+        // The services renew the owner's oldest grant, in every release. So the ambiguous case is refused here.
+        let (request, place) = (options.request.map(|request| caller_key(caller, &request)), *place);
+        let check = move |host: Option<&Host>, done: Done| {
+            done.readable().map_err(|failure| failed(&place, &failure, "nothing was written"))?;
+            let services = log_of(host)?.services();
+            let request = request.as_deref().map(request_key).transpose()?;
+            let is_retry =
+                request.is_some_and(|request| !matches!(services.outcome(&request), Outcome::NotApplied { .. }));
+            match services.lock(&name).iter().filter(|grant| *grant.owner == *owner).count() {
+                grants @ 2.. if !is_retry => Err(BAD_OPTION.fault(format!(
+                    "'{owner}' has {grants} grants of lock '{name}'; nothing was changed; pass the token of the one to renew"
+                ))),
+                _ => Ok(renew),
+            }
+        };
+        let then =
+            Box::new(|host: Option<&Host>, done| check(host, done).unwrap_or_else(|fault| Plan::Answer(Err(fault))));
+        Ok(Plan::Ask { ask: Ask::Read, deadline_ticks: deadline(options.deadline_ms)?, then })
     }
 }
 

@@ -1,0 +1,72 @@
+//! Commands as the first release wrote them.
+//!
+//! Three things were added to commands of version 1 without a new version: request IDs scoped by the caller,
+//! [`Action::LockTake`] and [`Action::KvIncr`]. A node of the first release treats the two actions as malformed, and a
+//! scoped request ID as another client's. `strong::versions` decides when a command needs its legacy form; applying a
+//! command never depends on that, so every release computes the same state from the same log.
+
+use super::command::{Action, Command, RequestKey, fingerprint, version};
+use super::request::unscoped;
+
+/// The first command version whose nodes all know the additions.
+pub(crate) const ADDITIONS: u8 = 2;
+
+/// The last request of a client.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LastRequest {
+    pub(crate) sequence: u64,
+    /// The hash of its action.
+    pub(crate) fingerprint: u64,
+}
+
+impl LastRequest {
+    /// The request of an encoded command, if this client made it.
+    pub(crate) fn of(command: &[u8], client: &str) -> Option<Self> {
+        let (command, action) = Command::decode_parts(command).ok()?;
+        let request = command.request.filter(|request| request.client == client)?;
+        Some(Self { sequence: request.sequence, fingerprint: fingerprint(action) })
+    }
+}
+
+/// The version that all members must know before an encoded command may enter the log.
+pub(crate) fn required_version(command: &[u8]) -> u8 {
+    let is_incr = || matches!(Command::decode(command), Ok(Command { action: Action::KvIncr { .. }, .. }));
+    let version = version(command);
+    if version < ADDITIONS && is_incr() { ADDITIONS } else { version }
+}
+
+impl Command<'_> {
+    /// Whether a node of the first release would apply or deduplicate this command differently.
+    pub(crate) fn has_additions(&self) -> bool {
+        matches!(self.action, Action::LockTake { .. } | Action::KvIncr { .. })
+            || self.request.is_some_and(|request| unscoped(request.client).is_some())
+    }
+
+    /// The form in which this command enters the log, given each client's last request there.
+    ///
+    /// With `for_legacy` it gets its legacy form. Otherwise it gets that only if it repeats a request that entered the
+    /// log in that form, so that the services recognize it.
+    pub(crate) fn compatible(self, for_legacy: bool, last: impl Fn(&str) -> Option<LastRequest>) -> Self {
+        let request = self.request.map(|RequestKey { client, sequence }| {
+            let is_repeated = |legacy: &str| last(legacy).is_some_and(|last| last.sequence >= sequence);
+            let legacy =
+                unscoped(client).filter(|legacy| (for_legacy || is_repeated(legacy)) && last(client).is_none());
+            RequestKey { client: legacy.unwrap_or(client), sequence }
+        });
+        let legacy = match self.action {
+            Action::LockTake { name, owner, ttl_ms, wait_ms, token: None } => {
+                Action::LockAcquire { name, owner, ttl_ms, wait_ms }
+            }
+            Action::LockTake { name, owner, ttl_ms, token, .. } => {
+                Action::LockRenew { name, owner, token, ttl_ms: Some(ttl_ms) }
+            }
+            _ => return Self { request, ..self },
+        };
+        let is_repeated = |request: RequestKey<'_>| {
+            let same = last(request.client).filter(|last| last.sequence == request.sequence);
+            same.is_some_and(|last| postcard::to_stdvec(&legacy).is_ok_and(|it| fingerprint(&it) == last.fingerprint))
+        };
+        let action = if for_legacy || request.is_some_and(is_repeated) { legacy } else { self.action };
+        Self { request, action, ..self }
+    }
+}
