@@ -65,6 +65,7 @@
 //! | [`mutants`] | defects put in on purpose, for tests and for the museum, and the proof that each is found |
 //! | `record` | only in tests: what must not change while the code does, as golden files |
 //! | [`history`] | what clients saw: a recorder, and a checker for linearizability |
+//! | [`formats`] | the versions of the stored formats that this build reads and writes |
 //! | `compat` | deprecated paths of earlier releases |
 //! | [`guide`] | how to use it, chapter by chapter: here, in a terminal and on every node |
 //!
@@ -89,6 +90,7 @@ pub mod mutants;
 pub mod api;
 mod compat;
 pub mod control;
+pub mod formats;
 pub mod guide;
 pub mod history;
 pub mod lab;

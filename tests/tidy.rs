@@ -40,12 +40,13 @@ fn protocols_name_nothing_of_the_outside() {
 }
 
 /// The folders, each with those that it may name. Each stands below the ones that name it, so there is no circle.
-const FOLDERS: [(&str, &[&str]); 13] = [
+const FOLDERS: [(&str, &[&str]); 14] = [
     ("server", &["web", "rpc", "node", "lab", "store", "protocol", "xmlrpc"]),
     ("web", &["control", "rpc", "api", "guide", "node", "lab", "protocol", "xmlrpc"]),
     ("control", &["api", "rpc", "lab", "protocol"]),
     ("api", &["rpc", "protocol", "xmlrpc"]),
-    ("rpc", &["node", "lab", "protocol", "xmlrpc"]),
+    ("rpc", &["formats", "node", "lab", "protocol", "xmlrpc"]),
+    ("formats", &["store", "history", "lab", "protocol"]),
     ("node", &["store", "lab", "protocol"]),
     ("sim", &["history", "lab", "protocol"]),
     ("guide", &["lab"]),

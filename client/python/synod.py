@@ -45,7 +45,7 @@ from xmlrpc.client import Fault, Marshaller, loads
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", "Post", "Decision", "Transaction", "Options"]
 __all__ += ["Barrier", "Queue", "Item", "Service"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]

@@ -1,0 +1,34 @@
+//! The versions of the stored formats that this build reads and writes.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::service::command;
+use crate::{history, lab, store};
+
+/// The supported versions of one format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Versions {
+    /// The oldest version that is read. All later ones up to `writes` are read too.
+    pub reads_from: u32,
+    /// The newest version that is written.
+    pub writes: u32,
+}
+
+/// All formats by name.
+#[must_use]
+pub fn all() -> BTreeMap<String, Versions> {
+    let formats = [
+        ("backup", 1, store::backup::VERSION.into()),
+        ("commands", 1, command::VERSION.into()),
+        ("database", store::OLDEST_FORMAT as u32, store::FORMAT as u32),
+        ("explorer_run", 1, 1),
+        ("export", 1, 1),
+        ("history", 1, history::VERSION as u32),
+        // 1 is a single blob in the database, 2 a file of rows.
+        ("snapshot", 1, 2),
+        ("trace", 2, lab::trace::VERSION),
+    ];
+    formats.into_iter().map(|(name, reads_from, writes)| (name.to_owned(), Versions { reads_from, writes })).collect()
+}
