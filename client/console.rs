@@ -131,8 +131,7 @@ impl Console {
         }
     }
 
-    /// A table, or a sentence if it would be empty. These columns are aligned as numbers are. JSON has no table: the
-    /// command puts its data there.
+    /// Prints a table, or the sentence `none` if it has no rows. The columns in `numbers` are right-aligned.
     pub(crate) fn table<const N: usize>(
         &mut self,
         header: [&str; N],
@@ -145,9 +144,6 @@ impl Console {
         rows.into_iter().for_each(|row| _ = table.add_row(row));
         if table.row_count() == 0 {
             return self.tell(none);
-        }
-        if self.is_json() {
-            return;
         }
         for &column in numbers {
             if let Some(column) = table.column_mut(column) {

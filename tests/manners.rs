@@ -44,11 +44,16 @@ fn a_command_that_fails_is_named_by_file_and_line() {
 }
 
 #[test]
-fn json_has_data_instead_of_tables() {
+fn json_has_table_lines_beside_typed_members() {
     let place = Place::new();
-    let commands = ["create a1", "create b1", "ls a", "put k 1", "list", "lock l", "locks", "members", "status"];
-    let ran = place.shell().with(["--output", "json"]).commands(commands);
-    let listed: Json = serde_json::from_str(ran.good()[2]).unwrap();
-    assert_eq!((&listed["files"][0]["name"], &listed["files"][1]), (&json!("a1"), &Json::Null));
-    assert!(!ran.stdout.contains(['│', '─']), "{}", ran.stdout);
+    place.shell().commands(["create a1", "create b1", "put k 1"]).good();
+    for (command, member) in [("ls a", "files"), ("list", "entries"), ("members", "members")] {
+        let ran = place.shell().with(["--output", "json"]).commands([command]);
+        let object: Json = serde_json::from_str(ran.good()[0]).unwrap();
+        assert!(object[member][0].is_object(), "{object}");
+        assert_eq!(object["lines"], json!(place.shell().commands([command]).good()), "{command}");
+        if command == "ls a" {
+            assert_eq!((&object["files"][0]["name"], &object["files"][1]), (&json!("a1"), &Json::Null));
+        }
+    }
 }
