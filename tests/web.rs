@@ -231,6 +231,24 @@ fn events_go_on_where_they_stopped() {
 }
 
 #[test]
+fn the_trace_feed_has_events_of_other_nodes_and_resumes_after_an_id() {
+    let nodes = lab(3);
+    let (here, there) = (nodes.ports.at(0), nodes.ports.at(2));
+    let mark = |text: &str| nodes.call::<bool>(2, "lab.trace.mark", &(text,));
+    let mut events = Events::open(here, "/live?trace=1", &[]);
+    events.until(|event| event.data.contains(&format!("\"node\":{there}")));
+    mark("first mark");
+    let first = events.until(|event| event.data.contains("first mark"));
+    mark("second mark");
+    let resumed = until("the second mark", || {
+        let news = json(&get(here, &format!("/live?trace=1&after={}", first.id), &[]));
+        Some(news["trace"]["events"].to_string()).filter(|events| events.contains("second mark"))
+    });
+    assert!(!resumed.contains("first mark"), "{resumed}");
+    assert_eq!(json(&get(here, "/live", &[]))["trace"]["events"], serde_json::json!([]));
+}
+
+#[test]
 fn streams_are_bounded_and_their_places_come_back() {
     let nodes = lab(1);
     let port = nodes.ports.at(0);

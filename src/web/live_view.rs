@@ -19,6 +19,7 @@ use serde::Serialize;
 
 use super::nodes::{Caller, Nodes};
 use super::panels::{self, Panel};
+use super::trace_feed::{Event, TraceFeed};
 use super::view::{BoardStatus, Eventual, Services, View};
 use crate::api::LinkRow;
 use crate::api::{InstanceRow, RingAnswer, Status};
@@ -52,6 +53,7 @@ pub(super) struct LiveView {
     others: Mutex<Others>,
     asking: Mutex<()>,
     streams: AtomicUsize,
+    trace_feed: TraceFeed,
 }
 
 /// The state of the last renewal, which the next one needs.
@@ -94,6 +96,24 @@ pub(super) struct News {
     pub(super) id: String,
     /// The changed panels, with their HTML.
     pub(super) panels: Vec<Fresh>,
+    trace: Trace,
+}
+
+/// New events of the [`TraceFeed`]. Empty unless an administrator requests them.
+#[derive(Serialize)]
+struct Trace {
+    /// Identifies the start of this node, within which event numbers are valid.
+    life: String,
+    events: Vec<Arc<Event>>,
+}
+
+/// What a client has received, as encoded in an event id.
+#[derive(Clone, Copy, Default)]
+struct Seen {
+    /// The highest version of a panel.
+    version: u64,
+    /// The number of the last trace event, or 0.
+    traced: u64,
 }
 
 /// A panel that has changed.
@@ -116,6 +136,7 @@ impl LiveView {
             others: Mutex::default(),
             asking: Mutex::default(),
             streams: AtomicUsize::new(0),
+            trace_feed: TraceFeed::new(),
         }
     }
 
@@ -130,9 +151,14 @@ impl LiveView {
     }
 
     /// The changes since an id, or everything if the id comes from an earlier start of the node.
-    pub(super) fn news(self: &Arc<Self>, caller: &Caller, after: &str) -> News {
+    pub(super) fn news(self: &Arc<Self>, caller: &Caller, after: &str, with_trace: bool) -> News {
         self.renew(caller);
-        let after = self.seen(after);
+        let Seen { version: after, traced } = self.seen(after);
+        let events = match with_trace && caller.known.grant.includes(Role::Admin) {
+            true => self.trace_feed.since(&self.nodes, caller, traced),
+            false => Vec::new(),
+        };
+        let traced = events.last().map_or(traced, |event| event.number);
         let panels = self.panels.lock();
         let is_for_caller = |panel: &Panel| caller.known.grant.includes(panel.role());
         let changed = panels.all.iter().filter(|(panel, (version, _))| *version > after && is_for_caller(panel));
@@ -142,20 +168,21 @@ impl LiveView {
         // In the order of their versions, so that a page whose connection breaks between two panels has seen everything
         // up to its last id.
         fresh.sort_unstable_by_key(|fresh| fresh.version);
-        News { id: self.id(panels.version.max(after)), panels: fresh }
+        let id = self.id(Seen { version: panels.version.max(after), traced });
+        News { id, panels: fresh, trace: Trace { life: self.life.clone(), events } }
     }
 
     /// The id of the current state.
     pub(super) fn now(&self) -> String {
-        self.id(self.panels.lock().version)
+        self.id(Seen { version: self.panels.lock().version, traced: 0 })
     }
 
     /// Opens a stream of the changes since an id; returns `None` if [`MAX_STREAMS`] are open.
-    pub(super) fn stream(self: &Arc<Self>, caller: Caller, after: &str) -> Option<Events> {
+    pub(super) fn stream(self: &Arc<Self>, caller: Caller, after: &str, with_trace: bool) -> Option<Events> {
         let open = |open: usize| (open < MAX_STREAMS).then_some(open + 1);
         self.streams.fetch_update(Ordering::AcqRel, Ordering::Acquire, open).ok()?;
         let (now, after) = (Instant::now(), after.to_owned());
-        Some(Events { live_view: Arc::clone(self), caller, after, opened: now, spoke: None })
+        Some(Events { live_view: Arc::clone(self), caller, after, with_trace, opened: now, spoke: None })
     }
 
     /// The number of open streams.
@@ -168,14 +195,21 @@ impl LiveView {
         self.others.lock().at = None;
     }
 
-    fn id(&self, version: u64) -> String {
-        format!("{}.{version}", self.life)
+    fn id(&self, Seen { version, traced }: Seen) -> String {
+        match traced {
+            0 => format!("{}.{version}", self.life),
+            _ => format!("{}.{version}.{traced}", self.life),
+        }
     }
 
-    /// The highest version of a panel that a page with this id has seen.
-    fn seen(&self, id: &str) -> u64 {
-        let of_this_life = id.split_once('.').filter(|(life, _)| *life == self.life);
-        of_this_life.and_then(|(_, version)| version.parse().ok()).unwrap_or(0)
+    /// Decodes an id. One from an earlier start of the node has seen nothing.
+    fn seen(&self, id: &str) -> Seen {
+        let mut parts = id.split('.');
+        if parts.next() != Some(&self.life) {
+            return Seen::default();
+        }
+        let mut number = || parts.next().and_then(|part| part.parse().ok()).unwrap_or(0);
+        Seen { version: number(), traced: number() }
     }
 
     /// Renews the panels, unless they are recent or another request is renewing them.
@@ -293,6 +327,7 @@ pub(super) struct Events {
     live_view: Arc<LiveView>,
     caller: Caller,
     after: String,
+    with_trace: bool,
     opened: Instant,
     /// The time of the last bytes sent.
     spoke: Option<Instant>,
@@ -307,12 +342,17 @@ impl Stream for Events {
         if self.spoke.is_none() {
             out.push_str("retry: 1000\n\n");
         }
-        let news = self.live_view.news(&self.caller, &self.after);
+        let news = self.live_view.news(&self.caller, &self.after, self.with_trace);
+        let Seen { traced, .. } = self.live_view.seen(&self.after);
         for fresh in &news.panels {
-            let id = self.live_view.id(fresh.version);
+            let id = self.live_view.id(Seen { version: fresh.version, traced });
             // Encoded JSON contains no line ends, so it fits into one `data` line.
             let data = serde_json::to_string(fresh).unwrap_or_default();
             out.push_str(&format!("id: {id}\nevent: panel\ndata: {data}\n\n"));
+        }
+        if !news.trace.events.is_empty() {
+            let data = serde_json::to_string(&news.trace).unwrap_or_default();
+            out.push_str(&format!("id: {}\nevent: trace\ndata: {data}\n\n", news.id));
         }
         self.after = news.id;
         if out.is_empty() && self.spoke.is_some_and(|spoke| spoke.elapsed() > PULSE) {

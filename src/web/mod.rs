@@ -17,6 +17,7 @@
 //! | `POST /lab` | breaks and heals a lab: `do`, and `node`, or `from` and `to`, or `side-<node>` for each node on one side |
 //! | `POST /overlays` | gets or sets (`do`) the `value` of a `key` in an `overlay` |
 //! | `GET /live` | the panels that have changed since `after` or `Last-Event-ID`; as a stream or as JSON |
+//! | `GET /live?trace=1` | also the trace events of all nodes; deprecated, see [`trace_feed`] |
 //! | `GET /panel/<name>` | one part of the page |
 //! | `GET /RPC2` | the descriptions of all methods |
 //! | `GET /guide`, `GET /guide/<chapter>` | the [`guide`](crate::guide) |
@@ -59,6 +60,7 @@ mod page;
 mod panels;
 mod stage;
 mod trace;
+mod trace_feed;
 mod view;
 
 use std::io;
@@ -312,10 +314,11 @@ impl Web {
     fn live(&self, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
         // A browser that reconnects by itself sends the id in this header, and repeats the query of its first request.
         let after = request.headers.value("Last-Event-ID").or_else(|| query.value("after")).unwrap_or_default();
+        let with_trace = query.value("trace") == Some("1");
         if !accepts(request, "text/event-stream") {
-            return json(200, &self.live_view.news(caller, after));
+            return json(200, &self.live_view.news(caller, after, with_trace));
         }
-        match self.live_view.stream(caller.clone(), after) {
+        match self.live_view.stream(caller.clone(), after, with_trace) {
             Some(events) => Reply::stream("text/event-stream", Box::new(events)),
             None => Reply::text(503_u16, "Too many pages are open on this node; this one may poll.\n")
                 .with_header("Retry-After", "5"),
