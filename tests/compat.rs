@@ -1,0 +1,185 @@
+//! Replays the recorded calls and answers of each release against the current binary.
+//!
+//! `compat/scripts` has the calls. `compat/record` runs them with the binary of a release and writes the answers to
+//! `compat/recordings/RELEASE`. Each recorded member must still be present with the same type, and with the same value
+//! unless that is volatile. Additions are compatible, and the wording of messages is not compared.
+//! `compat/exceptions.txt` lists the answers that a later release contradicts.
+//!
+//! To add a release, append it to [`RELEASES`], add steps for its new features under `[from RELEASE]`, and run
+//! `tests/compat/record RELEASE BINARY`. Never edit a recording to make a test pass.
+//!
+//! # Caveats
+//!
+//! HTML, pictures and text output are checked for status and media type only. Methods between nodes are checked for
+//! their signatures only; `tests/upgrade/run` tests mixed clusters. Most options are checked as `--help` declares them.
+
+mod driver;
+mod pattern;
+mod recorder;
+mod replay;
+mod script;
+mod surface;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use serde_json::json;
+
+use self::driver::Subject;
+use self::replay::{Exception, replay};
+use self::script::{Recording, Step};
+use crate::support::nodes::SYNOD;
+
+/// The releases, oldest first.
+const RELEASES: [&str; 2] = ["2ffe049", "fa7ad32"];
+
+#[test]
+fn script_methods() {
+    check("methods", &read("scripts/methods.txt"));
+}
+
+/// The calls of `methods` again, through `/v1`.
+#[test]
+fn script_json_calls() {
+    let calls = read("scripts/methods.txt").replace("\nrpc ", "\nv1 ");
+    // `[from RELEASE]` steps stay, `[all]` begins with the release that has `/v1`, and older call forms are left out.
+    let sections = calls.split("\n[").skip(1).filter(|section| !section.starts_with("until "));
+    let script: String = sections.map(|section| format!("\n[{section}")).collect();
+    check("json_calls", &script.replace("[all]", "[from fa7ad32]"));
+}
+
+#[test]
+fn script_http() {
+    check("http", &read("scripts/http.txt"));
+}
+
+#[test]
+fn script_shell() {
+    check("shell", &read("scripts/shell.txt"));
+}
+
+#[test]
+fn script_cli() {
+    check("cli", &read("scripts/cli.txt"));
+}
+
+#[test]
+fn script_production() {
+    check("production", &read("scripts/production.txt"));
+}
+
+#[test]
+fn script_python() {
+    check("python", &read("scripts/python.txt"));
+}
+
+#[test]
+fn recordings_call_every_listed_client_method() {
+    for release in RELEASES {
+        let recording = recording(release, "methods");
+        let listed = arguments(&recording, "method", 2);
+        let successful: Recording =
+            recording.iter().filter(|(_, answer)| answer.get("result").is_some()).cloned().collect();
+        let called = arguments(&successful, "rpc", 2);
+        assert!(listed.len() > 50, "{release} lists only {listed:?}");
+        assert_eq!(Vec::from_iter(listed.difference(&called)), Vec::<&String>::new(), "{release}");
+    }
+}
+
+#[test]
+fn recordings_run_every_listed_shell_command() {
+    // `help all` lists the chapters of the guide too.
+    const CHAPTERS: &str = "breaking consistency exploring grading log machines operating protocols python races \
+                            reference scripts seeing simulation teaching walks";
+    for release in RELEASES {
+        let recording = recording(release, "shell");
+        let (_, listed) = recording.iter().find(|(step, _)| step.action.starts_with("commands ")).unwrap();
+        let (listed, run) = (pattern::words_of(&listed["names"]).unwrap(), arguments(&recording, "shell", 1));
+        assert!(listed.len() > 40, "{release} lists only {listed:?}");
+        assert_eq!(
+            Vec::from_iter(
+                listed
+                    .into_iter()
+                    .filter(|name| !run.contains(*name) && !CHAPTERS.split(' ').any(|chapter| chapter == *name))
+            ),
+            Vec::<&str>::new(),
+            "{release}"
+        );
+    }
+}
+
+#[test]
+fn replay_reports_missing_and_changed_members() {
+    let mut recording = recording(RELEASES[0], "methods");
+    let put = recording.iter().position(|(step, _)| step.action.starts_with("rpc 8000 kv.put")).unwrap();
+    recording.truncate(put + 1);
+    let (Step { action, .. }, pattern) = &mut recording[put];
+    pattern["result"]["removed"] = json!("<int>");
+    pattern["result"]["version"] = json!(2);
+    let expected = [
+        format!(r#"{action} => /result/removed: expected "<int>", found nothing"#),
+        format!("{action} => /result/version: expected 2, found 1"),
+    ];
+    let failures = replay(&current(), &recording, &[]);
+    assert!(expected.iter().all(|failure| failures.contains(failure)), "{failures:#?}");
+}
+
+/// Replays the recordings of a script; or records it, if `compat/record` has set the variables.
+fn check(name: &str, script: &str) {
+    if let Ok(release) = env::var("COMPAT_RELEASE") {
+        let path = |variable| PathBuf::from(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")));
+        let subject = Subject { binary: path("COMPAT_BINARY"), python_client: path("COMPAT_PYTHON_CLIENT") };
+        let steps = script::parse_script(script, &release);
+        if !steps.is_empty() {
+            let recording = script::format_recording(&recorder::record(&subject, &steps));
+            let file = root().join(recording_file(&release, name));
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, format!("# Recorded from {release} by tests/compat/record. Do not edit.\n{recording}"))
+                .unwrap();
+        }
+        return;
+    }
+    let mut failures = Vec::new();
+    for release in RELEASES.into_iter().filter(|release| !script::parse_script(script, release).is_empty()) {
+        let mut exceptions = Exception::parse_all(&read("exceptions.txt"));
+        exceptions.retain(|exception| exception.release == release && exception.script == name);
+        let recording = recording(release, name);
+        let mut recorded = recording.iter().map(|(step, _)| &step.line);
+        for Step { line, .. } in script::parse_script(script, release) {
+            assert!(recorded.any(|recorded| *recorded == line), "record {release} again: {name} lacks `{line}`");
+        }
+        let found = replay(&current(), &recording, &exceptions);
+        failures.extend(found.iter().map(|failure| format!("{release} {name}: {failure}")));
+    }
+    assert!(failures.is_empty(), "incompatible with a release:\n{}", failures.join("\n"));
+}
+
+fn current() -> Subject {
+    Subject {
+        binary: SYNOD.into(),
+        python_client: Path::new(env!("CARGO_MANIFEST_DIR")).join("client/python/synod.py"),
+    }
+}
+
+/// The word at `index` of each action that starts with `verb`.
+fn arguments(recording: &Recording, verb: &str, index: usize) -> BTreeSet<String> {
+    let actions = recording.iter().map(|(step, _)| step.action.split(' ').collect::<Vec<_>>());
+    actions.filter(|words| words[0] == verb).map(|words| words[index].to_owned()).collect()
+}
+
+fn recording(release: &str, name: &str) -> Recording {
+    script::parse_recording(&read(&recording_file(release, name)))
+}
+
+fn recording_file(release: &str, name: &str) -> String {
+    format!("recordings/{release}/{name}.txt")
+}
+
+fn read(file: &str) -> String {
+    fs::read_to_string(root().join(file)).unwrap_or_else(|error| panic!("tests/compat/{file}: {error}"))
+}
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat")
+}

@@ -1,0 +1,302 @@
+//! Runs steps against one binary, and describes each answer as JSON.
+//!
+//! Steps and recordings name the ports 8000 to 8009; the driver substitutes free ones. `<dir>` is the working directory.
+//!
+//! | action | what it does |
+//! |---|---|
+//! | `lab N` | starts a shell with `--output json`, and with it N lab nodes from port 8000 on |
+//! | `ready PORT...` | waits until `/readyz` of these nodes answers 200; `lab` does that too |
+//! | `shell COMMAND` | sends a command to that shell |
+//! | `commands COMMAND` | lists the shell commands that this help command prints |
+//! | `serve PORT ARGUMENTS` | starts `synod serve` on a port |
+//! | `rpc PORT METHOD PARAMS` | calls a method with XML-RPC; the parameters are a JSON array |
+//! | `v1 PORT METHOD PARAMS` | calls a method with JSON |
+//! | `method PORT NAME`, `peer-method PORT NAME` | asks for a method's signatures |
+//! | `get PORT PATH`, `post PORT PATH FORM`, `events PORT PATH` | sends an HTTP request |
+//! | `metrics PORT`, `openapi PORT` | lists the metrics, or the operations of the OpenAPI document |
+//! | `run [NAME=VALUE...] ARGUMENTS` | runs the binary; single quotes group words |
+//! | `help [SUBCOMMAND...]` | lists the subcommands and options of `--help` |
+//! | `write FILE TEXT`, `exists FILE` | writes a file, with `\n` for a line feed; checks for one |
+//! | `python` | lists the public names of the Python client |
+
+use std::io::{BufRead, BufReader, Write};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
+use std::sync::mpsc::{Receiver, channel};
+use std::{env, fs, thread};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use regex::{Captures, Regex};
+use serde_json::{Value as Json, json};
+use synod::xmlrpc::{self, Limits};
+use tempfile::TempDir;
+
+use super::pattern::{Variables, words};
+use super::script::Step;
+use super::surface;
+use crate::support::http::{self, Events, Response};
+use crate::support::nodes::{address_of, is_listening};
+use crate::support::ports::Ports;
+use crate::support::process::{Process, Ran};
+use crate::support::{PATIENCE, until_so};
+
+const FIRST_PORT: u16 = 8000;
+const PORT_COUNT: u16 = 10;
+
+static NUMBER: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9]+").unwrap());
+static VARIABLE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\$([a-z_]+)").unwrap());
+
+/// The version under test.
+pub(super) struct Subject {
+    pub(super) binary: PathBuf,
+    /// The source file of the Python client, if this version has one.
+    pub(super) python_client: PathBuf,
+}
+
+pub(super) struct Driver<'a> {
+    subject: &'a Subject,
+    pub(super) variables: Variables,
+    servers: Vec<Process>,
+    /// The lab's shell, and the lines of its stdout.
+    shell: Option<(Process, Receiver<String>)>,
+    ports: Ports,
+    dir: TempDir,
+}
+
+impl Drop for Driver<'_> {
+    /// Lets the shell stop its nodes before their directories are removed.
+    fn drop(&mut self) {
+        if let Some((mut shell, _)) = self.shell.take().filter(|_| !thread::panicking()) {
+            drop(shell.0.stdin.take());
+            shell.ended();
+        }
+    }
+}
+
+impl<'a> Driver<'a> {
+    pub(super) fn new(subject: &'a Subject) -> Self {
+        let (ports, dir) = (Ports::take(PORT_COUNT), TempDir::new().unwrap());
+        Self { subject, variables: Variables::new(), servers: Vec::new(), shell: None, ports, dir }
+    }
+
+    /// Saves the members of an answer that the step names.
+    pub(super) fn save(&mut self, step: &Step, answer: &Json) {
+        for (name, pointer) in step.directives("save").filter_map(|arguments| arguments.split_once(' ')) {
+            let member = pointer.rsplit('/').next().unwrap().to_owned();
+            // A missing member is a mismatch of this step; later steps only need some value.
+            self.variables
+                .insert(name.to_owned(), (member, answer.pointer(pointer).cloned().unwrap_or_else(|| json!(0))));
+        }
+    }
+
+    /// Runs a step. Its answer has the same placeholders as the step.
+    pub(super) fn run(&mut self, step: &Step) -> Json {
+        let line = VARIABLE.replace_all(&step.line, |found: &Captures<'_>| match self.variables.get(&found[1]) {
+            Some((_, Json::String(text))) => text.clone(),
+            Some((_, value)) => value.to_string(),
+            None => panic!("{}: no earlier step saves {}", step.line, &found[0]),
+        });
+        let answer = self.perform(&Step::new(&renumber(&line, FIRST_PORT, self.ports.first()))).to_string();
+        let answer = answer.replace(self.dir.path().to_str().unwrap(), "<dir>");
+        serde_json::from_str(&renumber(&answer, self.ports.first(), FIRST_PORT)).unwrap()
+    }
+
+    fn perform(&mut self, step: &Step) -> Json {
+        let (verb, rest) = first_word(&step.action);
+        match verb {
+            "lab" => self.start_lab(rest),
+            "ready" => wait_until_ready(rest.split(' ').map(|port| port.parse().unwrap())),
+            "shell" => self.shell(rest),
+            "commands" => {
+                let answer = self.shell(rest);
+                let rows = answer["lines"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|line| line.as_str()?.strip_prefix("  "));
+                json!({ "names": words(rows.map(|row| first_word(row).0).filter(|name| !name.is_empty())) })
+            }
+            "serve" => self.serve(rest),
+            "run" => self.run_binary(rest, step.has("stdout")),
+            "help" => surface::help(&Ran::of(&mut self.command(&format!("{rest} --help")), "").stdout),
+            "write" => {
+                let (file, text) = first_word(rest);
+                fs::write(self.dir.path().join(file), text.replace("\\n", "\n")).unwrap();
+                json!({})
+            }
+            "exists" => json!(self.dir.path().join(rest).exists()),
+            "python" => surface::python(&fs::read_to_string(&self.subject.python_client).unwrap()),
+            _ => request(verb, rest, step),
+        }
+    }
+
+    /// The binary with these arguments, isolated from the user's configuration and state.
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(&self.subject.binary);
+        command.current_dir(self.dir.path()).env_clear().env("HOME", self.dir.path()).env("TMPDIR", self.dir.path());
+        command.envs(env::var_os("PATH").map(|path| ("PATH", path)));
+        let quoted = arguments.split('\'').enumerate();
+        let mut words = quoted
+            .flat_map(|(index, part)| if index % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
+            .peekable();
+        while let Some(assignment) = words.next_if(|word| word.starts_with("SYNOD_")) {
+            command.envs(assignment.split_once('='));
+        }
+        command.args(words);
+        command
+    }
+
+    fn start_lab(&mut self, nodes: &str) -> Json {
+        let arguments =
+            format!("--nodes {nodes} --base-port {} --data lab --output json --keep-going", self.ports.first());
+        let mut command = self.command(&arguments);
+        let mut shell =
+            Process(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap());
+        let stdout = BufReader::new(shell.0.stdout.take().unwrap());
+        let (sender, lines) = channel();
+        thread::spawn(move || stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+        self.shell = Some((shell, lines));
+        // The shell starts its nodes when a command needs them.
+        self.shell("status");
+        wait_until_ready((self.ports.first()..).take(nodes.parse().unwrap()))
+    }
+
+    fn shell(&mut self, command: &str) -> Json {
+        let (shell, lines) = self.shell.as_mut().expect("a `lab` step comes first");
+        // If the shell has exited, the missing answer reports that.
+        _ = writeln!(shell.0.stdin.as_mut().unwrap(), "{command}");
+        lines.recv_timeout(PATIENCE).ok().and_then(|line| output_object(&line)).unwrap_or_default()
+    }
+
+    fn serve(&mut self, rest: &str) -> Json {
+        let (port, arguments) = first_word(rest);
+        let port = port.parse().unwrap();
+        let mut command =
+            self.command(&format!("serve --listen {} {arguments} --until-stdin-closes", address_of(port)));
+        let mut server =
+            Process(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+        until_so("a node to listen or exit", || is_listening(port) || server.0.try_wait().unwrap().is_some());
+        self.servers.push(server);
+        json!({ "listening": is_listening(port) })
+    }
+
+    fn run_binary(&self, arguments: &str, with_stdout: bool) -> Json {
+        let ran = Ran::of(&mut self.command(arguments), "");
+        let mut answer = json!({ "exit_code": ran.code });
+        let objects: Option<Vec<Json>> = ran.stdout.lines().map(output_object).collect();
+        if with_stdout {
+            answer["stdout"] = ran.stdout.lines().collect();
+        } else if let Some(objects) = objects.filter(|objects| !objects.is_empty()) {
+            answer["json"] = json!(objects);
+        }
+        answer
+    }
+}
+
+fn wait_until_ready(ports: impl Iterator<Item = u16>) -> Json {
+    for port in ports {
+        until_so("a node to be ready", || is_listening(port) && http::get(port, "/readyz", &[]).status == 200);
+    }
+    json!({})
+}
+
+/// A line of JSON output. The text of `lines` is not compared, so `<table>` records that it includes a table.
+fn output_object(line: &str) -> Option<Json> {
+    let mut object: Json = serde_json::from_str(line).ok().filter(Json::is_object)?;
+    if object["lines"]
+        .as_array()
+        .is_some_and(|lines| lines.iter().filter_map(Json::as_str).any(|line| line.starts_with('╞')))
+    {
+        object["<table>"] = json!(true);
+    }
+    Some(object)
+}
+
+/// Runs an action that sends an HTTP request to a node.
+fn request(verb: &str, rest: &str, step: &Step) -> Json {
+    let (port, rest) = first_word(rest);
+    let port: u16 = port.parse().unwrap_or_else(|_| panic!("invalid step: {}", step.line));
+    if !is_listening(port) {
+        return json!({ "listening": false });
+    }
+    let (target, body) = first_word(rest);
+    let credentials = step.directives("user").map(|user| format!("Authorization: Basic {}", STANDARD.encode(user)));
+    let headers: Vec<String> = step.directives("header").map(str::to_owned).chain(credentials).collect();
+    let headers: Vec<&str> = headers.iter().map(String::as_str).collect();
+    match verb {
+        "rpc" => call(port, target, body, &headers),
+        "v1" => {
+            let headers = [&["Content-Type: application/json"], &headers[..]].concat();
+            let mut answer = describe(&http::post(port, &format!("/v1/{target}"), body, &headers));
+            // The same name as with `rpc`, so that one script serves both.
+            answer["result"] = answer.as_object_mut().unwrap().remove("body").unwrap_or_default();
+            answer
+        }
+        "method" | "peer-method" => {
+            surface::signatures(&call(port, "system.methodSignature", &json!([target]).to_string(), &headers)["result"])
+        }
+        "get" => describe(&http::get(port, target, &headers)),
+        "post" => describe(&http::post(port, target, body, &headers)),
+        "events" => {
+            let mut events = Events::open(port, target, &headers);
+            let status = events.status();
+            let first = (status == 200).then(|| serde_json::from_str::<Json>(&events.until(|_| true).data).ok());
+            json!({ "status": status, "data": first })
+        }
+        "metrics" => surface::metrics(&http::get(port, "/metrics", &headers).body, |name| step.names("values", name)),
+        "openapi" => surface::openapi(&describe(&http::get(port, "/v1/openapi.json", &headers))["body"]),
+        _ => panic!("unknown action: {}", step.line),
+    }
+}
+
+fn call(port: u16, method: &str, params: &str, headers: &[&str]) -> Json {
+    let limits = Limits::default();
+    let parsed =
+        xmlrpc::from_json(params.as_bytes(), &limits).unwrap_or_else(|error| panic!("{method} {params}: {error}"));
+    let xmlrpc::Value::Array(values) = &parsed else { panic!("{method} {params}: not an array") };
+    let mut body = Vec::new();
+    xmlrpc::to_call(method, values, &mut body).unwrap();
+    let headers = [&["Content-Type: text/xml"], headers].concat();
+    let response = http::post(port, "/RPC2", str::from_utf8(&body).unwrap(), &headers);
+    let mut answer = match xmlrpc::from_response::<xmlrpc::Value>(response.body.as_bytes(), &limits) {
+        Ok(Ok(value)) => json!({ "result": serde_json::from_slice::<Json>(&xmlrpc::to_json(&value)).unwrap() }),
+        Ok(Err(fault)) => json!({ "fault": fault.code }),
+        Err(_) => describe(&response),
+    };
+    // JSON does not distinguish `<i8>` from `<int>`, but old clients do.
+    if response.body.contains("<i8>") {
+        answer["i8"] = json!(true);
+    }
+    answer
+}
+
+/// The status, the headers that programs act on, and the body if it is JSON.
+fn describe(response: &Response) -> Json {
+    let mut answer = json!({ "status": response.status });
+    for name in ["Content-Type", "Location", "Allow", "WWW-Authenticate"] {
+        if let Some(value) = response.header(name) {
+            answer[name] = json!(value);
+        }
+    }
+    if let Ok(body) = serde_json::from_str(&response.body) {
+        answer["body"] = body;
+    }
+    answer
+}
+
+/// Moves each number in the port range that starts at `from` to the range that starts at `to`.
+fn renumber(text: &str, from: u16, to: u16) -> String {
+    let port = |found: &Captures<'_>| match found[0].parse::<u16>() {
+        Ok(port) if (from..from + PORT_COUNT).contains(&port) && !found[0].starts_with('0') => {
+            (port - from + to).to_string()
+        }
+        _ => found[0].to_owned(),
+    };
+    NUMBER.replace_all(text, port).into_owned()
+}
+
+fn first_word(text: &str) -> (&str, &str) {
+    text.split_once(' ').unwrap_or((text, ""))
+}
