@@ -333,6 +333,12 @@ impl Args {
 
     /// Reads arguments, the program's name first.
     fn read<T: Into<OsString> + Clone>(words: impl IntoIterator<Item = T>) -> Result<Self, clap::Error> {
+        let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
+        // `synod credentials help add` means `synod help credentials add`.
+        if matches!(&words[..], [_, group, help, ..] if help == "help" && (group == "credentials" || group == "bench"))
+        {
+            words.swap(1, 2);
+        }
         let matches = Self::command().try_get_matches_from(words).map_err(explain_shell_command)?;
         let mut args = Self::from_arg_matches(&matches)?;
         match &mut args.action {

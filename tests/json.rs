@@ -141,6 +141,7 @@ fn each_method_answers_as_over_xml() {
         "cluster.backup.rows",
         "status.clock.vector",
         "status.counters",
+        "status.formats",
         "system.getCapabilities",
         "validator1.countTheEntities",
         "validator1.manyTypesTest[]",

@@ -51,6 +51,8 @@
 //! - [`packaging`]: does the dashboard name metrics that there are, and does the service manager hear of a node?
 //! - [`grade_class`]: does the grader bound and stop a group's processes, report in each format, and judge the other labs?
 //! - [`grade_paxos`]: does the grader pass correct Paxos servers of every style, and fail each wrong one for its defect?
+//! - [`compat`]: do the recorded calls of each release still get the same answers?
+//! - [`upgrade`]: does everything that a release has stored open whole, and does a failed migration lose nothing?
 //! - [`tidy`]: is what is pure still pure?
 //!
 //! [`support`] holds what they share: ports, nodes, shells, and waiting for what must happen.
@@ -61,6 +63,7 @@ mod backup;
 mod bench;
 mod certificates;
 mod clients;
+mod compat;
 mod directories;
 mod doctor;
 mod door;
@@ -100,6 +103,7 @@ mod support;
 mod tidy;
 mod transactions;
 mod transfers;
+mod upgrade;
 mod weak;
 mod web;
 mod wire;

@@ -311,7 +311,7 @@ fn a_repair_sets_aside_every_row_that_it_removes() {
         let dir = bed.again();
         assert!(change(dir.path(), what) > 0, "{what}");
         let (database, quarantine) = (dir.path().join("node.db"), dir.path().join("quarantine-1.db"));
-        let tables = super::super::schema::tables(&Connection::open(&database).unwrap()).unwrap();
+        let tables = schema::tables(&Connection::open(&database).unwrap()).unwrap();
         let before: Vec<_> = tables.iter().map(|table| rows_of(&database, table)).collect();
         bed.load(dir.path(), what);
         assert!(quarantine.exists(), "{what}");
@@ -319,7 +319,7 @@ fn a_repair_sets_aside_every_row_that_it_removes() {
             let kept = [rows_of(&database, table), rows_of(&quarantine, table)].concat();
             assert!(before.iter().all(|row| kept.contains(row)), "{what}: a row of {table} is gone");
         }
-        for (number, state) in super::super::states::files(dir.path()).unwrap() {
+        for (number, state) in states::files(dir.path()).unwrap() {
             let kept = fs::read(dir.path().join(format!("quarantine-1.state-{number}"))).ok();
             assert_eq!(kept, what.starts_with("UPDATE snapshot").then(|| fs::read(state).unwrap()), "{what}");
         }

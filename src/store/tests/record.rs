@@ -139,7 +139,7 @@ fn dump(dir: &Path) -> (String, Vec<String>) {
             empty.push(name);
         }
     }
-    write!(sql, "PRAGMA user_version = {};\nCOMMIT;\n", schema::FORMAT).unwrap();
+    write!(sql, "PRAGMA user_version = {FORMAT};\nCOMMIT;\n").unwrap();
     (sql, empty)
 }
 
@@ -164,7 +164,7 @@ fn databases_are_written_and_read_as_recorded() {
     let dir = TempDir::new().unwrap();
     write(dir.path());
     let (sql, empty) = dump(dir.path());
-    golden(&format!("node_{}.sql", schema::FORMAT), &sql);
+    golden(&format!("node_{FORMAT}.sql"), &sql);
     // Format 5 did not have this table, and comes to the same.
     assert_eq!(empty, ["protocol_rows"]);
     let expected = load(dir.path());
