@@ -90,8 +90,8 @@ impl Migration<'_> {
         if let Some(table) = check::differing_table(source, &copy)? {
             return Ok(Err(format!("table {table} of the copy differs from the original")));
         }
-        Ok(match check::loss(source, &copy, self)? {
-            Some(what) if self.if_corrupt == IfCorrupt::Refuse => Err(corrupt(&what)),
+        Ok(match check::objection(source, &copy, self)? {
+            Some(why) if self.if_corrupt == IfCorrupt::Refuse => Err(why),
             _ => Ok(()),
         })
     }

@@ -3,8 +3,18 @@
 use rusqlite::{Connection, OptionalExtension};
 
 use super::Migration;
+use crate::protocol::log::entries::Command;
+use crate::protocol::log::memory::Memory;
+use crate::protocol::service::Services;
+use crate::protocol::service::kv::limits::KvUsed;
+use crate::protocol::service::reply::Position;
 use crate::store::loading::Inspection;
 use crate::store::{log_tables, schema};
+
+/// The last format of the first release.
+const FIRST_RELEASE: i64 = 4;
+/// That release refused writes beyond these limits, which are lower than today's.
+const FIRST_LIMITS: KvUsed = KvUsed { keys: 1_000_000, bytes: 256 << 20 };
 
 /// The first table of the source whose rows are not exactly those of the copy.
 ///
@@ -40,9 +50,45 @@ fn has_equal_rows(source: &Connection, copy: &Connection, table: &str) -> rusqli
     }
 }
 
-/// What a node that loads the copy would lack, compared with the source's entries, decisions and snapshot.
-pub(super) fn loss(source: &Connection, copy: &Connection, of: &Migration<'_>) -> rusqlite::Result<Option<String>> {
+/// Why a node that loads the copy would not have the source's state.
+pub(super) fn objection(
+    source: &Connection,
+    copy: &Connection,
+    of: &Migration<'_>,
+) -> rusqlite::Result<Option<String>> {
     let loaded = Inspection::of(copy, of.dir, of.id, of.seal)?;
+    if let Some(what) = loss(source, copy, &loaded)? {
+        return Ok(Some(super::corrupt(&what)));
+    }
+    let refused = (of.found <= FIRST_RELEASE).then(|| refused_write(&loaded.durable.log, FIRST_LIMITS)).flatten();
+    Ok(refused.map(|slot| {
+        format!(
+            "entry {slot} is a write that the previous release refused because the store was full, and this one would \
+             apply it. Start the previous release, delete some keys, and write until it has taken a snapshot after that \
+             entry; 'synod recover' migrates it as it is"
+        )
+    }))
+}
+
+/// The first entry after the snapshot that takes the keys beyond these limits.
+fn refused_write(log: &Memory, most: KvUsed) -> Option<u64> {
+    let (mut services, after) =
+        log.snapshot.as_ref().map_or_else(|| (Services::default(), 0), |it| (it.state.clone(), it.slot));
+    (after + 1..=log.length()).find(|&slot| {
+        if let Some(entry) = log.entries.get(slot)
+            && let Command::Service(bytes) = &entry.command
+            && entry.epoch.round >= services.applied().epoch
+            && slot > services.applied().counter
+        {
+            services.apply(Position { epoch: entry.epoch.round, counter: slot }, bytes, &mut Vec::new());
+        }
+        let used = services.kv_usage().used;
+        used.keys > most.keys || used.bytes > most.bytes
+    })
+}
+
+/// What the loaded copy lacks, compared with the source's entries, decisions and snapshot.
+fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite::Result<Option<String>> {
     if let Some(note) = loaded.notes.iter().find(|note| note.lasts || !loaded.parts.is_empty()) {
         return Ok(Some(format!("{}: {}", note.table, note.what)));
     }
@@ -61,4 +107,24 @@ pub(super) fn loss(source: &Connection, copy: &Connection, of: &Migration<'_>) -
         source.query_row("SELECT substr(state, 5, 8) FROM snapshot", [], |row| row.get(0)).optional()?;
     let state_hash = log.snapshot.as_ref().map(|snapshot| snapshot.state.state_hash());
     Ok((stored.map(u64::from_le_bytes) != state_hash).then(|| "the snapshot loads with another state hash".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::service::command::{Action, Command as ServiceCommand};
+    use crate::protocol::types::{Ballot, NodeId};
+
+    #[test]
+    fn a_write_beyond_the_old_limits_is_found() {
+        let (mut log, epoch) = (Memory::default(), Ballot { round: 1, node: NodeId::new(1).unwrap() });
+        for (key, value) in [("a", "1"), ("b", "2"), ("a", "long"), ("a", "3")] {
+            let action = Action::KvPut { key, value, fence: None };
+            let command = ServiceCommand { request: None, time_ms: 0, author: 1, action }.encode();
+            log.entries.append(epoch, Command::Service(command.into()));
+        }
+        assert_eq!(refused_write(&log, KvUsed { keys: 1, bytes: 100 }), Some(2));
+        assert_eq!(refused_write(&log, KvUsed { keys: 2, bytes: 4 }), Some(3));
+        assert_eq!(refused_write(&log, KvUsed { keys: 2, bytes: 7 }), None);
+    }
 }
