@@ -213,6 +213,15 @@ mutants! {
     AppliesByOwnTime: "ends locks by its own clock", LogSeeds;
     SnapshotForgetsRequests: "leaves the answers to requests out of snapshots", LogSeeds;
     RequestsForgottenAtOnce: "forgets the answer to a request when another client calls", LogSeeds;
+    EvictedRequestAppliedAgain: "keeps no tombstone of a client whose record it evicts", LogSeeds;
+    LockRecordEvicted: "evicts the record of a client that holds a lock", LogSeeds;
+    RestoreReusesNumbers: "continues the counters of a backup after a restore", LogSeeds;
+    TimeByTicks: "counts log time in ticks, which may come early", LogSeeds;
+    OldEpochTimeKept: "leads with the time of an earlier epoch, if that is ahead", LogSeeds;
+    LeaderlessTimeLost: "leads with the time of the last entry", LogSeeds;
+    IdleTimeLost: "gives an idle session its full TTL with each new leader", LogSeeds;
+    RenewalNotLogged: "confirms the renewal of an idle session without an entry", LogSeeds;
+    HistoryNotStarted: "keeps no history until it is asked to", LogSeeds;
     TokenUsedAgain: "uses a fencing token again after a release", LogSeeds;
     TokenUnchecked: "writes whatever the fencing token", LogSeeds;
     SessionLeavesKeys: "leaves the keys of a session that has ended", LogSeeds;
@@ -244,7 +253,7 @@ mutants! {
     ForgetsUnsaid: "forgets changes without a note from where on it has them", LogSeeds;
     FirstPrefixOnly: "watches only the first of several prefixes", LogSeeds;
     DeletesUntold: "does not tell watchers what was deleted", LogSeeds;
-    HistoryBeginsEmpty: "begins the history without the changes that were kept for watchers", LogSeeds;
+    HistoryBeginsEmpty: "begins the history without the changes that were kept for watchers", Scripts;
     CompactedIsRead: "answers for a revision that is not kept any more", LogSeeds;
     PastIsPresent: "lists the present state for an earlier revision", LogSeeds;
     PastTooEarly: "lists what was there before a revision, not after it", LogSeeds;

@@ -151,8 +151,7 @@ impl Driver {
         if !batch.is_empty() {
             self.idle_ticks = 0;
         }
-        let clock_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.host.strong_mut().into_iter().for_each(|strong| strong.set_clock(clock_ms));
+        self.set_clock();
         let mut stopping = false;
         while let Some(input) = batch.pop_front() {
             stopping |= matches!(input, Input::Stop);
@@ -160,6 +159,8 @@ impl Driver {
         }
         let due = self.ticks_due();
         self.batch_queues.take(self.uses(due > 0), &mut batch);
+        // Again, because a TTL must not start before its call was sent.
+        self.set_clock();
         for input in batch.drain(..) {
             self.step(input);
         }
@@ -193,6 +194,11 @@ impl Driver {
             false if self.batch_queues.listen(self.uses(false)) => After::Wait,
             false => After::More,
         })
+    }
+
+    fn set_clock(&mut self) {
+        let clock_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.host.strong_mut().into_iter().for_each(|strong| strong.set_clock(clock_ms));
     }
 
     /// Passes the ticks to the protocols, and ends the batch.

@@ -237,6 +237,14 @@ pub const NO_SESSION: FaultKind = FaultKind {
     meaning: "there is no such session of this caller, or none any more: no call named it within its time to live, or it was \
               closed. Nothing was done, and what was bound to it is gone. Open another.",
 };
+/// A retried transaction was applied, and its result is gone.
+pub const RESULT_EVICTED: FaultKind = FaultKind {
+    code: 134,
+    name: "result evicted",
+    definite: false,
+    meaning: "an earlier attempt of this transaction was applied, and its result is no longer cached. It was not applied \
+              again. The text says whether its comparisons held; read the keys for the rest.",
+};
 /// There is no such key in the overlay.
 pub const NO_KEY: FaultKind = FaultKind {
     code: 140,
@@ -301,7 +309,7 @@ pub const ABORTED: FaultKind = FaultKind {
 };
 
 /// All of them, by code.
-pub const FAULTS: [FaultKind; 37] = [
+pub const FAULTS: [FaultKind; 38] = [
     UNAVAILABLE,
     PREEMPTED,
     UNKNOWN,
@@ -331,6 +339,7 @@ pub const FAULTS: [FaultKind; 37] = [
     APART,
     OTHER_HISTORY,
     NO_SESSION,
+    RESULT_EVICTED,
     NO_KEY,
     NOT_REACHED,
     NOT_CONFIRMED,

@@ -98,6 +98,7 @@ fn bully() -> Vec<Message> {
         hears: [node(), NodeId::new(8001).unwrap()].into(),
         asks: false,
         version: 2,
+        time: None,
     };
     let lonely = Heartbeat {
         rank: new,
@@ -107,6 +108,7 @@ fn bully() -> Vec<Message> {
         hears: [].into(),
         asks: true,
         version: 0,
+        time: None,
     };
     let messages = [
         Bully::Answer(Answer { number, ok: Some(node()), coordinator: Some(epoch) }),

@@ -91,6 +91,7 @@ fn limits() -> String {
         lock_ms,
         clients,
         clients_bytes,
+        tombstones,
         events,
         events_bytes,
     } = Limits::default();
@@ -121,7 +122,9 @@ fn limits() -> String {
             "the time for which a lock is taken or waited for, and that of a session",
             format!("{} hours", lock_ms / 3_600_000),
         ),
-        ("clients whose last answer is kept, to do no call twice", both(clients, clients_bytes)),
+        ("clients whose last answer is kept", count(clients)),
+        ("results of transactions among these answers", bytes(clients_bytes)),
+        ("earlier clients whose last request is still refused when it is repeated", count(tombstones)),
         ("changes that a watch can still be told of, for each service", both(events, events_bytes)),
         ("the name of a register", bytes(register::MAX_NAME_BYTES)),
         ("the value of a register", bytes(register::MAX_VALUE_BYTES)),

@@ -314,11 +314,16 @@ impl World {
 
     // Events.
 
+    fn set_time(&mut self, now: u64) {
+        self.now = now;
+        self.subjects.iter_mut().for_each(|subject| subject.set_time(now * TICK_MS));
+    }
+
     fn happen(&mut self) -> Verdict {
         self.stop_if_wanted()?;
         // The next tick is always in the queue.
         let Some((time, event)) = self.queue.pop() else { return Ok(()) };
-        self.now = time;
+        self.set_time(time);
         match event {
             Event::Deliver { from, to, generation, identity, message, id } => {
                 let disk = &self.nodes[from].disk;

@@ -8,7 +8,8 @@
 //!
 //! [`restore`] makes directories as nodes have them that founded a cluster and have just taken a snapshot. The cluster
 //! gets a generation of its own, so its nodes and those of the old cluster ignore each other (`protocol::host`). Locks
-//! have no holder there. Request ids are kept, so a write that is repeated is still applied once.
+//! have no holder there, and all counters skip what the old cluster may have handed out since. Request ids are kept, so a
+//! write that is repeated is still applied once.
 //!
 //! Single decisions, quorum registers, the eventual board and the overlays are not in a backup: each node has its own
 //! part of these, and no entry of the log orders them.
@@ -224,13 +225,14 @@ fn open(path: &Path) -> Result<(Head, File), BackupError> {
 pub fn restore(path: &Path, dirs: &[PathBuf], random: u64) -> Result<(u64, Vec<NodeId>), BackupError> {
     let ids = owners(dirs)?;
     let (head, mut state) = read(path)?;
-    state.begin_anew();
+    let age = Timestamp::now().duration_since(head.time);
+    state.start_new_cluster(u64::try_from(age.as_millis()).unwrap_or(0));
     // Short enough to be typed. Not that of a cluster that began empty, and not the old cluster's own.
     let mut generation = 2 + random % 1_000_000;
     if generation == head.generation {
         generation = if generation == 2 { 3 } else { generation - 1 };
     }
-    let snapshot = Snapshot { slot: head.at.counter, hash: state.state_hash(), state, members: None };
+    let snapshot = Snapshot { slot: state.applied().counter, hash: state.state_hash(), state, members: None };
     // All have accepted the same log, in an epoch of which none is the leader any more.
     let epoch = Ballot { round: head.at.epoch, node: ids[0] };
     let records = [

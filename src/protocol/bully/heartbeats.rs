@@ -38,6 +38,7 @@ impl Bully {
             hears: self.peers.iter().filter(|(_, peer)| peer.is_heard(now, silence)).map(|(&id, _)| id).collect(),
             asks,
             version: VERSION,
+            time: self.time,
         }
     }
 
@@ -75,7 +76,7 @@ impl Bully {
     /// Sends a heartbeat to all if something has changed since the last one, at most once per tick.
     pub(super) fn beat_if_changed(&mut self, out: &mut Out) {
         let Some((at, said)) = &self.last_beat else { return };
-        let beat = Heartbeat { rank: said.rank, asks: said.asks, ..self.heartbeat(false) };
+        let beat = Heartbeat { rank: said.rank, asks: said.asks, time: said.time, ..self.heartbeat(false) };
         if beat == *said {
             return;
         }

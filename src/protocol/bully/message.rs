@@ -105,6 +105,18 @@ pub struct Heartbeat {
     /// not say it.
     #[serde(default)]
     pub version: u8,
+    /// The sender's lower bound on log time, while something can expire. The election only carries it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<LogTime>,
+}
+
+/// A lower bound on the time of an epoch's leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LogTime {
+    /// The epoch.
+    pub epoch: Ballot,
+    /// The time, in milliseconds.
+    pub time_ms: u64,
 }
 
 /// Why a message is invalid in any state, if it is.

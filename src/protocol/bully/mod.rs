@@ -93,7 +93,7 @@ use message::{implausible, leaps};
 use peer::Peer;
 use phase::Phase;
 
-pub use message::{Announcement, Answer, Election, Heartbeat, Message, Rank};
+pub use message::{Announcement, Answer, Election, Heartbeat, LogTime, Message, Rank};
 pub use phase::{State, Status};
 
 /// The shortest silence that can start an election, in ticks: overloaded machines stall for 140 to 220 ms.
@@ -163,6 +163,8 @@ pub struct Bully {
     next_beat: u64,
     /// When the last heartbeat was sent to all, and its content.
     last_beat: Option<(u64, Heartbeat)>,
+    /// The log time that heartbeats carry.
+    time: Option<LogTime>,
     /// The earliest time for the next forced election, unless a client commands it: for pre-emption, or in reaction to
     /// another one.
     next_forced: u64,
@@ -195,6 +197,7 @@ impl Bully {
             asked: None,
             next_beat: 0,
             last_beat: None,
+            time: None,
             next_forced: 0,
         }
     }
@@ -246,6 +249,11 @@ impl Bully {
     /// Sets the rank by the node's log. The host calls this after every step of the log.
     pub fn set_rank(&mut self, epoch: Option<Ballot>, counter: u64) {
         (self.rank.epoch, self.rank.counter) = (epoch, counter);
+    }
+
+    /// Sets the log time that heartbeats carry.
+    pub(in crate::protocol) const fn set_time(&mut self, time: Option<LogTime>) {
+        self.time = time;
     }
 
     /// Sets whether the log would let this node lead. The host calls this after every step of the log.

@@ -58,7 +58,7 @@ pub(super) struct Board {
     /// The total size of all texts.
     bytes: u64,
     /// The id of the last post, even if it was deleted.
-    last_id: u64,
+    pub(super) last_id: u64,
     journal: Journal<BoardEvent>,
 }
 

@@ -31,7 +31,10 @@ use super::txn;
 use crate::protocol::types::NodeId;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 5;
+pub const VERSION: u8 = 6;
+/// The version that adds tombstones of clients, idle marks of sessions and gaps of restores to the state, keeps history
+/// from the start, and lets things expire only after their deadline.
+pub(crate) const V6: u8 = 6;
 /// The first one.
 const FIRST: u8 = 1;
 /// The first one that a command may have although its action is older: see [`raise`].
@@ -343,6 +346,14 @@ pub enum Action<'a> {
         /// The token that must still hold its lock.
         fence: Option<Fence<'a>>,
     },
+    /// Marks all sessions as idle that are not yet. A new leader proposes this: see `strong::deadlines`.
+    SessionsIdle,
+    /// Ends the idleness of sessions that were renewed. Only leaders propose this.
+    SessionsRenewed {
+        /// Their IDs, each in eight bytes, little-endian.
+        #[serde(borrow, with = "serde_bytes")]
+        ids: &'a [u8],
+    },
 }
 
 /// Why bytes are not a command of this version.
@@ -477,6 +488,9 @@ impl<'a> Action<'a> {
             | Self::LockRelease { .. }
             | Self::Expire => FIRST,
             Self::KvLimit { .. } => 2,
+            Self::SessionsIdle
+            | Self::SessionsRenewed { .. }
+            | Self::KvHistory { history: HistoryChange { history_bytes: Some(0), .. }, .. } => V6,
             Self::KvHistory { .. }
             | Self::Txn { .. }
             | Self::Learner { .. }
@@ -509,6 +523,8 @@ impl<'a> Action<'a> {
             | Self::KvHistory { .. }
             | Self::Learner { .. }
             | Self::SessionClose { .. }
+            | Self::SessionsIdle
+            | Self::SessionsRenewed { .. }
             | Self::SessionExpire { .. } => (None, None, None),
             Self::Txn { fence, .. } | Self::TxnFor { fence, .. } => (None, None, fence),
             Self::FileCreate { name, fence } | Self::FileDelete { name, fence } => {
@@ -568,7 +584,7 @@ impl<'a> Action<'a> {
     }
 
     /// The session that the action names, which lives on by that.
-    pub(in crate::protocol) const fn session(&self) -> Option<SessionKey<'a>> {
+    pub(crate) const fn session(&self) -> Option<SessionKey<'a>> {
         match *self {
             Self::KvPutFor { lease: Lease::Session(session), .. }
             | Self::LockShare { lease: Lease::Session(session), .. }

@@ -96,6 +96,16 @@ impl<E: Event> Journal<E> {
         self.dropped
     }
 
+    /// An empty journal for the events after this counter.
+    pub(super) fn after(dropped: u64) -> Self {
+        Self { dropped, ..Self::default() }
+    }
+
+    /// The counter of the last event; 0 if there never was one.
+    pub(super) fn last(&self) -> u64 {
+        self.events.rows.last().map_or(self.dropped, |row| row.event.0.counter)
+    }
+
     /// The events after the entry `since` that match `wanted`, at most `limit` and the rest of the last entry.
     ///
     /// `applied` is the last entry applied. When no events are left, the watcher continues from there; so a watcher of

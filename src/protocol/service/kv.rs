@@ -2,8 +2,10 @@
 //!
 //! A new key has version 1, and each put adds one. A key never has the same version twice, not even after a delete; so
 //! a compare-and-set can never succeed with a version from before the delete. To ensure this without remembering
-//! deleted keys, a new key's version is higher than that of any key ever deleted.
+//! deleted keys, a new key's version is higher than that of any key ever deleted. After a restore from a backup
+//! all versions skip ahead: see `restored`.
 
+use std::ops::Bound;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -16,6 +18,7 @@ use self::lives::Lives;
 use super::journal::{self, Journal};
 use super::limits::{Limits, room, size};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
+use super::restored::Gap;
 use super::table::Rows;
 use crate::protocol::types::Value;
 use crate::protocol::values::integer;
@@ -89,6 +92,9 @@ pub(super) struct Kv {
     /// The same.
     #[serde(skip)]
     pub(super) history: History,
+    /// The same: the revisions and versions that restores have skipped, oldest first.
+    #[serde(skip)]
+    pub(super) gaps: Vec<Gap>,
 }
 
 impl journal::Event for KvEvent {
@@ -104,7 +110,7 @@ impl Kv {
         Reply::Limited { at }
     }
 
-    /// Changes how much history there is, and begins it if there was none.
+    /// Changes how much history there is. Without one, the journal keeps the latest changes for watchers.
     pub(super) fn keep(
         &mut self,
         at: Position,
@@ -114,12 +120,27 @@ impl Kv {
         if let Some(revision) = change.compact.filter(|revision| *revision > at.counter) {
             return Err(Refusal::NotYet { revision, newest: at.counter });
         }
-        if !self.history.is_kept() {
-            self.history.begin(at, &self.journal);
-            self.journal = Journal::default();
+        let is_wanted = change.history_bytes.unwrap_or(self.history.usage().limits.history_bytes) > 0;
+        match (self.history.is_kept(), is_wanted) {
+            (false, true) => self.history.begin(at, &std::mem::take(&mut self.journal), change),
+            (true, false) => self.journal = Journal::after(self.history.end()),
+            _ => {}
         }
         self.history.change(change);
         Ok(self.limit(at, limits))
+    }
+
+    /// From command version 6 on, history is kept until an administrator disables it.
+    pub(super) fn start_history(&mut self, at: Position) {
+        self.history.count_new_values();
+        if !self.history.is_kept() && !mutant!(HistoryNotStarted) {
+            self.history.begin(at, &std::mem::take(&mut self.journal), &HistoryChange::default());
+        }
+    }
+
+    /// The highest version that any key has or had. This looks at all keys.
+    pub(super) fn highest_version(&self) -> u64 {
+        self.entries.rows_from(Bound::Unbounded).map(|row| row.version()).fold(self.floor, u64::max)
     }
 
     /// Keeps a change for those who watch or look back.
@@ -158,7 +179,7 @@ impl Kv {
         let KvLimits { keys: most_keys, bytes: most_bytes, value_bytes } = self.limits;
         size(Resource::Value, value, value_bytes)?;
         let (had, keys, floor) = (self.bytes, self.entries.len(), self.floor);
-        let is_kept = self.history.is_kept();
+        let (is_kept, skipped) = (self.history.is_kept(), self.gaps.last().map_or(0, |gap| gap.before));
         let (KvEntry { value, version, .. }, (bytes, before)) = self.entries.put(key, |row| {
             let current = row.as_ref().map(Row::version);
             if let Some(wanted) = wanted
@@ -174,7 +195,7 @@ impl Kv {
             if row.is_none() {
                 room(Resource::Keys, keys + 1, most_keys)?;
             }
-            let entry = KvEntry { value: Value::new(value), version: current.unwrap_or(floor) + 1, at };
+            let entry = KvEntry { value: Value::new(value), version: current.unwrap_or(floor).max(skipped) + 1, at };
             Ok((entry, (bytes, row.filter(|_| is_kept).as_ref().map(Row::entry))))
         })?;
         self.bytes = bytes;

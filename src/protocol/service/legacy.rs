@@ -17,6 +17,8 @@ pub(crate) struct LastRequest {
     pub(crate) sequence: u64,
     /// The hash of its action.
     pub(crate) fingerprint: u64,
+    /// Whether it entered the log while request IDs could be unscoped. Only then may a caller with credentials mean it.
+    pub(crate) may_be_legacy: bool,
 }
 
 impl LastRequest {
@@ -24,7 +26,7 @@ impl LastRequest {
     pub(crate) fn of(command: &[u8], client: &str) -> Option<Self> {
         let (command, action) = Command::decode_parts(command).ok()?;
         let request = command.request.filter(|request| request.client == client)?;
-        Some(Self { sequence: request.sequence, fingerprint: fingerprint(action) })
+        Some(Self { sequence: request.sequence, fingerprint: fingerprint(action), may_be_legacy: true })
     }
 }
 
@@ -48,7 +50,8 @@ impl Command<'_> {
     /// log in that form, so that the services recognize it.
     pub(crate) fn compatible(self, for_legacy: bool, last: impl Fn(&str) -> Option<LastRequest>) -> Self {
         let request = self.request.map(|RequestKey { client, sequence }| {
-            let is_repeated = |legacy: &str| last(legacy).is_some_and(|last| last.sequence >= sequence);
+            let is_repeated =
+                |legacy: &str| last(legacy).is_some_and(|last| last.may_be_legacy && last.sequence >= sequence);
             let legacy =
                 unscoped(client).filter(|legacy| (for_legacy || is_repeated(legacy)) && last(client).is_none());
             RequestKey { client: legacy.unwrap_or(client), sequence }

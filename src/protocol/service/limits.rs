@@ -36,8 +36,10 @@ pub struct Limits {
     pub lock_ms: u64,
     /// The number of clients whose last answer is kept.
     pub clients: u64,
-    /// Bytes of these answers.
+    /// Bytes of the results of transactions among these answers.
     pub clients_bytes: u64,
+    /// The number of earlier clients whose last sequence number is kept.
+    pub tombstones: u64,
     /// The number of events kept for watchers, per service.
     pub events: u64,
     /// Bytes of these events, per service.
@@ -62,6 +64,7 @@ impl Default for Limits {
             lock_ms: 24 * 60 * 60 * 1000,
             clients: 16_384,
             clients_bytes: 16 << 20,
+            tombstones: 1_000_000,
             events: 4096,
             events_bytes: 8 << 20,
         }

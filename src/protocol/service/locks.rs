@@ -155,7 +155,7 @@ pub(super) struct Locks {
     held: Table<Arc<str>, Grant>,
     /// By lock and ticket; tickets only grow, so this is the order in which clients asked.
     queue: Table<(Arc<str>, u64), Waiter>,
-    last_token: u64,
+    pub(super) last_token: u64,
     last_ticket: u64,
     /// In the encoded state it is behind everything else, because earlier versions did not have it.
     #[serde(skip)]
@@ -326,13 +326,13 @@ impl Locks {
         Ok(Reply::Released { at: now.at })
     }
 
-    /// Ends all waits and grants whose time has passed.
-    pub(super) fn expire(&mut self, now: Now, settled: &mut Vec<Settled>) {
-        let over = self.index.waits.iter().take_while(|((until_ms, _), _)| *until_ms <= now.time_ms);
+    /// Ends all waits and grants whose deadline is `due_ms` or earlier.
+    pub(super) fn expire(&mut self, now: Now, due_ms: u64, settled: &mut Vec<Settled>) {
+        let over = self.index.waits.iter().take_while(|((until_ms, _), _)| *until_ms <= due_ms);
         let over: Vec<_> = over.map(|((_, ticket), name)| (*ticket, Arc::clone(name))).collect();
         self.give_up(now, &over, settled);
         while let Some(((ends_ms, token), name)) = self.index.ends.get_min()
-            && *ends_ms <= now.time_ms
+            && *ends_ms <= due_ms
         {
             let (token, name) = (*token, Arc::clone(name));
             self.end(now, &name, token, settled);
@@ -355,6 +355,16 @@ impl Locks {
         let lock: Option<Arc<str>> = fence.lock.map(Arc::from);
         let newest = lock.as_ref().and_then(|lock| self.holders(lock).last()).map(|grant| grant.token);
         Err(Refusal::TokenOld { token: fence.token, lock, newest })
+    }
+
+    /// Whether a request's answer describes a grant that still holds, or a wait that goes on.
+    pub(super) fn is_current(&self, client: &str, standing: Standing) -> bool {
+        let is_its = |waiter: &Waiter| waiter.request.as_ref().is_some_and(|request| *request.client == *client);
+        match standing {
+            Standing::Held { token, .. } => self.index.tokens.contains_key(&token),
+            Standing::Queued { .. } => self.queue.iter().any(|(_, waiter)| is_its(waiter)),
+            Standing::Without => false,
+        }
     }
 
     /// Ends these waits in vain. Those behind them may have the locks now.

@@ -32,6 +32,7 @@
 //! | [`txn`] | `kv.txn`: several writes in one entry, if what they rest on still holds |
 //! | [`sessions`] | `session.*`: what ends when nothing is heard of a client |
 //! | [`answers`] | the last answer of each client |
+//! | `restored` | the first state of a cluster that is made from a backup |
 //! | [`learners`] | nodes that get the log and have no vote |
 //! | [`journal`] | the latest events, for watchers |
 //! | [`snapshot`], [`pieces`] | the state as rows, for the disk and for other nodes |
@@ -47,11 +48,6 @@
 //! - A lock has one holder, and a token never identifies more than one grant.
 //! - A name is only a key in a map; the services open no files.
 //! - Nothing grows beyond [`Limits`] and [`KvLimits`](kv::limits::KvLimits), and no input causes a panic.
-//!
-//! # Caveats
-//!
-//! The leaders determine the log time. A leader should advance it from the last entry's time by its own ticks, and not
-//! take it from the wall clock; then a clock that jumps cannot expire all locks at once.
 
 pub mod answers;
 pub mod board;
@@ -71,6 +67,7 @@ pub mod pieces;
 pub mod queues;
 pub mod reply;
 mod request;
+mod restored;
 pub mod sessions;
 pub(crate) mod since;
 pub mod snapshot;
@@ -86,7 +83,7 @@ use serde::{Deserialize, Serialize};
 
 use answers::{Answers, Request, Seen};
 use board::{Board, BoardEvent, Post};
-use command::{Action, Command, Lease, RequestKey, fingerprint};
+use command::{Action, Command, Lease, RequestKey, V6, fingerprint};
 use files::{FileEvent, FileInfo, FileText, Files};
 use journal::Watched;
 use kv::limits::KvUsage;
@@ -134,20 +131,16 @@ struct Later {
     sessions: Sessions,
 }
 
-impl Later {
-    /// A command of this version is applied.
-    const fn raise(&mut self, version: u8) {
-        if version > 1 && version > self.version {
-            self.version = version;
-        }
-    }
-}
-
 impl Services {
     /// Empty services with other limits than the default; for tests.
     #[must_use]
     pub fn with_limits(limits: Limits) -> Self {
         Self { limits, ..Self::default() }
+    }
+
+    /// A copy with other limits; for the simulation.
+    pub(crate) fn limited_to(&self, limits: Limits) -> Self {
+        Self { limits, ..self.clone() }
     }
 
     /// Applies the entry at `at`. Adds the changes that clients on this node may wait for to `notices`.
@@ -171,16 +164,40 @@ impl Services {
             }
         };
         self.state.time_ms = self.state.time_ms.max(command.time_ms);
-        self.state.later.raise(command::version(bytes));
-        self.state.kv.history.pass(self.state.time_ms);
-        let mut settled = Vec::new();
-        self.state.locks.expire(self.now(), &mut settled);
-        self.state.kv.expire(at, self.state.time_ms, &self.limits, notices);
+        self.state.kv.history.pass(self.state.time_ms, &self.limits);
+        self.raise(command::version(bytes));
+        let (mut settled, due_ms) = (Vec::new(), self.state.time_ms.saturating_sub(self.grace_ms()));
+        self.state.locks.expire(self.now(), due_ms, &mut settled);
+        self.state.kv.expire(at, due_ms, &self.limits, notices);
+        if let Some(session) = command.action.session().filter(|key| self.state.later.sessions.of(key).is_ok()) {
+            self.state.later.sessions.renewed(session.id, at);
+        }
         // Before the answer, because this entry may repeat the call whose wait has just ended.
         self.settle(&mut settled, notices);
         let reply = self.answer(&command, action_bytes, &mut settled, notices);
         self.settle(&mut settled, notices);
         reply
+    }
+
+    /// A command of this version is applied.
+    fn raise(&mut self, version: u8) {
+        let before = self.version();
+        if version <= before.max(1) {
+            return;
+        }
+        self.state.later.version = version;
+        if before < V6 && version >= V6 {
+            self.state.kv.start_history(self.state.applied);
+            if before < legacy::ADDITIONS {
+                self.state.answers.earlier.legacy_before = self.state.applied.counter;
+            }
+        }
+    }
+
+    /// How long after its deadline something expires. Log time is rounded down to milliseconds, so at the deadline itself
+    /// a part of the last one may be left.
+    fn grace_ms(&self) -> u64 {
+        u64::from(self.version() >= V6)
     }
 
     /// Applies a command once per request id.
@@ -199,8 +216,12 @@ impl Services {
                 let reply = self.act(command, settled, notices);
                 // An answer is not kept under an invalid name: a repeated call is refused again anyway.
                 if self.limits.name(reply::Resource::Client, request.client).is_ok() {
-                    let at = self.state.applied;
-                    self.state.answers.keep(at, request, fingerprint, reply.clone(), &self.limits);
+                    let State { applied, answers, locks, later, .. } = &mut *self.state;
+                    if later.version >= V6 {
+                        answers.record(*applied, request, fingerprint, reply.clone(), locks, &self.limits);
+                    } else {
+                        answers.keep_v5(*applied, request, fingerprint, reply.clone(), &self.limits);
+                    }
                 }
                 reply
             }
@@ -282,6 +303,14 @@ impl Services {
                 self.state.end_session(id, limits, settled, notices);
                 Ok(Reply::Ticked)
             }
+            Action::SessionsIdle => {
+                later.sessions.mark_idle(now, limits);
+                Ok(Reply::Ticked)
+            }
+            Action::SessionsRenewed { ids } => {
+                ids.as_chunks().0.iter().for_each(|id| later.sessions.renewed(u64::from_le_bytes(*id), at));
+                Ok(Reply::Ticked)
+            }
             Action::Txn { body, .. } | Action::TxnFor { body, .. } => self.transact(command, body, settled, notices),
             Action::Expire => Ok(Reply::Ticked),
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
@@ -299,15 +328,6 @@ impl Services {
             notices.push(Notice::Lock { name, owner, standing });
         }
         notices.extend(self.state.locks.take_changed().into_iter().map(|name| Notice::Holders { name }));
-    }
-
-    /// Ends all grants and waits of locks, and forgets the learners, for a cluster that is made from a backup: they belong
-    /// to another one.
-    pub(crate) fn begin_anew(&mut self) {
-        self.state.later.learners = Learners::default();
-        let mut settled = Vec::new();
-        self.state.locks.expire(Now { time_ms: u64::MAX, ..self.now() }, &mut settled);
-        self.settle(&mut settled, &mut Vec::new());
     }
 
     fn now(&self) -> Now {
@@ -345,7 +365,13 @@ impl Services {
     /// other entry comes first.
     #[must_use]
     pub fn next_deadline(&self) -> Option<u64> {
-        self.state.locks.next_deadline().into_iter().chain(self.state.kv.next_deadline()).min()
+        let first = self.state.locks.next_deadline().into_iter().chain(self.state.kv.next_deadline()).min();
+        first.map(|deadline| deadline.saturating_add(self.grace_ms()))
+    }
+
+    /// Whether anything depends on log time: a deadline, or a session.
+    pub(in crate::protocol) fn can_expire(&self) -> bool {
+        self.next_deadline().is_some() || !self.sessions().is_empty()
     }
 
     /// The limits in use.
@@ -482,17 +508,25 @@ impl Services {
     /// The position at which a request waits for a lock; `None` if it does not wait.
     #[must_use]
     pub fn lock_place(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
-        self.state.locks.place(name, &self.state.answers.stored_id(request))
+        self.state.locks.place(name, &self.stored_id(request))
     }
 
     /// The outcome of a request.
     #[must_use]
     pub fn outcome(&self, request: &RequestKey<'_>) -> Outcome {
-        self.state.answers.outcome(&self.state.answers.stored_id(request))
+        self.state.answers.outcome(&self.stored_id(request))
     }
 
     /// The last applied request of a client.
     pub(crate) fn last_request(&self, client: &str) -> Option<LastRequest> {
-        self.state.answers.last_request(client)
+        self.state.answers.last_request(client, self.version())
+    }
+
+    /// The ID under which a request is stored: without its caller's name if only its legacy form is known.
+    fn stored_id<'a>(&self, request: &RequestKey<'a>) -> RequestKey<'a> {
+        let is_legacy = |client: &&str| self.last_request(client).is_some_and(|last| last.may_be_legacy);
+        let legacy =
+            request::unscoped(request.client).filter(is_legacy).filter(|_| self.last_request(request.client).is_none());
+        RequestKey { client: legacy.unwrap_or(request.client), ..*request }
     }
 }

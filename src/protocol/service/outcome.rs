@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::calls::{AnyWrote, ReadOptions};
 use super::reply::Outcome;
 use super::request::{caller_key, request_key};
+use crate::protocol::faults::UNKNOWN;
 use crate::protocol::method::{Caller, Method, Place, Plan, method, methods};
 use crate::xmlrpc::Fault;
 
@@ -14,10 +15,10 @@ methods! {
 }
 
 method! {
-    /// What became of a call that carried this request id; of one's own, where callers name themselves. Returns applied
-    /// (boolean) and, if applied, answer (what the call returned) or fault_code and fault_string; last (int), the client's
-    /// latest call that was applied, if any. A lab that was restarted, or a cluster that was restored from a backup, has
-    /// forgotten what came after: compare status().generation.
+    /// The outcome of the caller's request with this ID. Returns applied (boolean) and last (int: the client's latest
+    /// applied request, if it is another one). For the client's latest request it also returns answer (what the call
+    /// returned), or fault_code and fault_string. Fails with fault 102 if the cluster no longer knows. After restart --all
+    /// or a restore, later requests count as not applied: compare status().generation.
     public "synod.outcome" as Ask(request: String; options: ReadOptions) -> OutcomeAnswer
 }
 
@@ -41,10 +42,14 @@ impl Method for Ask {
 
     fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<OutcomeAnswer>, Fault> {
         let request = caller_key(caller, &self.request);
-        self.options.read(place, move |strong, _| Ok(strong.services().outcome(&request_key(&request)?).into()))
+        self.options.read(place, move |strong, _| match strong.services().outcome(&request_key(&request)?).into() {
+            OutcomeAnswer { applied: false, fault_string: Some(text), .. } => Err(UNKNOWN.fault(text)),
+            answer => Ok(answer),
+        })
     }
 }
 
+/// An outcome that is not known has the fault 102, which `synod.outcome` raises.
 impl From<Outcome> for OutcomeAnswer {
     fn from(outcome: Outcome) -> Self {
         let none = Self { applied: false, answer: None, fault_code: None, fault_string: None, last: None };
@@ -55,7 +60,12 @@ impl From<Outcome> for OutcomeAnswer {
                     Self { applied: true, fault_code: Some(code), fault_string: Some(string), ..none }
                 }
             },
-            Outcome::Superseded { last } => Self { last: Some(last), ..none },
+            Outcome::AppliedEarlier { last } => Self { applied: true, last: Some(last), ..none },
+            Outcome::Superseded { .. } | Outcome::Evicted | Outcome::Untracked => {
+                let text =
+                    "outcome unknown: the cluster no longer has a record of this request; read the data to find out";
+                Self { fault_code: Some(UNKNOWN.code), fault_string: Some(text.to_owned()), ..none }
+            }
             Outcome::NotApplied { last } => Self { last, ..none },
         }
     }

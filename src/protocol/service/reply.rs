@@ -215,6 +215,15 @@ pub enum Outcome {
         /// The latest applied call of this client; `None` if none is known.
         last: Option<u64>,
     },
+    /// The call was applied and not refused. Its answer is not kept, because the client has made later calls.
+    AppliedEarlier {
+        /// The latest applied call.
+        last: u64,
+    },
+    /// Unknown: the client's record was evicted. The call will not be applied any more.
+    Evicted,
+    /// Unknown: nothing is known of this client, and the cluster has forgotten some clients altogether.
+    Untracked,
 }
 
 impl Reply {

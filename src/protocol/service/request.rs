@@ -8,6 +8,9 @@
 //!
 //! # Caveats
 //!
+//! The last request that each client made under the first release has no caller. Any caller with that client's name
+//! and no higher number is taken to repeat it.
+//!
 //! The name of the credentials counts towards the length limit of the client's name.
 
 use std::collections::BTreeSet;
@@ -51,7 +54,11 @@ pub(super) fn request_key(text: &str) -> Result<RequestKey<'_>, Fault> {
 /// The text of a refusal, with the client's name as the client itself knows it.
 pub(super) fn in_words(refusal: &Refusal) -> String {
     let text = refusal.to_string();
-    let (Refusal::Superseded { client, .. } | Refusal::Reused { client, .. }) = refusal else { return text };
+    let (Refusal::Superseded { client, .. } | Refusal::Reused { client, .. } | Refusal::RequestUnknown { client, .. }) =
+        refusal
+    else {
+        return text;
+    };
     match client.rsplit_once(OF_CALLER) {
         Some((caller, _)) => text.replace(&format!("{caller}{OF_CALLER}"), ""),
         None => text,

@@ -6,7 +6,8 @@
 //!
 //! The state has no deadline of a session: only the leader counts its time, and proposes an
 //! [`Action::SessionExpire`](super::command::Action::SessionExpire) when it has passed (see `strong::deadlines`). So a call
-//! that renews a session needs no entry.
+//! that renews a session needs no entry, unless the session is *idle*: a new leader marks all sessions as idle, and the
+//! first renewal after that is logged.
 //!
 //! A session belongs to the credentials that opened it; for all others it does not exist. Its id is the counter of the
 //! entry that opened it.
@@ -81,6 +82,24 @@ pub struct SessionInfo {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(in crate::protocol) struct Sessions {
     open: Table<u64, Session>,
+    /// Encoded after the parts of earlier versions.
+    #[serde(skip)]
+    pub(super) idle: Idle,
+}
+
+/// Since when sessions are idle: since the first mark after the entry that opened or last renewed them.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Idle {
+    /// The log time of each mark, by its entry.
+    marks: Table<u64, u64>,
+    /// The entry that last ended the idleness of each session.
+    renewals: Table<u64, u64>,
+}
+
+impl Idle {
+    pub(super) fn digest(&self, hash: &mut Xxh64) {
+        [self.marks.sum(), self.renewals.sum()].iter().for_each(|sum| hash.update(&sum.to_le_bytes()));
+    }
 }
 
 impl Sessions {
@@ -100,6 +119,38 @@ impl Sessions {
     pub(in crate::protocol) fn of(&self, key: &SessionKey<'_>) -> Result<&Session, Refusal> {
         let session = self.open.get(&key.id).filter(|session| session.caller.as_deref() == key.caller);
         session.ok_or(Refusal::NoSession { id: key.id })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.len() == 0
+    }
+
+    /// The log time after which no leader has confirmed a renewal of a session; `None` if it is not idle.
+    pub(in crate::protocol) fn idle_since(&self, id: u64) -> Option<u64> {
+        let renewed = self.idle.renewals.get(&id).copied().unwrap_or(id);
+        self.idle.marks.range((Bound::Excluded(renewed), Bound::Unbounded)).next().map(|(_, time_ms)| *time_ms)
+    }
+
+    /// Marks all sessions as idle that are not yet, and drops marks that no session can outlive.
+    pub(super) fn mark_idle(&mut self, now: Now, limits: &Limits) {
+        self.idle.marks.insert(now.at.counter, now.time_ms);
+        while let Some((&counter, &time_ms)) = self.idle.marks.first()
+            && now.time_ms - time_ms > 2 * limits.lock_ms
+        {
+            self.idle.marks.remove(&counter);
+        }
+    }
+
+    /// An entry renews a session.
+    pub(super) fn renewed(&mut self, id: u64, at: Position) {
+        if self.idle_since(id).is_some() && self.open.get(&id).is_some() {
+            self.idle.renewals.insert(id, at.counter);
+        }
+    }
+
+    /// Makes all sessions active.
+    pub(super) fn clear_marks(&mut self) {
+        self.idle = Idle::default();
     }
 
     /// Until when a key lives that is written now.
@@ -124,7 +175,7 @@ impl Sessions {
     }
 
     /// The sessions after this one, by id.
-    pub(super) fn after(&self, id: u64) -> impl Iterator<Item = (u64, &Session)> {
+    pub(in crate::protocol) fn after(&self, id: u64) -> impl Iterator<Item = (u64, &Session)> {
         self.open.range((Bound::Excluded(id), Bound::Unbounded)).map(|(id, session)| (*id, session))
     }
 
@@ -136,9 +187,9 @@ impl Sessions {
         self.open.since(&earlier.open).map(|(id, session)| (*id, session))
     }
 
-    /// The table, for snapshots.
-    pub(super) fn tables(&mut self) -> [&mut dyn Rows; 1] {
-        [&mut self.open]
+    /// The tables, for snapshots.
+    pub(super) fn tables(&mut self) -> [&mut dyn Rows; 3] {
+        [&mut self.open, &mut self.idle.marks, &mut self.idle.renewals]
     }
 
     pub(super) fn digest(&self, hash: &mut Xxh64) {
@@ -157,6 +208,7 @@ impl State {
     ) -> bool {
         let now = Now { at: self.applied, time_ms: self.time_ms };
         let was_open = self.later.sessions.open.remove(&id).is_some();
+        self.later.sessions.idle.renewals.remove(&id);
         if !mutant!(SessionLeavesKeys) {
             self.kv.end_session(now.at, id, limits, notices);
         }

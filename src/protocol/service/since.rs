@@ -54,6 +54,9 @@ impl Since {
         if self.counter > strong.applied() {
             return Found::Ahead;
         }
+        if strong.services().skipped(self.counter).is_some() {
+            return Found::Elsewhere;
+        }
         let known = strong.log().memory().entries.hash_at(self.counter);
         match (self.hash, known) {
             (Some(hash), Some(known)) if hash != known => Found::Elsewhere,

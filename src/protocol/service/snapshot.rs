@@ -23,14 +23,16 @@ use serde::Serialize;
 use serde_bytes::Bytes;
 use xxhash_rust::xxh64::Xxh64;
 
-use super::answers::Answers;
-use super::command::VERSION;
+use super::answers::{Answers, Earlier};
+use super::command::{V6, VERSION};
 use super::kv::history::History;
 use super::kv::limits::KvLimits;
 use super::kv::lives::Lives;
 use super::limits::Limits;
 use super::locks::Common;
 use super::pieces::{self, Pieces, Place, encode};
+use super::restored::Gap;
+use super::sessions::Idle;
 use super::table::{REMOVED, Rows};
 use super::{Later, Services, State};
 
@@ -49,6 +51,14 @@ const GRANTS: u8 = 10;
 const ITEMS: u8 = 11;
 /// The tag of the changes of keys.
 const HISTORY: u8 = 16;
+/// The tag of the idle marks of sessions.
+const MARKS: u8 = 17;
+/// The tag of the logged renewals of sessions.
+const RENEWALS: u8 = 18;
+/// The tag of the clients' runs of applied requests.
+const RUNS: u8 = 19;
+/// The tag of the tombstones of clients.
+const TOMBSTONES: u8 = 20;
 /// The first version of commands that adds parts to the state. Version 2 changed only the limits of keys and values.
 const WITH_PARTS: u8 = 3;
 /// The first one with locks that several hold.
@@ -66,6 +76,7 @@ enum Behind<'a> {
     Version(KvLimits, u8),
     Parts(KvLimits, Parts<'a>),
     Common(KvLimits, Parts<'a>, &'a Common),
+    V6(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a Earlier, &'a [Gap])),
 }
 
 /// What version 3 of the commands has added.
@@ -109,8 +120,11 @@ impl State {
                 let (limits, parts) = (self.kv.usage().limits, (&self.later, &self.kv.lives, &self.kv.history));
                 if version < WITH_COMMON {
                     Behind::Parts(limits, parts)
-                } else {
+                } else if version < V6 {
                     Behind::Common(limits, parts, &self.locks.common)
+                } else {
+                    let added = (&self.later.sessions.idle, &self.answers.earlier, &self.kv.gaps[..]);
+                    Behind::V6(limits, parts, &self.locks.common, added)
                 }
             }
         }
@@ -120,11 +134,20 @@ impl State {
     fn tables(&mut self) -> Vec<(u8, &mut dyn Rows)> {
         let Self { kv, board, files, locks, answers, later, .. } = self;
         let ([kv, lives, history], [board], [files, lines]) = (kv.tables(), board.tables(), files.tables());
-        let (([held, queue], [grants, items]), [clients]) = (locks.tables(), answers.tables());
-        let [sessions] = later.sessions.tables();
+        let (([held, queue], [grants, items]), [clients, runs, tombstones]) = (locks.tables(), answers.tables());
+        let [sessions, marks, renewals] = later.sessions.tables();
         let first: [&mut dyn Rows; HEAD as usize] = [kv, board, files, lines, held, queue, clients];
-        let later: [(u8, &mut dyn Rows); 5] =
-            [(SESSIONS, sessions), (LIVES, lives), (HISTORY, history), (GRANTS, grants), (ITEMS, items)];
+        let later: [(u8, &mut dyn Rows); 9] = [
+            (SESSIONS, sessions),
+            (LIVES, lives),
+            (HISTORY, history),
+            (GRANTS, grants),
+            (ITEMS, items),
+            (MARKS, marks),
+            (RENEWALS, renewals),
+            (RUNS, runs),
+            (TOMBSTONES, tombstones),
+        ];
         (0..).zip(first).chain(later).collect()
     }
 }
@@ -170,6 +193,11 @@ impl Services {
         }
         if later.version >= WITH_COMMON {
             locks.common.digest(&mut hash);
+        }
+        if later.version >= V6 {
+            later.sessions.idle.digest(&mut hash);
+            answers.earlier.digest(&mut hash);
+            kv.gaps.iter().flat_map(|gap| [gap.after, gap.before]).for_each(|end| hash.update(&end.to_le_bytes()));
         }
         hash.digest()
     }
@@ -305,9 +333,13 @@ impl Services {
             if let [version @ ..WITH_PARTS] = behind {
                 state.later.version = *version;
             } else if !behind.is_empty() {
-                let ((later, lives, history), mut rest) = postcard::take_from_bytes::<(Later, _, _)>(behind)?;
+                let ((mut later, lives, history), mut rest) = postcard::take_from_bytes::<(Later, _, _)>(behind)?;
                 if later.version >= WITH_COMMON {
                     (state.locks.common, rest) = postcard::take_from_bytes(rest)?;
+                }
+                if later.version >= V6 {
+                    ((later.sessions.idle, state.answers.earlier, state.kv.gaps), rest) =
+                        postcard::take_from_bytes(rest)?;
                 }
                 if !rest.is_empty() {
                     return Err(postcard::Error::DeserializeBadEncoding.into());
@@ -331,7 +363,7 @@ impl Services {
         if !mutant!(SnapshotForgetsLives) {
             services.state.kv.lives.rebuild();
         }
-        services.state.kv.history.rebuild();
+        services.state.kv.history.rebuild(services.state.later.version >= V6);
         Ok(services)
     }
 }

@@ -86,6 +86,7 @@ pub(super) fn small() -> Limits {
         lock_ms: 100,
         clients: 3,
         clients_bytes: 500,
+        tombstones: 4,
         events: 5,
         events_bytes: 20,
     }

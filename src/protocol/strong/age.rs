@@ -17,9 +17,10 @@ pub(super) struct Age {
 }
 
 impl Strong {
-    /// Sets the clock, which only grows. The driver calls this before it steps the protocols.
+    /// Sets the clock, which only grows. The driver calls this after it has taken inputs, and before it steps them.
     pub fn set_clock(&mut self, now_ms: u64) {
         self.age.now_ms = self.age.now_ms.max(now_ms);
+        self.clock.set(self.age.now_ms);
     }
 
     pub(super) const fn clock_ms(&self) -> u64 {

@@ -306,13 +306,14 @@ impl Strong {
         if self.calls.get(&request).is_some_and(|call| !self.is_known_to_all(call.version())) {
             return;
         }
+        let time_ms = self.time_ms();
         let Some(call) = self.calls.get_mut(&request) else { return };
         if let Some(epoch) = self.log.leads() {
             call.hand_to(epoch);
             match &mut call.order {
                 Order::Command(command) => {
                     // The log shares the buffer. The new time replaces the previous one.
-                    stamp(Arc::make_mut(command), self.time_ms);
+                    stamp(Arc::make_mut(command), time_ms);
                     let command = command.clone();
                     self.renew_by(&command);
                     if let Some((epoch, slot)) = self.append_command(command) {
@@ -380,7 +381,8 @@ impl Strong {
             }
             Message::Forward { id, command, .. } => {
                 self.renew_by(&command);
-                match self.append_command(stamped(command, self.time_ms)) {
+                let command = stamped(command, self.time_ms());
+                match self.append_command(command) {
                     Some((epoch, slot)) => _ = self.slots.insert(slot, (epoch, Origin::Peer(from, id))),
                     None => out.send(from, Message::Answer { id, reply: None }),
                 }

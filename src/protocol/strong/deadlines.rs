@@ -1,57 +1,70 @@
-//! Decides when sessions end.
+//! Decides when sessions expire.
 //!
-//! Only the leader counts the time of sessions, in its memory, and only their ends go through the log. So a call that
-//! renews a session costs no entry: the node that takes it asks the leader as for a read, and the leader lets the session
-//! live on before it makes sure that it still leads. A new leader gives every session its full time again.
+//! The leader keeps the deadlines of sessions in memory, and only their expiry goes through the log. So a renewal
+//! normally costs no entry: the leader extends the deadline, and then confirms its leadership as for a read.
 //!
-//! So a session lives at least for its time to live from the start of the last call that named it and was answered: the next
-//! leader is elected after a majority has confirmed this one, and begins to count then.
+//! A new leader does not know the last renewals, so it gives a session its full TTL again. If every leader did, a session
+//! would never expire while leaders keep changing. So the new leader also marks all sessions as idle, in the log, and
+//! the first renewal after that mark is logged too. Later leaders count the TTL of an idle session from its mark.
 //!
-//! When the time of a session has passed, the leader appends its end. Calls that name it from then on wait for that entry.
+//! A session therefore lives for at least its TTL after the last answered call that named it was sent, and for at most
+//! twice its TTL plus the time without a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ServiceCommand, Strong, TICK_MS};
-use crate::protocol::service::command::{Action, SessionKey, version};
+use super::{ServiceCommand, Strong};
+use crate::protocol::service::command::{Action, SessionKey, V6, version};
 use crate::protocol::service::sessions::{SessionIds, Sessions};
 
-/// The most sessions that end in one tick; others follow with the next ones.
-const MOST_ENDS: usize = 1000;
+/// The most sessions that expire, or whose renewal is logged, in one tick.
+const PER_TICK: usize = 1000;
 
-/// What the leader knows of the sessions' time. It begins empty with each epoch.
+/// What the leader knows of the sessions' time. It starts empty with each epoch.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Deadlines {
+    /// Until this slot is applied, the state may not show which sessions are idle.
+    barrier: u64,
+    /// Whether the sessions of earlier epochs have their deadlines.
+    has_inherited: bool,
     /// The sessions as of the last tick.
     known: Sessions,
     ends: BTreeMap<u64, End>,
     /// The sessions by [`End::checked`].
     order: BTreeSet<(u64, u64)>,
-    /// The sessions whose end is in the log, and not applied yet.
+    /// The sessions whose expiry is in the log, and not applied yet.
     ending: BTreeSet<u64>,
+    /// Idle sessions whose renewal is yet to be appended.
+    to_log: BTreeSet<u64>,
 }
 
-/// When a session ends.
+/// When a session expires, in log time.
 #[derive(Debug, Clone, Copy)]
 struct End {
-    /// At this tick, unless a call names it before.
-    tick: u64,
+    /// Unless a call names it before.
+    time_ms: u64,
     /// When the leader looks at it next: not later. A renewal leaves this as it is, and so costs one search.
     checked: u64,
+    /// Whether this leader has logged a renewal, or is about to.
+    is_logged: bool,
 }
 
-/// The end of a session that has its full time from this tick on.
-fn full_time(now_ticks: u64, ttl_ms: u64) -> u64 {
+/// The deadline of a session that was renewed at this time.
+fn full_time(time_ms: u64, ttl_ms: u64) -> u64 {
     let ttl_ms = if mutant!(SessionTimeHalved) { ttl_ms / 2 } else { ttl_ms };
-    // One more, because a part of this tick has passed.
-    now_ticks.saturating_add(ttl_ms.div_ceil(TICK_MS) + 1)
+    // One more, because the time is rounded down.
+    time_ms.saturating_add(ttl_ms + 1)
 }
 
 impl Deadlines {
-    fn set(&mut self, id: u64, tick: u64) {
-        if let Some(before) = self.ends.insert(id, End { tick, checked: tick }) {
-            self.order.remove(&(before.checked, id));
-        }
-        self.order.insert((tick, id));
+    /// For a leader whose log has this length when its epoch starts.
+    pub(super) fn after(barrier: u64) -> Self {
+        Self { barrier, ..Self::default() }
+    }
+
+    fn set(&mut self, id: u64, time_ms: u64) {
+        self.forget(id);
+        self.ends.insert(id, End { time_ms, checked: time_ms, is_logged: false });
+        self.order.insert((time_ms, id));
     }
 
     fn forget(&mut self, id: u64) {
@@ -61,44 +74,51 @@ impl Deadlines {
     }
 
     /// The first session whose time has passed.
-    fn first_over(&mut self, now_ticks: u64) -> Option<u64> {
+    fn first_over(&mut self, now_ms: u64) -> Option<u64> {
         loop {
-            let &(_, id) = self.order.first().filter(|(checked, _)| *checked <= now_ticks)?;
+            let &(_, id) = self.order.first().filter(|(checked, _)| *checked <= now_ms)?;
             let end = self.ends.get_mut(&id)?;
-            if end.tick == end.checked {
+            if end.time_ms == end.checked {
                 return Some(id);
             }
-            end.checked = end.tick;
+            end.checked = end.time_ms;
             self.order.pop_first();
-            self.order.insert((end.tick, id));
+            self.order.insert((end.time_ms, id));
         }
     }
 }
 
 impl Strong {
-    /// A call names a session, which lives on by that. Returns `false` if the session's end is in the log already: then the
-    /// caller has to wait for that.
+    /// Extends the deadline of a session, if it is the caller's and has one. A session that has none yet gets its full
+    /// TTL with the next tick.
+    fn extend(&mut self, key: &SessionKey<'_>) -> Option<&mut End> {
+        let ttl_ms = self.services.sessions().of(key).ok().filter(|_| !mutant!(SessionNotRenewed))?.ttl_ms;
+        let time_ms = full_time(self.time_ms(), ttl_ms);
+        let end = self.deadlines.ends.get_mut(&key.id)?;
+        end.time_ms = end.time_ms.max(time_ms);
+        Some(end)
+    }
+
+    /// Renews a session without a command. Returns `false` if the caller must wait for an entry, and ask again.
     fn renew(&mut self, key: &SessionKey<'_>) -> bool {
-        if self.deadlines.ending.contains(&key.id) {
+        if self.deadlines.ending.contains(&key.id) || self.applied < self.deadlines.barrier {
             return false;
         }
-        // A session that this node does not know yet gets its full time when it does.
-        if mutant!(SessionNotRenewed) {
-            return true;
+        let is_idle = self.services.sessions().idle_since(key.id).is_some() && !mutant!(RenewalNotLogged);
+        let Some(end) = self.extend(key) else { return true };
+        if is_idle && !std::mem::replace(&mut end.is_logged, true) {
+            self.deadlines.to_log.insert(key.id);
         }
-        if let (Ok(session), Some(end)) = (self.services.sessions().of(key), self.deadlines.ends.get_mut(&key.id)) {
-            end.tick = full_time(self.now_ticks, session.ttl_ms);
-        }
-        true
+        !is_idle
     }
 
-    /// The same for all of these, also if the caller has to wait for the end of some.
+    /// Renews all these sessions, even if the caller must wait for some.
     pub(super) fn renew_all(&mut self, sessions: &SessionIds, caller: Option<&str>) -> bool {
-        let ending = sessions.as_slice().iter().filter(|&&id| !self.renew(&SessionKey { id, caller }));
-        ending.count() == 0
+        self.inherit_sessions()
+            && sessions.as_slice().iter().filter(|&&id| !self.renew(&SessionKey { id, caller })).count() == 0
     }
 
-    /// The same for the session that a command names, if any.
+    /// Renews the session that a command names, if any. The command's own entry logs that.
     pub(super) fn renew_by(&mut self, command: &[u8]) {
         if self.deadlines.ends.is_empty() || version(command) < 2 {
             return;
@@ -106,13 +126,41 @@ impl Strong {
         let Ok(ServiceCommand { action, .. }) = ServiceCommand::decode(command) else { return };
         let is_overlooked = mutant!(TxnRenewsNothing) && matches!(action, Action::TxnFor { .. });
         if let Some(key) = action.session().filter(|_| !is_overlooked) {
-            self.renew(&key);
+            self.extend(&key);
         }
     }
 
-    /// Appends the ends of the sessions whose time has passed.
+    /// Gives the sessions of earlier epochs their deadlines and marks them as idle, once the entries of those epochs are
+    /// applied. Returns whether that is done.
+    fn inherit_sessions(&mut self) -> bool {
+        if self.deadlines.has_inherited || self.applied < self.deadlines.barrier || self.log.leads().is_none() {
+            return self.deadlines.has_inherited;
+        }
+        let (sessions, now) = (self.services.sessions().clone(), self.time_ms());
+        let named = |command| Some(ServiceCommand::decode(command).ok()?.action.session()?.id);
+        let renewed: BTreeSet<u64> = self.unapplied().filter_map(named).collect();
+        let mut is_any_active = false;
+        for (id, session) in sessions.after(0) {
+            let since = sessions.idle_since(id).filter(|_| !renewed.contains(&id) && !mutant!(IdleTimeLost));
+            is_any_active |= since.is_none();
+            self.deadlines.set(id, full_time(since.unwrap_or(now), session.ttl_ms));
+        }
+        if is_any_active
+            && self.services.version() >= V6
+            && let Some((_, slot)) = self.propose(Action::SessionsIdle)
+        {
+            self.deadlines.barrier = slot;
+        }
+        (self.deadlines.known, self.deadlines.has_inherited) = (sessions, true);
+        true
+    }
+
+    /// Appends the renewals of idle sessions, and the expiry of those whose time has passed.
     pub(super) fn end_sessions(&mut self) {
-        let (sessions, now) = (self.services.sessions(), self.now_ticks);
+        if !self.inherit_sessions() {
+            return;
+        }
+        let (now, sessions) = (self.time_ms(), self.services.sessions());
         let known = std::mem::replace(&mut self.deadlines.known, sessions.clone());
         for (id, session) in sessions.since(&known) {
             match session {
@@ -123,7 +171,12 @@ impl Strong {
                 }
             }
         }
-        for _ in 0..MOST_ENDS {
+        let renewed = std::iter::from_fn(|| self.deadlines.to_log.pop_first()).take(PER_TICK);
+        let ids: Vec<u8> = renewed.flat_map(u64::to_le_bytes).collect();
+        if !ids.is_empty() {
+            self.propose(Action::SessionsRenewed { ids: &ids });
+        }
+        for _ in 0..PER_TICK {
             let Some(id) = self.deadlines.first_over(now) else { break };
             if self.propose(Action::SessionExpire { id }).is_none() {
                 break;
@@ -140,6 +193,7 @@ pub(crate) mod tests {
     use crate::protocol::ask::Done;
     use crate::protocol::service::command::Lease;
     use crate::protocol::service::reply::Reply;
+    use crate::protocol::strong::TICK_MS;
     use crate::protocol::strong::snapshots::tests::Alone;
     use crate::protocol::types::RequestId;
 
@@ -220,7 +274,7 @@ pub(crate) mod tests {
         let before = alone.strong.deadlines.ends.clone();
         alone.strong.deadlines.ending.insert(ids[0]);
         assert!(!alone.strong.renew_all(&SessionIds::Many(ids.into()), None));
-        assert_eq!(ids.map(|id| alone.strong.deadlines.ends[&id].tick > before[&id].tick), [false, true, true]);
+        assert_eq!(ids.map(|id| alone.strong.deadlines.ends[&id].time_ms > before[&id].time_ms), [false, true, true]);
     }
 
     #[test]

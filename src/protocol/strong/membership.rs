@@ -68,7 +68,7 @@ impl Strong {
 
     /// Appends a command of the leader's own.
     pub(super) fn propose(&mut self, action: Action<'_>) -> Option<(Ballot, u64)> {
-        let (author, time_ms) = (self.id.number(), self.time_ms);
+        let (author, time_ms) = (self.id.number(), self.time_ms());
         let command = ServiceCommand { request: None, time_ms, author, action };
         self.append_command(command.encode().into())
     }

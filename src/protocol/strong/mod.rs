@@ -18,15 +18,15 @@
 //! second would refuse it. An addition is answered when the new node knows of it; after a second it is answered anyway,
 //! with a remark.
 //!
-//! # The log's own time
+//! # Time
 //!
-//! Locks expire by the time in the entries. A leader advances it by its ticks from the last entry's time, so a clock
-//! that jumps cannot expire all locks at once; between two leaders time stands still. Sessions are different: see
+//! Locks and keys expire by the time in the entries: see `clock`. Sessions expire by the leader's deadlines: see
 //! `deadlines`.
 
 pub(crate) mod age;
 pub mod backup;
 pub(crate) mod calls;
+mod clock;
 pub(crate) mod deadlines;
 pub(crate) mod forwarded;
 mod membership;
@@ -57,6 +57,7 @@ use crate::protocol::service::command::{Action, Command as ServiceCommand};
 use crate::protocol::service::reply::{Notice, Position, Reply};
 use age::Age;
 use calls::{Call, Origin, Read};
+use clock::{CHECKPOINT_MS, Clock};
 use deadlines::Deadlines;
 use forwarded::Forwarded;
 use snapshots::Due;
@@ -67,7 +68,7 @@ pub use snapshots::Snapshots;
 /// How many ticks the answer to an addition waits until the new node knows of it.
 const AWARE_TICKS: u64 = 100;
 
-/// The log time of a tick.
+/// The length of a tick.
 const TICK_MS: u64 = 10;
 
 /// The options.
@@ -99,9 +100,7 @@ pub struct Strong {
     services: Services,
     applied: u64,
     now_ticks: u64,
-    time_ms: u64,
-    /// The tick in which the last entry was applied.
-    applied_ticks: u64,
+    clock: Clock,
     calls: BTreeMap<RequestId, Call>,
     reads: BTreeMap<RequestId, Read>,
     /// How old the state is at most.
@@ -126,6 +125,8 @@ pub struct Strong {
     /// When sessions end, if this node leads.
     deadlines: Deadlines,
     changes: Vec<Notice>,
+    /// Which entries [`Strong::take_changes`] has reported.
+    reported: Reported,
     /// The snapshot being written: its slot, and the hash of the chain up to it.
     writing: Option<(u64, u64)>,
     /// The snapshot to write, until [`Strong::take_due`] returns it.
@@ -138,6 +139,17 @@ pub struct Strong {
     yields_until: Option<u64>,
     /// Whether the log has gone on with commands that this program does not know.
     is_too_old: bool,
+}
+
+/// The slots whose changes were reported to waiting clients.
+#[derive(Debug, Clone, Copy, Default)]
+struct Reported {
+    /// The changes up to here came with a snapshot, and were not reported.
+    snapshot: u64,
+    /// Up to here before the last report.
+    before: u64,
+    /// Up to here with the last report.
+    through: u64,
 }
 
 impl Strong {
@@ -154,8 +166,7 @@ impl Strong {
             services: Services::default(),
             applied: 0,
             now_ticks: 0,
-            time_ms: 0,
-            applied_ticks: 0,
+            clock: Clock::default(),
             calls: BTreeMap::new(),
             reads: BTreeMap::new(),
             age: Age::default(),
@@ -170,6 +181,7 @@ impl Strong {
             expiring: None,
             deadlines: Deadlines::default(),
             changes: Vec::new(),
+            reported: Reported::default(),
             writing: None,
             due: None,
             kept: None,
@@ -185,6 +197,11 @@ impl Strong {
     pub fn on_message(&mut self, from: NodeId, message: super::Message, out: &mut Out) {
         if from != self.id {
             self.bully.heard(from);
+        }
+        if let super::Message::Bully(bully::Message::Heartbeat(bully::Heartbeat { time: Some(time), .. })) = &message
+            && self.knows(from)
+        {
+            self.clock.observe(*time);
         }
         match message {
             super::Message::Bully(message) => self.bully.on_message(from, message, out),
@@ -202,12 +219,13 @@ impl Strong {
     /// One tick (10 ms) has passed.
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
+        self.clock.tick();
+        self.bully.set_time(self.clock.reading().filter(|_| self.services.can_expire()));
         self.tick_backup();
         self.yield_if_full();
         self.bully.on_tick(out);
         self.log.on_tick(out);
         if self.log.leads().is_some() {
-            self.time_ms += TICK_MS;
             self.expire();
             self.end_sessions();
         }
@@ -343,10 +361,10 @@ impl Strong {
         match notice {
             LogNotice::Established(epoch) => {
                 debug!("{} leads epoch {epoch}", self.id);
-                self.time_ms = self.time_ms.max(self.services.time_ms());
+                self.time_ms();
                 self.expiring = None;
                 if !mutant!(SessionTimeKept) {
-                    self.deadlines = Deadlines::default();
+                    self.deadlines = Deadlines::after(self.log.memory().length());
                 }
                 self.forwarded = Forwarded::of(epoch);
                 self.yield_if_full();
@@ -393,6 +411,8 @@ impl Strong {
         }
         if let Some(snapshot) = self.log.memory().snapshot.as_ref().filter(|snapshot| snapshot.slot > self.applied) {
             (self.services, self.applied) = (snapshot.state.clone(), snapshot.slot);
+            self.reported.snapshot = self.applied;
+            self.observe_snapshot();
             // This node does not know the answers to entries that the snapshot covers.
             self.drop_slots_through(self.applied, out);
         }
@@ -408,6 +428,7 @@ impl Strong {
             if self.is_beyond(slot, bytes) {
                 break;
             }
+            self.clock.committed(epoch, bytes);
             let mut own = Vec::new();
             let bytes = if mutant!(AppliesByOwnTime) {
                 own.extend_from_slice(bytes);
@@ -419,7 +440,7 @@ impl Strong {
             let reply = self.services.apply(at, bytes, &mut self.changes);
             let changes = matches!(command, Command::Members(_));
             let reply = if changes { Reply::Members { at } } else { reply };
-            (self.applied, self.applied_ticks) = (slot, self.now_ticks);
+            self.applied = slot;
             if let Some((appended, origin)) = self.slots.remove(&slot) {
                 if let Some((node, ..)) =
                     self.added.filter(|(_, of, added)| (*of, *added) == (epoch, slot) && appended == epoch)
@@ -431,7 +452,6 @@ impl Strong {
                 self.answer(origin, (appended == epoch || mutant!(AnswersByAnyEntry)).then_some(reply), out);
             }
         }
-        self.time_ms = self.time_ms.max(self.services.time_ms());
         self.answer_reads(out);
     }
 
@@ -448,10 +468,14 @@ impl Strong {
         self.answer_entry(origin, Some(reply), at.counter, out);
     }
 
-    /// Appends an entry that advances time when a lock, a wait or a key expires.
+    /// Appends an entry without a write when something expires, when time is due for a checkpoint, or to raise the
+    /// cluster's version.
     fn expire(&mut self) {
         let pending = self.expiring.is_some_and(|slot| slot > self.applied);
-        let due = self.services.next_deadline().is_some_and(|deadline| deadline <= self.time_ms);
+        let now = self.time_ms();
+        let due = self.services.next_deadline().is_some_and(|deadline| deadline <= now)
+            || self.services.can_expire() && now - self.services.time_ms() >= CHECKPOINT_MS
+            || self.is_upgraded();
         if due && !pending {
             self.expiring = self.propose(Action::Expire).map(|(_, slot)| slot);
         }
@@ -459,7 +483,14 @@ impl Strong {
 
     /// The changes since the last call that clients may wait for.
     pub fn take_changes(&mut self) -> std::vec::Drain<'_, Notice> {
+        (self.reported.before, self.reported.through) = (self.reported.through, self.applied);
         self.changes.drain(..)
+    }
+
+    /// How far a waiting call is up to date that last looked at the slot `seen`, and that no report since has concerned
+    /// but the last one.
+    pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
+        if seen < self.reported.snapshot { seen } else { seen.max(self.reported.before) }
     }
 
     /// The leader and its epoch, as far as this node knows. A learner knows it by the log.
@@ -485,14 +516,6 @@ impl Strong {
     #[must_use]
     pub const fn services(&self) -> &Services {
         &self.services
-    }
-
-    /// The log time that an entry would have now. A follower estimates it, so it is only for times that are shown: the time
-    /// of the state stands still between entries.
-    #[must_use]
-    pub(crate) fn shown_time_ms(&self) -> u64 {
-        let estimate = self.services.time_ms() + (self.now_ticks - self.applied_ticks) * TICK_MS;
-        if self.log.leads().is_some() { self.time_ms } else { estimate }
     }
 
     /// How many ticks this node has counted.

@@ -5,8 +5,9 @@
 //!
 //! - Every command has the version that first knows it, and every heartbeat says which version its sender knows. A
 //!   command waits on the node that took it until all members know it; the leader appends no other.
-//! - The first such command in the log raises the cluster's [version](crate::protocol::service::Services::version),
-//!   which is part of the replicated state. From then on no call waits, also while members are down.
+//! - As soon as all members know the newest version, the leader appends a command of that version. That raises the
+//!   cluster's [version](crate::protocol::service::Services::version), which is part of the replicated state and decides
+//!   how later entries are applied. From then on no call waits, even while members are down.
 //! - A new cluster has no earlier program to go back to, and should not need all its members for the first session. So its
 //!   first command, whatever it does, has the newest version, unless a member has said that it knows less.
 //! - Until the version is raised each node may go back to the earlier program. A node that does so later, or joins with
@@ -16,8 +17,8 @@
 //! # The first release
 //!
 //! It knows version 1 without the additions listed in `service::legacy`. While a member may run it, the leader
-//! appends commands in their legacy form, and `kv.incr`, which has none, waits. Once all members are upgraded, the first
-//! command with an addition raises the cluster's version. A retry always takes the form of its first attempt.
+//! appends commands in their legacy form, and `kv.incr`, which has none, waits. A retry always takes the form of
+//! its first attempt.
 //!
 //! *Caveat*: the first release does not check versions. If it is started again after the version was raised, it treats
 //! newer entries as malformed, and its state diverges.
@@ -74,19 +75,28 @@ impl Strong {
         First::ToCome
     }
 
-    /// Appends a command of the services, if this node leads. The first one of a cluster says its version.
+    /// Whether the next command raises the cluster's version.
+    fn raises(&self) -> bool {
+        self.services.version() < VERSION
+            && self.is_known_to_all(VERSION)
+            && self.unapplied().all(|command| version(command) < VERSION)
+    }
+
+    /// Whether the log has commands of an earlier version only, although all members know the newest.
+    pub(super) fn is_upgraded(&self) -> bool {
+        self.raises() && !matches!(self.first_command(), First::ToCome)
+    }
+
+    /// Appends a command of the services, if this node leads.
     pub(super) fn append_command(&mut self, mut command: Arc<[u8]>) -> Option<(Ballot, u64)> {
-        let mut raises = matches!(self.first_command(), First::ToCome) && self.first_version() == VERSION;
         if let Some(sent) = with_additions(&command) {
-            let is_raised = self.is_raised();
-            let logged =
-                sent.compatible(!is_raised && !self.is_known_to_all(ADDITIONS), |client| self.last_request(client));
-            raises |= !is_raised && logged.has_additions() && self.is_known_to_all(VERSION);
+            let for_legacy = !self.is_raised() && !self.is_known_to_all(ADDITIONS);
+            let logged = sent.compatible(for_legacy, |client| self.last_request(client));
             if logged != sent {
                 command = logged.encode().into();
             }
         }
-        if raises {
+        if self.raises() {
             raise(Arc::make_mut(&mut command));
         }
         self.log.append(Command::Service(command))
@@ -117,7 +127,7 @@ impl Strong {
     }
 
     /// The commands that are in the log and not applied yet, newest first.
-    fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
+    pub(super) fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
         let memory = self.log.memory();
         (self.applied + 1..=memory.length()).rev().filter_map(|slot| match &memory.entries.get(slot)?.command {
             Command::Service(command) => Some(&**command),
@@ -187,6 +197,7 @@ mod tests {
             hears,
             asks: false,
             version,
+            time: None,
         };
         Election::Heartbeat(beat).into()
     }
@@ -274,6 +285,16 @@ mod tests {
         assert_eq!(follower(&[], Some(VERSION - 1)).first_version(), 0);
     }
 
+    #[test]
+    fn an_upgraded_cluster_raises_its_version_without_a_call() {
+        let mut alone = Alone::new();
+        alone.step(|strong, _| _ = strong.log.append(super::Command::Service(encoded(Action::Expire).into())));
+        assert_eq!(alone.strong.services().version(), 0);
+        let length = alone.strong.log().memory().length();
+        (0..5).for_each(|_| alone.step(Strong::on_tick));
+        assert_eq!((alone.strong.services().version(), alone.strong.applied()), (VERSION, length + 1));
+    }
+
     fn keyed<'a>(client: &'a str, sequence: u64, action: Action<'a>) -> Command<'a> {
         Command { request: Some(RequestKey { client, sequence }), time_ms: 0, author: 1, action }
     }
@@ -301,21 +322,29 @@ mod tests {
         let legacy = keyed("me", 5, ACQUIRE);
         alone.strong.log.append(super::Command::Service(legacy.encode().into()));
         for is_applied in [false, true] {
-            let mut logged = |command: Command<'_>| {
+            let mut check = |command: Command<'_>| {
                 let (_, slot) = alone.strong.append_command(command.encode().into()).unwrap();
                 let entry = &alone.strong.log().memory().entries.get(slot).unwrap().command;
                 let super::Command::Service(bytes) = entry else { panic!("{entry:?}") };
-                bytes.to_vec()
+                assert_eq!(Command::decode(bytes), Ok(legacy), "{is_applied}");
             };
-            assert_eq!(logged(keyed(SCOPED, 5, TAKE)), legacy.encode(), "{is_applied}");
-            assert_eq!(logged(keyed("me", 5, TAKE)), legacy.encode(), "{is_applied}");
+            check(keyed(SCOPED, 5, TAKE));
+            check(keyed("me", 5, TAKE));
             alone.step(Strong::on_tick);
-            assert_eq!(alone.strong.services().version(), 0, "legacy commands do not raise the version");
         }
         alone.step(|strong, out| strong.command(RequestId(1), keyed(SCOPED, 6, INCR).encode(), true, 100, out));
         assert_eq!(alone.strong.services().version(), VERSION);
         let last = |client| alone.strong.services().last_request(client).map(|last| last.sequence);
         assert_eq!((last("me"), last(SCOPED)), (Some(5), Some(6)), "a new request is scoped");
+    }
+
+    #[test]
+    fn a_request_without_credentials_is_not_mistaken_for_a_legacy_one() {
+        let mut alone = Alone::new();
+        for (id, client) in [(1, "me"), (2, SCOPED)] {
+            alone.step(|strong, out| strong.command(RequestId(id), keyed(client, 1, INCR).encode(), true, 100, out));
+        }
+        assert_eq!(alone.strong.services().kv_get("n").unwrap().version, 2);
     }
 
     #[test]

@@ -25,6 +25,7 @@
 
 mod bound;
 mod clients;
+mod expiry;
 mod grants;
 mod ledger;
 mod members;
@@ -33,6 +34,7 @@ mod quorums;
 mod readers;
 mod replay;
 mod rule;
+mod shadows;
 mod transactions;
 mod watchers;
 mod wish;
@@ -60,6 +62,7 @@ use crate::sim::manual::Request;
 use crate::sim::report::Tally;
 use clients::Clients;
 pub(in crate::sim) use clients::manual::written;
+use expiry::Expiry;
 use ledger::{Ledger, Shelf};
 use members::Changes;
 use readers::Readers;
@@ -84,6 +87,8 @@ pub(in crate::sim) struct Watch {
     /// The durable state of each disk, and its generation.
     shelves: BTreeMap<NodeId, (u64, Shelf)>,
     ledgers: BTreeMap<u64, Ledger>,
+    /// By generation.
+    expiries: BTreeMap<u64, Expiry>,
     /// The last observed state of each node.
     seen: BTreeMap<NodeId, Look>,
 }
@@ -119,6 +124,7 @@ impl Watch {
             had,
             shelves,
             ledgers,
+            expiries: BTreeMap::new(),
             seen,
         }
     }
@@ -222,8 +228,15 @@ impl Watch {
     fn take_news(&mut self, generation: u64) -> Verdict {
         let ledger = self.ledger(generation);
         let (commands, members) = (ledger.replay.take_news(), ledger.take_news());
-        for command in &commands {
-            self.clients.chosen(generation, command)?;
+        for (slot, command, leases) in &commands {
+            let sent_ms = self.clients.chosen(generation, command)?;
+            self.expiries.entry(generation).or_default().chosen(
+                command,
+                *slot,
+                leases,
+                sent_ms,
+                self.clients.now_ms,
+            )?;
             if let Ok(Command { action: Action::Learner { node, address }, .. }) = Command::decode(command) {
                 let asked = self.changes.as_ref().map(|changes| changes.learned(node, address.is_some()));
                 asked.unwrap_or_else(|| ensure(false, rule::ONE_STEP, || format!("no client asked for {node}")))?;
@@ -319,6 +332,10 @@ impl Watch {
 }
 
 impl Subject for Watch {
+    fn set_time(&mut self, now_ms: u64) {
+        self.clients.now_ms = now_ms;
+    }
+
     fn strong(&self) -> Option<strong::Options> {
         Some(self.options)
     }
@@ -459,7 +476,7 @@ impl Subject for Watch {
 
     fn stepped(&mut self, who: Who, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
-        self.clients.ticked(who, strong.now_ticks());
+        self.expiries.entry(who.generation).or_default().stepped(who, strong, self.clients.now_ms)?;
         let memory = strong.log().memory();
         if let (Some(epoch), Some((slot, members))) = (strong.log().leads(), memory.entries.members(0, memory.length()))
         {
@@ -571,6 +588,7 @@ impl Subject for Watch {
     }
 
     fn ended(&mut self) -> Verdict {
+        self.ledgers.values().try_for_each(|ledger| ledger.replay.restore())?;
         self.clients.ended()
     }
 

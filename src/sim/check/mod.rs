@@ -209,6 +209,9 @@ impl Clone for Box<dyn Subject> {
 
 /// A protocol under test.
 pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
+    /// The true time has advanced.
+    fn set_time(&mut self, _now_ms: u64) {}
+
     /// The options for the nodes' election, log and services; `None` if they have none.
     fn strong(&self) -> Option<strong::Options> {
         None

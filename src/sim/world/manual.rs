@@ -329,7 +329,7 @@ impl World {
             let verdict = self.happen();
             self.keep(verdict);
         }
-        self.now = now;
+        self.set_time(now);
         (0..self.ids.len()).for_each(|at| self.tick_node(self.ids[at]));
     }
 

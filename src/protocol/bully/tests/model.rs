@@ -162,6 +162,7 @@ fn greeting(from: NodeId) -> HostMessage {
         hears: [8000, 8001, 8002].map(node).into(),
         asks: false,
         version: 2,
+        time: None,
     }))
 }
 

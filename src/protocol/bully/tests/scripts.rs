@@ -176,6 +176,7 @@ fn forged(world: &World, from: NodeId, to: NodeId, args: &mut ArgumentConsumer<'
             hears: world.ids().into_iter().collect(),
             asks: false,
             version: 2,
+            time: None,
         }),
         _ => return Err(format!("there is no message '{kind}'").into()),
     })

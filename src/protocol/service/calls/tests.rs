@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::*;
+use crate::protocol::faults::RESULT_EVICTED;
 use crate::protocol::faults::{
     COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, FaultKind, NO_SESSION, NOT_HOLDER, REUSED, SUPERSEDED,
     TOO_LARGE,
@@ -48,6 +49,9 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
         (Refusal::TxnTooLong { count: 9, most: 8 }, TOO_LARGE),
         (Refusal::OtherShare { name: NAME.into(), has: Share::Holders(2), wanted: Share::Holders(3) }, BAD_OPTION),
         (Refusal::NotTaken { name: NAME.into(), token: 5 }, NOT_HOLDER),
+        (Refusal::RequestUnknown { client: NAME.into(), sequence: 3 }, UNKNOWN),
+        (Refusal::ResultEvicted { at: at(3), succeeded: true }, RESULT_EVICTED),
+        (Refusal::NoHistory, FORGOTTEN),
     ];
     for (refusal, _) in &all {
         match refusal {
@@ -74,6 +78,9 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
             | Refusal::TxnTooLong { .. }
             | Refusal::OtherShare { .. }
             | Refusal::NotTaken { .. }
+            | Refusal::RequestUnknown { .. }
+            | Refusal::ResultEvicted { .. }
+            | Refusal::NoHistory
             | Refusal::NoRoom => {}
         }
     }
@@ -84,8 +91,12 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
 fn each_refusal_has_its_fault_and_keeps_its_words() {
     for (refusal, kind) in refusals() {
         assert_eq!(refusal.fault(), kind.fault(refusal.to_string()));
-        // A refused call had no effect. Only if a later call has overtaken it, the outcome is unknown.
-        assert_eq!(kind.definite, !matches!(refusal, Refusal::Superseded { .. }), "{refusal}");
+        // A refused call had no effect. But an earlier attempt of a repeated one may have had.
+        let is_retry = matches!(
+            refusal,
+            Refusal::Superseded { .. } | Refusal::RequestUnknown { .. } | Refusal::ResultEvicted { .. }
+        );
+        assert_eq!(kind.definite, !is_retry, "{refusal}");
         assert_eq!(AnyWrote::of(Reply::Refused(refusal.clone())), Err(refusal.fault()));
     }
 }
@@ -103,12 +114,12 @@ fn an_outcome_tells_the_answer_or_the_fault() {
     assert_eq!((refused.applied, refused.answer, refused.fault_code), (true, None, Some(NOT_FOUND.code)));
     assert!(refused.fault_string.is_some_and(|text| text.contains("no post 7")));
 
-    for (found, last) in [
-        (Outcome::Superseded { last: 9 }, Some(9)),
-        (Outcome::NotApplied { last: Some(3) }, Some(3)),
-        (Outcome::NotApplied { last: None }, None),
-    ] {
+    for (found, last) in [(Outcome::NotApplied { last: Some(3) }, Some(3)), (Outcome::NotApplied { last: None }, None)]
+    {
         let none = OutcomeAnswer { applied: false, answer: None, fault_code: None, fault_string: None, last };
         assert_eq!(OutcomeAnswer::from(found), none);
+    }
+    for found in [Outcome::Superseded { last: 9 }, Outcome::Evicted, Outcome::Untracked] {
+        assert_eq!(OutcomeAnswer::from(found).fault_code, Some(UNKNOWN.code));
     }
 }

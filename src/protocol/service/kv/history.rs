@@ -4,14 +4,8 @@
 //! change of that entry has the state before it, and so on until one is old enough. So a write only adds a row, and only
 //! a look at the past pays for the way there. Deleted keys have no present state; an index has their last change.
 //!
-//! A cluster keeps no history until a call needs it (an [`Action::KvHistory`](super::super::command::Action::KvHistory)):
-//! earlier versions of the program do not know it, and clusters that never look back need not pay for it. It then begins
-//! with the changes that were kept for watchers. If those were all that ever happened, nothing is missing.
-//!
-//! # Caveats
-//!
-//! Only the values that were replaced count towards the size. A large new one is shared with the present state, or was
-//! replaced later; of a short one, up to 512 bytes, the history has a copy.
+//! A cluster keeps history from its first command, until an administrator sets `history_bytes` to 0. If history starts
+//! later, because the cluster was upgraded or it is enabled again, it starts with the changes that were kept for watchers.
 
 use std::iter;
 use std::ops::Bound;
@@ -24,6 +18,7 @@ use xxhash_rust::xxh64::Xxh64;
 use super::entries::Row;
 use super::{KvChange, KvEntry, KvEvent};
 use crate::protocol::service::journal::{Event as _, Journal, Pager, Watched};
+use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::{Position, Refusal, Resource};
 use crate::protocol::service::table::{Rows, Table};
 use crate::protocol::types::Value;
@@ -47,7 +42,7 @@ const MAX_BYTES: u64 = 1 << 40;
 pub struct HistoryLimits {
     /// Milliseconds of the log's time.
     pub history_ms: u64,
-    /// Bytes of keys and replaced values, and 192 for each change.
+    /// Bytes of keys, new values and replaced values, and 192 for each change; 0 if history is disabled.
     pub history_bytes: u64,
 }
 
@@ -73,7 +68,8 @@ impl HistoryChange {
         let limits =
             [(Resource::HistoryMs, self.history_ms, MAX_MS), (Resource::HistoryBytes, self.history_bytes, MAX_BYTES)];
         for (what, wanted, most) in limits {
-            if let Some(wanted) = wanted.filter(|wanted| !(1..=most).contains(wanted)) {
+            if let Some(wanted) = wanted.filter(|wanted| *wanted > most || *wanted == 0 && what == Resource::HistoryMs)
+            {
                 return Err(Refusal::BadLimit { what, wanted, most });
             }
         }
@@ -148,9 +144,9 @@ struct Change {
 }
 
 impl Change {
-    fn bytes(&self) -> u64 {
+    fn bytes(&self, with_new_value: bool) -> u64 {
         let replaced = self.before.as_ref().map_or(0, |entry| entry.value.as_str().len());
-        (self.event.key.len() + replaced) as u64 + ROW
+        (if with_new_value { self.event.bytes() } else { self.event.key.len() } + replaced) as u64 + ROW
     }
 
     /// The entry that wrote or deleted what was there before; 0 for none that is known.
@@ -180,6 +176,9 @@ pub(in crate::protocol::service) struct History {
     /// The log's time of the present entry.
     #[serde(skip)]
     time_ms: u64,
+    /// Whether new values count towards the size, as they do from command version 6 on.
+    #[serde(skip)]
+    counts_new_values: bool,
 }
 
 impl History {
@@ -193,7 +192,10 @@ impl History {
     }
 
     /// Begins with what was kept for watchers, in the entry `at`.
-    pub(super) fn begin(&mut self, at: Position, journal: &Journal<KvEvent>) {
+    pub(super) fn begin(&mut self, at: Position, journal: &Journal<KvEvent>, change: &HistoryChange) {
+        if self.limits.history_bytes == 0 {
+            self.limits.history_bytes = change.history_bytes.unwrap_or(0);
+        }
         self.is_kept = true;
         self.dropped = journal.dropped();
         self.oldest = if self.dropped == 0 || mutant!(PastBeginsTooEarly) { self.dropped } else { at.counter };
@@ -208,14 +210,30 @@ impl History {
         }
     }
 
+    /// Drops all changes, and returns the counter after which there is none.
+    pub(super) fn end(&mut self) -> u64 {
+        let Self { limits, time_ms, counts_new_values, dropped, last, .. } = *self;
+        *self = Self { limits, time_ms, counts_new_values, ..Self::default() };
+        dropped.max(last.0)
+    }
+
+    /// Counts new values from now on: a snapshot stores them a second time.
+    pub(super) fn count_new_values(&mut self) {
+        self.counts_new_values = true;
+        self.bytes = self.changes.iter().map(|(_, change)| change.bytes(true)).sum();
+        self.shrink();
+    }
+
     /// Changes the limits, and forgets what was before a revision.
     pub(super) fn change(&mut self, change: &HistoryChange) {
         let HistoryLimits { history_ms, history_bytes } = &mut self.limits;
         *history_ms = change.history_ms.unwrap_or(*history_ms);
         *history_bytes = change.history_bytes.unwrap_or(*history_bytes);
         let through = change.compact.unwrap_or(0);
-        self.dropped = self.dropped.max(through);
-        self.oldest = self.oldest.max(through);
+        if self.is_kept {
+            self.dropped = self.dropped.max(through);
+            self.oldest = self.oldest.max(through);
+        }
         self.shrink();
     }
 
@@ -234,7 +252,7 @@ impl History {
             KvChange::Put(_) => 0,
         };
         let change = Change { event, epoch: at.epoch, time_ms: self.time_ms, before, deleted };
-        self.bytes += change.bytes();
+        self.bytes += change.bytes(self.counts_new_values);
         self.last = (at.counter, number);
         self.changes.insert(self.last, change);
         self.shrink();
@@ -246,11 +264,15 @@ impl History {
     }
 
     /// The time of the next entry has come: forgets some of what is too old.
-    pub(in crate::protocol::service) fn pass(&mut self, time_ms: u64) {
+    pub(in crate::protocol::service) fn pass(&mut self, time_ms: u64, limits: &Limits) {
         self.time_ms = time_ms;
+        // Unless an administrator has chosen a time, watchers get at least what the journal would keep for them.
+        let is_default = self.counts_new_values && self.limits.history_ms == HistoryLimits::default().history_ms;
+        let spared = if is_default { limits.events } else { 0 };
         for _ in 0..AT_ONCE {
             let is_old = self.changes.first().is_some_and(|((counter, _), change)| {
-                *counter <= self.dropped || change.time_ms.saturating_add(self.limits.history_ms) < time_ms
+                let is_aged = change.time_ms.saturating_add(self.limits.history_ms) < time_ms;
+                *counter <= self.dropped || is_aged && self.changes.len() > spared
             });
             if !is_old || !self.forget_first() {
                 return;
@@ -261,7 +283,7 @@ impl History {
     fn forget_first(&mut self) -> bool {
         let Some(first) = self.changes.first().map(|(place, _)| *place) else { return false };
         let Some((_, change)) = self.changes.remove(&first) else { return false };
-        self.bytes -= change.bytes();
+        self.bytes -= change.bytes(self.counts_new_values);
         if !mutant!(ForgetsUnsaid) {
             self.dropped = self.dropped.max(first.0);
             self.oldest = self.oldest.max(first.0);
@@ -272,18 +294,9 @@ impl History {
         true
     }
 
-    /// Checks that the state at a revision is known.
-    pub(super) fn check(&self, revision: u64, applied: u64) -> Result<(), Refusal> {
-        if revision > applied {
-            return Err(Refusal::NotYet { revision, newest: applied });
-        }
-        // Without a history only the present state is known.
-        let oldest = if self.is_kept { self.oldest } else { applied };
-        if revision < oldest && !mutant!(CompactedIsRead) {
-            Err(Refusal::Compacted { revision, oldest })
-        } else {
-            Ok(())
-        }
+    /// The oldest revision after which all changes are kept.
+    pub(super) const fn dropped(&self) -> u64 {
+        self.dropped
     }
 
     /// The last entry that wrote or deleted a key, if it is known.
@@ -373,7 +386,8 @@ impl History {
     }
 
     /// Rebuilds the index, which is not part of a snapshot.
-    pub(in crate::protocol::service) fn rebuild(&mut self) {
+    pub(in crate::protocol::service) fn rebuild(&mut self, counts_new_values: bool) {
+        self.counts_new_values = counts_new_values;
         self.deleted = OrdMap::new();
         if mutant!(DeletedNotRestored) {
             return;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::history::methods::{HistoryRow, KeyOptions, Revision, look_back, with_history};
+use super::history::methods::{HistoryRow, KeyOptions, Revision, look_back};
 use super::history::{HistoryChange, KvBefore, KvSeen};
 use super::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
 use super::lives::Life;
 use super::query::Range;
 use super::{KvChange, KvEntry, Page};
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, deadline, method, methods, typed};
+use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, method, methods, typed};
 use crate::protocol::rules::{Concerns as _, Object, Space, Use};
 use crate::protocol::service::Services;
 use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, watch};
@@ -133,7 +133,7 @@ impl Method for Get {
     fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Got>, Fault> {
         let Self { key, options } = self;
         if let Some(revision) = options.at {
-            return look_back(options.of_reads(), place, true, move |services, freshness| {
+            return look_back(options.of_reads(), place, move |services, freshness| {
                 let entry = services.kv_get_at(&key, revision.number(services)).map_err(|refusal| refusal.fault())?;
                 Ok(Got::of(entry.as_ref(), freshness))
             });
@@ -210,7 +210,7 @@ impl Method for List {
         let Self { prefix, options } = self;
         let KeyOptions { at, newest, count, .. } = options;
         if at.is_some() || newest == Some(true) || count == Some(true) {
-            return look_back(options.of_reads(), place, at.is_some(), move |services, freshness| {
+            return look_back(options.of_reads(), place, move |services, freshness| {
                 Ok(Listed { freshness, ..listed_at(services, &prefix, &options)? })
             });
         }
@@ -342,18 +342,18 @@ impl Method for Watch {
         let prefixes: Vec<String> = [prefix].into_iter().chain(options.also.into_iter().flatten()).collect();
         let (topic, with_previous) = (Topic::Keys(prefixes.clone()), options.prev == Some(true));
         // What was looked through without a find is not looked through again, unless the node was restarted meanwhile.
-        let reached = Arc::new(Mutex::new((0, since.counter)));
-        let watching = watch(place, topic, since, timeout_ms, move |strong, generation, last| {
+        let reached = Arc::new(Mutex::new(None));
+        watch(place, topic, since, timeout_ms, move |strong, generation, last| {
             let (services, mut reached) = (strong.services(), reached.lock());
-            if reached.0 != generation {
-                *reached = (generation, since.counter);
-            }
-            let watched = match services.kv_changes(&prefixes, reached.1, Limits::PAGE, with_previous) {
-                Ok(watched) => watched,
-                Err(refusal) => return Some(Err(refusal.fault())),
-            };
+            // Changes of other keys do not wake this call, and need not be kept for it.
+            let seen = reached.filter(|(of, _)| *of == generation).map(|(_, seen)| strong.unchanged_through(seen));
+            let watched =
+                match services.kv_changes(&prefixes, seen.unwrap_or(since.counter), Limits::PAGE, with_previous) {
+                    Ok(watched) => watched,
+                    Err(refusal) => return Some(Err(refusal.fault())),
+                };
             if watched.events.is_empty() && !last && watched.next >= services.applied().counter {
-                reached.1 = watched.next;
+                *reached = Some((generation, watched.next));
                 return None;
             }
             let position = since.next(strong, generation, watched.next);
@@ -362,9 +362,7 @@ impl Method for Watch {
                 EventRow::of(at, KvSeen { before, ..seen })
             };
             Some(Ok(Watched { events: watched.events.into_iter().map(of).collect(), next: watched.next, position }))
-        })?;
-        let deadline_ticks = deadline(None)?;
-        Ok(if with_previous { with_history(*place, deadline_ticks, true, |_| watching) } else { watching })
+        })
     }
 }
 
@@ -440,8 +438,8 @@ typed! { "struct" => LimitsChange; }
 method! {
     /// Changes the limits that kv.limits returns, on all nodes: those that the struct has of keys (1 to 1000000000), bytes (1
     /// to 1099511627776) and value_bytes (1 to 1048576). A limit may be below what is used: that loses nothing, and writes
-    /// that need more room are refused. Also history_ms (1 to 316224000000) and history_bytes (1 to 1099511627776): how long and
-    /// how much kv.history, kv.watch and the option at go back. Returns epoch and counter.
+    /// that need more room are refused. Also history_ms (1 to 316224000000) and history_bytes (0 to 1099511627776): how long and
+    /// how much kv.history, kv.watch and the option at go back; 0 bytes disable history. Returns epoch and counter.
     admin "kv.set_limits" as SetLimits(limits: LimitsChange; options: WriteOptions) -> Wrote
 }
 

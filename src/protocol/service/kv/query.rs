@@ -70,7 +70,10 @@ impl Kv {
         revision: u64,
         limit: usize,
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
-        let last = match after.map(|after| (after, self.history.at(after, self.entries.get(after), revision))) {
+        // A caller may only be allowed to see the prefix, so a key outside it counts as absent.
+        let stored =
+            |key| self.history.at(key, self.entries.get(key), revision).filter(|_| key.starts_with(range.prefix));
+        let last = match after.map(|after| (after, stored(after))) {
             Some((key, Some(entry))) => Some(order(&(key.into(), entry))),
             Some((key, None)) => return Err(Refusal::NoKey { key: key.into() }),
             None => None,
@@ -118,10 +121,42 @@ impl Services {
         self.state.kv.history.is_kept()
     }
 
-    /// How much history there is; `None` if it has not begun.
+    /// How much history there is; `None` if none is kept.
     #[must_use]
     pub fn kv_history_usage(&self) -> Option<HistoryUsage> {
         self.keeps_history().then(|| self.state.kv.history.usage())
+    }
+
+    /// Checks that the state at a revision is known.
+    fn check_revision(&self, revision: u64) -> Result<(), Refusal> {
+        let (kv, newest) = (&self.state.kv, self.state.applied.counter);
+        let oldest = self.skipped(revision).unwrap_or(0).max(kv.history.usage().oldest);
+        if revision > newest {
+            Err(Refusal::NotYet { revision, newest })
+        } else if !kv.history.is_kept() && revision < kv.journal.last() {
+            Err(Refusal::NoHistory)
+        } else if revision < oldest && !mutant!(CompactedIsRead) {
+            Err(Refusal::Compacted { revision, oldest })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Checks that changes up to a revision are kept, or up to the present; returns the revision after which all are.
+    pub(super) fn check_changes(&self, through: Option<u64>) -> Result<u64, Refusal> {
+        let kv = &self.state.kv;
+        if !kv.history.is_kept() && kv.journal.last() > 0 {
+            return Err(Refusal::NoHistory);
+        }
+        let dropped = kv.history.dropped();
+        match through {
+            Some(revision) if dropped > 0 && revision <= dropped => {
+                Err(Refusal::Compacted { revision, oldest: dropped + 1 })
+            }
+            Some(revision) => self.check_revision(revision.max(kv.history.usage().oldest)),
+            None => Ok(()),
+        }?;
+        Ok(kv.history.usage().oldest)
     }
 
     /// The state of a key at a revision.
@@ -130,7 +165,7 @@ impl Services {
     /// It is not kept any more, or is still to come.
     pub fn kv_get_at(&self, key: &str, revision: u64) -> Result<Option<KvEntry>, Refusal> {
         let kv = &self.state.kv;
-        kv.history.check(revision, self.state.applied.counter)?;
+        self.check_revision(revision)?;
         Ok(kv.history.at(key, kv.entries.get(key), revision).map(Stored::entry))
     }
 
@@ -142,7 +177,7 @@ impl Services {
         revision: u64,
         limit: usize,
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
-        self.state.kv.history.check(revision, self.state.applied.counter)?;
+        self.check_revision(revision)?;
         Ok(page(self.state.kv.rows_at(range, after, revision).map(owned), bytes, limit))
     }
 
@@ -172,13 +207,13 @@ impl Services {
         revision: u64,
         limit: usize,
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
-        self.state.kv.history.check(revision, self.state.applied.counter)?;
+        self.check_revision(revision)?;
         self.state.kv.newest(range, after, revision, limit)
     }
 
     /// How many keys a range had at a revision behind the key `after`.
     pub(super) fn kv_count(&self, range: &Range<'_>, after: Option<&str>, revision: u64) -> Result<u64, Refusal> {
-        self.state.kv.history.check(revision, self.state.applied.counter)?;
+        self.check_revision(revision)?;
         Ok(self.state.kv.rows_at(range, after, revision).count() as u64)
     }
 
@@ -198,11 +233,10 @@ impl Services {
         Page { entries: pager.until(0).events, more: false }
     }
 
-    /// The changes after the entry `since` of keys that begin like one of these. If the cluster keeps no history, the events do
-    /// not tell what was there before.
+    /// The changes after the entry `since` of keys that begin like one of these.
     ///
     /// # Errors
-    /// Some of these changes are no longer kept.
+    /// Some of these changes are no longer kept, or the values that they replaced are wanted and not kept.
     pub fn kv_changes(
         &self,
         prefixes: &[String],
@@ -217,6 +251,9 @@ impl Services {
             return kv.history.since(since, limit, applied, with_values, wanted);
         }
         let Watched { events, next } = kv.journal.since(since, limit, applied, |event| wanted(&event.key))?;
+        if with_values && !events.is_empty() {
+            return Err(Refusal::NoHistory);
+        }
         let events = events.into_iter().map(|(at, event)| (at, KvSeen { event, before: None })).collect();
         Ok(Watched { events, next })
     }

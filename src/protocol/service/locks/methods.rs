@@ -185,8 +185,9 @@ impl Method for Renew {
             done.readable().map_err(|failure| failed(&place, &failure, "nothing was written"))?;
             let services = log_of(host)?.services();
             let request = request.as_deref().map(request_key).transpose()?;
-            let is_retry =
-                request.is_some_and(|request| !matches!(services.outcome(&request), Outcome::NotApplied { .. }));
+            let is_retry = request.is_some_and(|request| {
+                !matches!(services.outcome(&request), Outcome::NotApplied { .. } | Outcome::Untracked)
+            });
             match services.lock(&name).iter().filter(|grant| *grant.owner == *owner).count() {
                 grants @ 2.. if !is_retry => Err(BAD_OPTION.fault(format!(
                     "'{owner}' has {grants} grants of lock '{name}'; nothing was changed; pass the token of the one to renew"

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::faults::{
-    BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, NO_SESSION, NOT_FOUND, NOT_HOLDER, REUSED,
-    SUPERSEDED, TOO_LARGE,
+    BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, NO_SESSION, NOT_FOUND, NOT_HOLDER, RESULT_EVICTED,
+    REUSED, SUPERSEDED, TOO_LARGE, UNKNOWN,
 };
 use crate::protocol::service::locks::Share;
+use crate::protocol::service::reply::Position;
 use crate::protocol::service::request::in_words;
 use crate::xmlrpc::Fault;
 
-/// Why a command was refused. All refusals are definite: nothing has changed.
+/// Why a command was refused. Nothing has changed, but an earlier attempt of the same request may have been applied.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The entry is no valid command. No client can cause this.
@@ -234,6 +235,35 @@ pub enum Refusal {
         /// The token.
         token: u64,
     },
+    /// The client's record was evicted, so this may be a retry.
+    #[error(
+        "outcome unknown: request {client}/{sequence} is older than what the cluster remembers; it was not applied now, \
+         but may have been before; read the data to find out, and continue with a higher number"
+    )]
+    RequestUnknown {
+        /// The client.
+        client: Arc<str>,
+        /// The number of the call.
+        sequence: u64,
+    },
+    /// The request is a retry of a transaction whose result was evicted.
+    #[error(
+        "the transaction was applied at counter {}, and its comparisons {}; its result is no longer cached; read the \
+         keys again",
+        .at.counter, if *.succeeded { "held" } else { "did not hold" }
+    )]
+    ResultEvicted {
+        /// The entry that applied it.
+        at: Position,
+        /// Whether all its comparisons held.
+        succeeded: bool,
+    },
+    /// The call needs the history of keys. Only reads get this.
+    #[error(
+        "this cluster keeps no history; nothing was read; finish its upgrade, or have an administrator enable it: \
+         kv.set_limits({{history_bytes: ...}})"
+    )]
+    NoHistory,
 }
 
 /// The object of a limit, as refusals name it.
@@ -341,7 +371,9 @@ impl Refusal {
             | Self::NoKey { .. } => BAD_OPTION,
             Self::Full { .. } => FULL,
             Self::NoRoom => DISK_FULL,
-            Self::Forgotten { .. } | Self::Compacted { .. } => FORGOTTEN,
+            Self::Forgotten { .. } | Self::Compacted { .. } | Self::NoHistory => FORGOTTEN,
+            Self::RequestUnknown { .. } => UNKNOWN,
+            Self::ResultEvicted { .. } => RESULT_EVICTED,
             Self::NoSession { .. } => NO_SESSION,
         };
         kind.fault(in_words(self))

@@ -191,6 +191,8 @@ impl World {
                     Outcome::Superseded { last } => format!("superseded by {last}"),
                     Outcome::NotApplied { last: Some(last) } => format!("not applied; {last} was"),
                     Outcome::NotApplied { last: None } => "not applied".to_owned(),
+                    Outcome::AppliedEarlier { last } => format!("applied before {last}"),
+                    Outcome::Evicted | Outcome::Untracked => "unknown".to_owned(),
                 };
                 writeln!(self.text, "{told}")?;
             }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::rule;
 use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Command, Lease};
+use crate::protocol::service::command::{Action, Command, Lease, V6};
 use crate::protocol::service::kv::lives::Life;
 use crate::protocol::service::reply::Reply;
 use crate::protocol::service::txn::{Operation, Txn};
@@ -23,8 +23,8 @@ pub(super) struct Bound {
 impl Bound {
     /// The command in this slot was applied.
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
-        let time_ms = services.time_ms();
-        self.keys.retain(|_, life| !matches!(life, Life::Until(ends_ms) if *ends_ms <= time_ms));
+        let (time_ms, grace_ms) = (services.time_ms(), u64::from(services.version() >= V6));
+        self.keys.retain(|_, life| !matches!(life, Life::Until(ends_ms) if *ends_ms + grace_ms <= time_ms));
         // The answer to a repeated request names an earlier entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         match command.action {

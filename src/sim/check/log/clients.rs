@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
-use self::sessions::{Bound, Clocks, Session};
+use self::sessions::{Bound, Session};
 use super::transactions::Transfer;
 use super::watchers::Watchers;
 use super::wish::{QUEUE, Wish, key_name, value_text};
@@ -21,7 +21,7 @@ use crate::protocol::service::reply::{Refusal, Reply, Standing};
 use crate::protocol::service::sessions::SessionIds;
 use crate::protocol::strong::Failure;
 use crate::protocol::types::{NodeId, RequestId};
-use crate::sim::check::{Call, Verdict, Who, ensure, is_linearizable};
+use crate::sim::check::{Broken, Call, Verdict, Who, ensure, is_linearizable};
 use crate::sim::report::Tally;
 
 pub(super) mod manual;
@@ -52,8 +52,8 @@ pub(super) struct Clients {
     shares: bool,
     /// The percentage of calls about sessions and what does not stay.
     about_sessions: u64,
-    /// The nodes' clocks.
-    clocks: Clocks,
+    /// The true time.
+    pub(super) now_ms: u64,
     /// Whether clients make transactions. Then the history of all keys is checked at once, which takes longer.
     transacts: bool,
     ticks: u64,
@@ -74,6 +74,8 @@ pub(super) struct Clients {
 #[derive(Debug, Clone, Default)]
 struct Asked {
     keyed: bool,
+    /// The true time of the first attempt.
+    sent_ms: Option<u64>,
     chosen: u64,
     /// The client was told that the command was not and will not be applied.
     refused: bool,
@@ -111,8 +113,8 @@ struct Open {
     floor: u64,
     /// The result of a read.
     found: Option<Answer>,
-    /// The nodes' clocks when it began.
-    clocks: Clocks,
+    /// The true time when it began.
+    begun_ms: u64,
 }
 
 impl Clients {
@@ -133,7 +135,7 @@ impl Clients {
             about_locks: [0, 20, 40][rng.random_range(0..3)],
             about_reads: rng.random_range(10..=60),
             about_sessions: [0, 0, 30][rng.random_range(0..3)],
-            clocks: Clocks::new(),
+            now_ms: 0,
             ticks: 0,
             next_request: 0,
             next_value: 0,
@@ -277,7 +279,7 @@ impl Clients {
             again: false,
             floor: self.acknowledged.values().next_back().copied().unwrap_or(0),
             found: None,
-            clocks: self.clocks.clone(),
+            begun_ms: self.now_ms,
         };
         let call = open.call(deadline_ticks);
         match open.command {
@@ -331,6 +333,7 @@ impl Clients {
         if let Call::Ask { request, ask: Ask::Command { command, keyed }, .. } = call {
             let asked = self.asked.entry((who.generation, timeless(command))).or_default();
             asked.keyed = *keyed;
+            asked.sent_ms.get_or_insert(self.now_ms);
             if let Some(at) = self.waiting(*request)
                 && let Some(open) = &mut self.clients[at].open
             {
@@ -431,24 +434,30 @@ impl Clients {
         }
     }
 
-    /// A command is chosen.
-    pub(super) fn chosen(&mut self, generation: u64, command: &[u8]) -> Verdict {
+    /// A command is chosen. Returns when its client first sent it; 0 if it is the leader's own.
+    pub(super) fn chosen(&mut self, generation: u64, command: &[u8]) -> Result<u64, Broken> {
         let asked = self.asked.get_mut(&(generation, timeless(command)));
         let what = || format!("{:?} in generation {generation}", Command::decode(command));
         let Some(asked) = asked else {
-            return match Command::decode(command) {
+            match Command::decode(command) {
                 // The leader's own. Those about learners are checked where administrators ask for them.
-                Ok(Command { action: Action::Expire | Action::Learner { .. }, .. }) => Ok(()),
+                Ok(Command {
+                    action:
+                        Action::Expire | Action::Learner { .. } | Action::SessionsIdle | Action::SessionsRenewed { .. },
+                    ..
+                }) => Ok(()),
                 Ok(Command { action: Action::SessionExpire { id }, author, .. }) => {
                     self.tally.sessions_expired += 1;
                     self.expired(generation, author, id)
                 }
                 _ => ensure(false, rule::PROPOSED, what),
-            };
+            }?;
+            return Ok(0);
         };
         asked.chosen += 1;
         ensure(asked.keyed || asked.chosen == 1, rule::PROPOSED, what)?;
-        ensure(!asked.refused, rule::ANSWER, || format!("its client was told that it did not happen: {}", what()))
+        ensure(!asked.refused, rule::ANSWER, || format!("its client was told that it did not happen: {}", what()))?;
+        Ok(asked.sent_ms.unwrap_or(0))
     }
 
     // The outcomes of calls.

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::bound::Bound;
+use super::expiry::Leases;
 use super::grants::Grants;
 use super::rule;
+use super::shadows::Shadows;
 use crate::protocol::log::entries::{Command as LogCommand, Entry};
 use crate::protocol::log::memory::Snapshot;
 use crate::protocol::service::Services;
@@ -27,8 +29,9 @@ pub(super) struct Replay {
     replies: BTreeMap<u64, Reply>,
     pub(super) grants: Grants,
     bound: Bound,
-    /// The commands chosen since the last query.
-    news: Vec<Arc<[u8]>>,
+    shadows: Shadows,
+    /// The commands chosen since the last query, each with its slot and the leases after it.
+    news: Vec<(u64, Arc<[u8]>, Leases)>,
     /// The entries that made a node a learner, or ended that: the node, and which of the two.
     pub(super) learned: BTreeMap<u64, (NodeId, bool)>,
     pub(super) fenced: u64,
@@ -58,7 +61,7 @@ impl Replay {
         self.services.learners().addresses().keys().copied()
     }
 
-    pub(super) fn take_news(&mut self) -> Vec<Arc<[u8]>> {
+    pub(super) fn take_news(&mut self) -> Vec<(u64, Arc<[u8]>, Leases)> {
         std::mem::take(&mut self.news)
     }
 
@@ -73,7 +76,7 @@ impl Replay {
         self.hashes.push(self.services.state_hash());
         let Ok(command) = Command::decode(bytes) else { return Ok(()) };
         if let LogCommand::Service(bytes) = &entry.command {
-            self.news.push(Arc::clone(bytes));
+            self.news.push((slot, Arc::clone(bytes), Leases::of(&self.services)));
         }
         if let Action::Learner { node, address } = command.action {
             self.learned.insert(slot, (node, address.is_some()));
@@ -83,7 +86,9 @@ impl Replay {
         let applied = |request: RequestKey<'_>| {
             self.requests.get(request.client).is_some_and(|(last, _)| *last >= request.sequence)
         };
-        if !command.request.is_some_and(applied) {
+        let is_retry = command.request.is_some_and(applied);
+        self.shadows.applied(bytes, is_retry, &reply, &self.services)?;
+        if !is_retry {
             self.fence(&command.action, &reply)?;
         }
         match command.request {
@@ -128,6 +133,11 @@ impl Replay {
         let refused = matches!(reply, Reply::Refused(Refusal::TokenOld { .. }));
         self.fenced += u64::from(refused);
         ensure(holds != refused, rule::FENCED, || format!("{fence:?} gets {reply:?}, with {:?}", self.grants))
+    }
+
+    /// Restores an early backup, and compares it with the present state.
+    pub(super) fn restore(&self) -> Verdict {
+        self.shadows.restore(&self.services)
     }
 
     pub(super) fn check_snapshot(&self, node: NodeId, snapshot: &Snapshot) -> Verdict {

@@ -31,6 +31,10 @@ rules! {
     EXPIRY = "a grant ends by a release, or by the log's own time";
     BOUND = "what lives by a session or for a time is there exactly as long";
     TIMELY = "a session lives for its whole time after a call that names it";
+    EARLY = "no lock, delivery or key expires before its TTL has passed in true time";
+    LATE = "what is due expires, however often the leader changes";
+    EVICTED = "no answer depends on what was evicted, and no request is applied again for that";
+    RESTORED = "a restored cluster hands out no number that the old one did";
     FENCED = "a write with a token is done exactly while its grant holds";
     STALE = "a linearizable read shows all that was acknowledged before it began";
     TOO_OLD = "a read with a bound shows all that was acknowledged before the time that it allows";

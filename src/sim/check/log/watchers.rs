@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::history::{Answer, Change, Event, Op, Row};
 use crate::protocol::service::Services;
+use crate::protocol::service::command::V6;
 use crate::protocol::service::kv::history::KvSeen;
 use crate::protocol::service::kv::query::Range;
 use crate::protocol::service::kv::{KvChange, KvEntry, KvEvent};
@@ -28,6 +29,10 @@ pub(super) struct Watchers {
 impl Watchers {
     /// The next of them asks a node.
     pub(super) fn look(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>, tally: &mut Tally) {
+        // Before that there is no history.
+        if services.version() < V6 {
+            return;
+        }
         self.turn += 1;
         let process = FIRST + self.turn % (WATCHED.len() as u64 + 1);
         let (op, answer) = match (process - FIRST) as usize {

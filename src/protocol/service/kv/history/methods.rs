@@ -11,7 +11,7 @@ use crate::protocol::ask::Done;
 use crate::protocol::host::Host;
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, deadline, method, methods};
 use crate::protocol::service::Services;
-use crate::protocol::service::calls::{Consistency, Freshness, ReadOptions, WriteOptions, command, failed, log_of};
+use crate::protocol::service::calls::{Consistency, Freshness, ReadOptions, WriteOptions, failed, log_of};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::kv::limits::KvLimitsChange;
 use crate::protocol::service::kv::methods::EventRow;
@@ -153,10 +153,10 @@ impl<'de> Deserialize<'de> for Revision {
 }
 
 method! {
-    /// The changes of a key that are kept, the newest first. Returns changes (an array of structs as in kv.watch), more
-    /// (boolean) and oldest (the first revision that is kept). Options: at (int: only changes up to this revision; to go on,
-    /// one less than the last counter), limit (int, default and at most 1000). A cluster keeps changes for an hour and up to 32
-    /// MiB, unless kv.set_limits sets history_ms and history_bytes. It begins with the first call that asks for the past.
+    /// The changes of a key after the revision oldest, the newest first. Returns changes (an array of structs as in
+    /// kv.watch), more (boolean) and oldest. Options: at (int: only changes up to this revision; to continue, one less than
+    /// the last counter), limit (int, default and at most 1000). Fault 123 if at is older than what is kept, or if history is
+    /// disabled. By default a cluster keeps up to 32 MiB of changes, for an hour but at least the last 4096: see kv.set_limits.
     reads(Kv key) "kv.history" as Look(key: String; options: KeyOptions) -> KeyHistory
 }
 
@@ -174,11 +174,12 @@ impl Method for Look {
 
     fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<KeyHistory>, Fault> {
         let Self { key, options } = self;
-        look_back(options.of_reads(), place, true, move |services, _| {
+        look_back(options.of_reads(), place, move |services, _| {
+            let asked = options.at.filter(|at| *at != Revision::Now).map(|at| at.number(services));
+            let oldest = services.check_changes(asked).map_err(|refusal| refusal.fault())?;
             let through = options.at.unwrap_or(Revision::Now).number(services);
             let page = services.kv_history(&key, through, options.most());
             let row = |(at, seen): (Position, KvSeen)| EventRow::of(at, KvSeen { before: None, ..seen });
-            let oldest = services.kv_history_usage().map_or(through, |usage| usage.oldest);
             Ok(KeyHistory { changes: page.entries.into_iter().map(row).collect(), more: page.more, oldest })
         })
     }
@@ -216,11 +217,10 @@ impl From<HistoryUsage> for HistoryRow {
 }
 
 /// Looks at a copy of the state, in the thread that waits for the answer: to go through the past, or through all keys, may
-/// take long. Only what is about the past needs a history.
+/// take long.
 pub(in crate::protocol::service) fn look_back<A: Send + 'static>(
     options: ReadOptions,
     place: &Place,
-    is_past: bool,
     look: impl FnOnce(&Services, Freshness) -> Result<A, Fault> + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
     let (ask, deadline_ticks, place) = (options.ask()?, deadline(options.deadline_ms)?, *place);
@@ -231,43 +231,18 @@ pub(in crate::protocol::service) fn look_back<A: Send + 'static>(
         }
         Err(fault) => Plan::Answer(Err(fault)),
     };
-    let next = move |host: Option<&Host>| {
-        let Some(ask) = ask else { return study(host) };
+    let (mut study, mut ask) = (Some(study), ask);
+    let start = move |host: &Host, _: bool| {
+        let study = study.take()?;
+        let Some(ask) = ask.take() else { return Some(study(Some(host))) };
         let then = move |host: Option<&Host>, done: Done| match done.readable() {
             Ok(()) => study(host),
             Err(failure) => Plan::Answer(Err(failed(&place, &failure, "nothing was read"))),
         };
-        Plan::Ask { ask, deadline_ticks, then: Box::new(then) }
-    };
-    // Beside nothing: a plan that begins by asking the protocols would be answered by the thread that runs them.
-    let nothing = Plan::Answer(Ok(()));
-    Ok(Plan::Beside(Box::new(nothing), Box::new(with_history(place, deadline_ticks, is_past, next))))
-}
-
-/// Goes on when the cluster keeps a history; if it does not and one is needed, has it begin.
-pub(in crate::protocol::service) fn with_history<A: 'static>(
-    place: Place,
-    deadline_ticks: u64,
-    is_needed: bool,
-    next: impl FnOnce(Option<&Host>) -> Plan<A> + Send + 'static,
-) -> Plan<A> {
-    let mut next = Some(next);
-    let look = move |host: &Host, _: bool| {
-        let next = next.take()?;
-        if !is_needed || host.strong().is_none_or(|strong| strong.services().keeps_history()) {
-            return Some(next(Some(host)));
-        }
-        let action = Action::KvHistory { limits: KvLimitsChange::default(), history: HistoryChange::default() };
-        let ask = match command(&place, None, action) {
-            Ok(ask) => ask,
-            Err(fault) => return Some(Plan::Answer(Err(fault))),
-        };
-        let then = move |host: Option<&Host>, done: Done| match done.applied() {
-            Ok(_) => next(host),
-            Err(failure) => Plan::Answer(Err(failed(&place, &failure, "nothing was read"))),
-        };
         Some(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
     };
-    // No change is waited for: it looks once.
-    Plan::Watch { topic: Topic::Registry, ticks: 0, look: Box::new(look), if_gone: None }
+    // It waits for no change, and looks once.
+    let start = Plan::Watch { topic: Topic::Registry, ticks: 0, look: Box::new(start), if_gone: None };
+    // Beside nothing: a plan that begins by asking the protocols would be answered by the thread that runs them.
+    Ok(Plan::Beside(Box::new(Plan::Answer(Ok(()))), Box::new(start)))
 }

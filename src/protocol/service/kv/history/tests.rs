@@ -157,7 +157,7 @@ fn what_is_forgotten_is_refused() {
     for value in ["1", "2", "3", "4"] {
         node.run(write("a", Some(value)));
     }
-    assert_eq!(node.services.kv_get_at("a", 2), Err(Refusal::Compacted { revision: 2, oldest: 4 }), "it has not begun");
+    assert_eq!(node.services.kv_get_at("a", 2), Err(Refusal::NoHistory));
     keep(&mut node, HistoryChange { compact: Some(2), ..HistoryChange::default() });
     assert_eq!(node.services.kv_get_at("a", 1), Err(Refusal::Compacted { revision: 1, oldest: 2 }));
     assert_eq!(node.services.kv_get_at("a", 2).unwrap().unwrap().value.as_str(), "2");

@@ -1,9 +1,7 @@
 //! What clients do with sessions, and when these may end.
 //!
-//! A session lives at least for its time to live from the start of the last call that named it and was answered. The time
-//! is that of the leader that ends it, because clocks may jump and stand still.
-
-use std::collections::BTreeMap;
+//! A session lives at least for its time to live from the start of the last call that named it and was answered, in true
+//! time.
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
@@ -15,11 +13,7 @@ use super::Clients;
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Lease, SessionKey};
 use crate::protocol::service::reply::{Refusal, Reply};
-use crate::protocol::types::NodeId;
 use crate::sim::check::{Verdict, Who, ensure};
-
-/// The life and the generation of each node, and the ticks that it has counted in them.
-pub(super) type Clocks = BTreeMap<NodeId, ((u64, u64), u64)>;
 
 /// A client's session.
 #[derive(Debug, Clone)]
@@ -27,8 +21,8 @@ pub(super) struct Session {
     generation: u64,
     id: u64,
     ttl_ms: u64,
-    /// The clocks when the last call that named it began.
-    since: Clocks,
+    /// When the last call that named it began.
+    since: u64,
 }
 
 /// A call about a session, or about a key that lives only for a time.
@@ -96,11 +90,6 @@ impl Bound {
 }
 
 impl Clients {
-    /// A node has counted so many ticks since it was started or reset.
-    pub(in super::super) fn ticked(&mut self, who: Who, ticks: u64) {
-        self.clocks.insert(who.node, ((who.life, who.generation), ticks));
-    }
-
     /// A node that may answer a renewal has this state.
     pub(super) fn renewed(&mut self, at: usize, who: Who, services: &Services) {
         let client = &mut self.clients[at];
@@ -110,7 +99,7 @@ impl Clients {
         if !is_open {
             client.session = None;
         } else if (session.id, session.generation) == (id, who.generation) {
-            session.since = open.clocks.clone();
+            session.since = open.begun_ms;
         }
     }
 
@@ -118,7 +107,7 @@ impl Clients {
     pub(super) fn bound(&mut self, at: usize, who: Who, reply: &Reply) {
         let client = &mut self.clients[at];
         let Some(open) = &client.open else { return };
-        let (generation, since) = (who.generation, open.clocks.clone());
+        let (generation, since) = (who.generation, open.begun_ms);
         match (&open.wish, reply) {
             (Wish::Bound(Bound::Open { ttl_ms }), Reply::Opened { at }) => {
                 self.tally.sessions += 1;
@@ -129,7 +118,7 @@ impl Clients {
             }
             (Wish::Bound(Bound::Put { .. }), Reply::Put { .. } | Reply::Txn { .. })
             | (Wish::Bound(Bound::Acquire { .. }), Reply::Lock { .. }) => {
-                client.session.iter_mut().for_each(|session| session.since = since.clone());
+                client.session.iter_mut().for_each(|session| session.since = since);
             }
             _ => {}
         }
@@ -141,17 +130,9 @@ impl Clients {
         let Some(session) = self.clients.iter().filter_map(|client| client.session.as_ref()).find(of) else {
             return Ok(());
         };
-        let Some(author) = NodeId::new(author) else { return Ok(()) };
-        // A node that was restarted since has another clock.
-        let (Some(&(life, now)), Some(&(before, then))) = (self.clocks.get(&author), session.since.get(&author)) else {
-            return Ok(());
-        };
-        ensure(life != before || (now - then) * 10 >= session.ttl_ms, rule::TIMELY, || {
-            format!(
-                "{author} ends session {id} {} ticks after a call, and it lives for {} ms",
-                now - then,
-                session.ttl_ms
-            )
+        let lived_ms = self.now_ms - session.since;
+        ensure(lived_ms >= session.ttl_ms, rule::TIMELY, || {
+            format!("{author} ends session {id} {lived_ms} ms after a call, and its TTL is {} ms", session.ttl_ms)
         })
     }
 }

@@ -1,0 +1,55 @@
+//! Turns the state in a backup into the first state of a new cluster.
+//!
+//! The old cluster went on after the backup, and its clients may still hold what it handed out: tokens, session IDs,
+//! revisions, versions and the IDs of posts and items. None of these may mean anything in the new cluster. So all its
+//! counters skip to a number that the old cluster cannot have reached. That number grows with the age of the backup, so
+//! it also exceeds whatever an earlier restore of the same backup has handed out.
+
+use serde::{Deserialize, Serialize};
+
+use super::Services;
+use super::command::VERSION;
+use super::learners::Learners;
+use super::locks::Now;
+
+/// More numbers than a cluster hands out per millisecond, on average.
+const PER_MS: u64 = 250;
+/// What is skipped at least. It covers a clock that is an hour behind the one that dated the backup.
+const LEAST: u64 = 1_000_000_000;
+/// Session IDs must fit into 48 bits. At [`PER_MS`] this is reached after 33 years.
+const HIGHEST: u64 = (1 << 48) - (1 << 44);
+
+/// The counters that a restore has skipped: those strictly between these two.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Gap {
+    pub(super) after: u64,
+    pub(super) before: u64,
+}
+
+impl Services {
+    /// Ends all grants and waits, forgets the learners and skips the counters, for a backup of this age.
+    pub(crate) fn start_new_cluster(&mut self, age_ms: u64) {
+        self.raise(VERSION);
+        self.state.later.learners = Learners::default();
+        self.state.later.sessions.clear_marks();
+        let mut settled = Vec::new();
+        self.state.locks.expire(Now { time_ms: u64::MAX, ..self.now() }, u64::MAX, &mut settled);
+        self.settle(&mut settled, &mut Vec::new());
+        if mutant!(RestoreReusesNumbers) {
+            return;
+        }
+        let state = &mut *self.state;
+        let after = state.applied.counter;
+        // A post takes an entry, or is one of several in a transaction.
+        let highest = after.max(state.kv.highest_version()).max(state.locks.last_token).max(state.board.last_id);
+        let skipped = age_ms.saturating_mul(PER_MS).min(HIGHEST.saturating_sub(highest + LEAST));
+        let before = highest + LEAST + skipped;
+        (state.applied.counter, state.locks.last_token, state.board.last_id) = (before, before, before);
+        state.kv.gaps.push(Gap { after, before });
+    }
+
+    /// The first counter after a gap that contains this one, if a restore has skipped it.
+    pub(crate) fn skipped(&self, counter: u64) -> Option<u64> {
+        self.state.kv.gaps.iter().find(|gap| gap.after < counter && counter < gap.before).map(|gap| gap.before)
+    }
+}

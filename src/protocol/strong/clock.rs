@@ -1,0 +1,134 @@
+//! Log time: the clock by which locks, keys, deliveries and sessions expire.
+//!
+//! The leader writes its log time into every entry. Nothing expires early as long as this rule holds: *between any two
+//! entries, log time advances no more than real time did*. A leader's log time runs with its monotonic clock, so the rule
+//! only restricts where a new leader starts: not ahead of any leader whose entries are in its log.
+//!
+//! Every node therefore tracks a lower bound on the log time of the newest epoch that has a committed command. It learns
+//! this bound from entries and from heartbeats, and advances it by its own clock. A new leader starts from that bound.
+//! Time without a leader counts, and a change of leader loses only the delay of a message.
+//!
+//! If all nodes restart, log time resumes at the last entry. [`CHECKPOINT_MS`] limits what that loses.
+
+use super::{Ballot, Command, NodeId, Strong, TICK_MS};
+use crate::protocol::bully::LogTime;
+use crate::protocol::service::command::proposed_time;
+
+/// While something can expire, the leader writes its time into the log at least this often.
+pub(super) const CHECKPOINT_MS: u64 = 60_000;
+
+/// A node's knowledge of log time.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Clock {
+    /// The first reading of the monotonic clock. Without any, as in scripted tests, ticks stand in for it.
+    origin_ms: Option<u64>,
+    /// Local time since this state was created.
+    now_ms: u64,
+    /// The lower bound for the newest epoch that is known to have a committed command.
+    known: Option<Anchor>,
+    /// The log time of the last epoch that this node led.
+    own: Option<Anchor>,
+}
+
+/// An epoch's log time was at least `time_ms` at the local time `local_ms`.
+#[derive(Debug, Clone, Copy)]
+struct Anchor {
+    epoch: Ballot,
+    time_ms: u64,
+    local_ms: u64,
+    /// Whether it comes from a snapshot. Its epoch may then be too high, so it must not replace another node's bound.
+    is_private: bool,
+}
+
+impl Anchor {
+    const fn at(self, now_ms: u64) -> u64 {
+        self.time_ms.saturating_add(now_ms.saturating_sub(self.local_ms))
+    }
+}
+
+impl Clock {
+    pub(super) fn set(&mut self, clock_ms: u64) {
+        if mutant!(TimeByTicks) {
+            return;
+        }
+        self.now_ms = clock_ms.saturating_sub(*self.origin_ms.get_or_insert(clock_ms));
+    }
+
+    pub(super) fn tick(&mut self) {
+        if self.origin_ms.is_none() || mutant!(TimeByTicks) {
+            self.now_ms += TICK_MS;
+        }
+    }
+
+    /// Takes a time that another node has read earlier.
+    pub(super) fn observe(&mut self, LogTime { epoch, time_ms }: LogTime) {
+        // The local clock is rounded down, so the message may have come up to a millisecond later than it says.
+        self.merge(Anchor { epoch, time_ms, local_ms: self.now_ms + 1, is_private: false });
+    }
+
+    /// An entry of this epoch is committed; `command` is empty if it has no time.
+    pub(super) fn committed(&mut self, epoch: Ballot, command: &[u8]) {
+        match (self.own.filter(|own| own.epoch == epoch), proposed_time(command)) {
+            (_, None) => {}
+            (Some(own), _) => self.merge(own),
+            (None, Some(time_ms)) => self.observe(LogTime { epoch, time_ms }),
+        }
+    }
+
+    /// A newer epoch replaces the bound even if its time is behind: what it granted is measured by that time.
+    fn merge(&mut self, new: Anchor) {
+        let rank = |anchor: Anchor| (anchor.epoch, i128::from(anchor.time_ms) - i128::from(anchor.local_ms));
+        let is_kept =
+            |known: Anchor| rank(known) >= rank(new) || mutant!(OldEpochTimeKept) && rank(known).1 > rank(new).1;
+        if !self.known.is_some_and(is_kept) {
+            self.known = Some(new);
+        }
+    }
+
+    /// The lower bound as of now, for other nodes.
+    pub(super) fn reading(&self) -> Option<LogTime> {
+        let known = self.known.filter(|known| !known.is_private)?;
+        Some(LogTime { epoch: known.epoch, time_ms: known.at(self.now_ms) })
+    }
+}
+
+impl Strong {
+    /// The log time for an entry that is appended now. Only meaningful on a leader.
+    pub(super) fn time_ms(&mut self) -> u64 {
+        if let Some(epoch) = self.log.leads().filter(|epoch| self.clock.own.is_none_or(|own| own.epoch != *epoch)) {
+            self.clock.own =
+                Some(Anchor { epoch, time_ms: self.start_ms(), local_ms: self.clock.now_ms, is_private: false });
+        }
+        self.shown_time_ms()
+    }
+
+    /// Where a new leader's time starts. Its log may have entries that are not known to be committed yet.
+    fn start_ms(&self) -> u64 {
+        let (mut clock, mut latest) = (self.clock, self.services.time_ms());
+        let memory = self.log.memory();
+        for entry in (self.applied + 1..=memory.length()).filter_map(|slot| memory.entries.get(slot)) {
+            if let Command::Service(command) = &entry.command {
+                clock.committed(entry.epoch, command);
+                latest = latest.max(proposed_time(command).unwrap_or(0));
+            }
+        }
+        let known = clock.known.filter(|_| !mutant!(LeaderlessTimeLost));
+        known.map_or(latest, |known| known.at(clock.now_ms).max(latest))
+    }
+
+    /// The state was replaced by a snapshot, which records only the round of its last epoch.
+    pub(super) fn observe_snapshot(&mut self) {
+        let round = self.services.applied().epoch;
+        let highest = Ballot { round, node: NodeId::new(i32::MAX.cast_unsigned()).unwrap_or(self.id) };
+        let epoch = self.log.memory().accepted.filter(|epoch| epoch.round == round).unwrap_or(highest);
+        let (time_ms, local_ms) = (self.services.time_ms(), self.clock.now_ms + 1);
+        self.clock.merge(Anchor { epoch, time_ms, local_ms, is_private: true });
+    }
+
+    /// The log time now: exact on the leader, a lower bound elsewhere.
+    #[must_use]
+    pub(crate) fn shown_time_ms(&self) -> u64 {
+        let anchor = self.clock.own.filter(|own| Some(own.epoch) == self.log.leads()).or(self.clock.known);
+        anchor.map_or(0, |anchor| anchor.at(self.clock.now_ms)).max(self.services.time_ms())
+    }
+}

@@ -1,0 +1,129 @@
+//! Checks expiry against the simulation's true time: nothing expires early, and nothing stays longer than its bound.
+//!
+//! Sessions that expire early are found by their clients, which know when they renewed them.
+
+use std::collections::BTreeMap;
+
+use super::rule;
+use crate::protocol::log::entries::Command as LogCommand;
+use crate::protocol::service::Services;
+use crate::protocol::service::command::{Action, Command};
+use crate::protocol::service::kv::lives::Life;
+use crate::protocol::strong::Strong;
+use crate::protocol::types::NodeId;
+use crate::sim::check::{Verdict, Who, ensure};
+
+/// What rounding to milliseconds may add to a deadline.
+const ROUNDING_MS: u64 = 3;
+
+/// Something with a TTL.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Lease {
+    /// A lock or the delivery of an item, by its token.
+    Grant(u64),
+    Key(String),
+}
+
+/// The leases after an entry.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Leases {
+    time_ms: u64,
+    /// In log time.
+    deadlines: BTreeMap<Lease, u64>,
+}
+
+impl Leases {
+    pub(super) fn of(services: &Services) -> Self {
+        let mut deadlines = BTreeMap::new();
+        if services.next_deadline().is_some() {
+            let grants = services.locks_list().into_iter().filter(|lock| lock.token > 0 && lock.session.is_none());
+            deadlines.extend(grants.map(|grant| (Lease::Grant(grant.token), grant.expires_ms)));
+            for (key, _) in services.kv_list(super::bound::PREFIX, None, usize::MAX).entries {
+                if let Some(Life::Until(deadline)) = services.kv_life(&key) {
+                    deadlines.insert(Lease::Key(key.to_string()), deadline);
+                }
+            }
+        }
+        Self { time_ms: services.time_ms(), deadlines }
+    }
+}
+
+/// The leases and sessions of one generation.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Expiry {
+    /// Each lease's deadline in log time, and the true time until which its client counts on it.
+    leases: BTreeMap<Lease, (u64, u64)>,
+    /// The log time of the first idle mark after the entry that last named each session; `None` before that mark.
+    idle: BTreeMap<u64, Option<u64>>,
+    /// The last slot that `idle` reflects.
+    slot: u64,
+    views: BTreeMap<NodeId, View>,
+}
+
+/// What a node has applied, and since when.
+#[derive(Debug, Clone, Copy, Default)]
+struct View {
+    life: u64,
+    ticks: u64,
+    applied: u64,
+    /// The true time at which it applied the last entry that has a time, or started.
+    since_ms: u64,
+}
+
+impl Expiry {
+    /// A command is chosen at the true time `now_ms`. Its client first sent it at `sent_ms`.
+    pub(super) fn chosen(&mut self, command: &[u8], slot: u64, after: &Leases, sent_ms: u64, now_ms: u64) -> Verdict {
+        for (lease, &(deadline, promised_ms)) in &self.leases {
+            let has_expired = deadline < after.time_ms && after.deadlines.get(lease) != Some(&deadline);
+            ensure(!has_expired || promised_ms <= now_ms, rule::EARLY, || {
+                format!("slot {slot} ends {lease:?} at {now_ms} ms, and its TTL lasts until {promised_ms} ms")
+            })?;
+        }
+        let leases = after.deadlines.iter().map(|(lease, &deadline)| {
+            let known = self.leases.get(lease).copied().filter(|(before, _)| *before == deadline);
+            (lease.clone(), known.unwrap_or((deadline, sent_ms + deadline.saturating_sub(after.time_ms))))
+        });
+        self.leases = leases.collect();
+        self.slot = slot;
+        let Ok(Command { action, .. }) = Command::decode(command) else { return Ok(()) };
+        match action {
+            Action::SessionOpen { .. } => _ = self.idle.insert(slot, None),
+            Action::SessionsIdle => self.idle.values_mut().for_each(|since| _ = since.get_or_insert(after.time_ms)),
+            Action::SessionsRenewed { ids } => {
+                self.idle.extend(ids.as_chunks().0.iter().map(|id| (u64::from_le_bytes(*id), None)));
+            }
+            _ => self.idle.extend(action.session().map(|session| (session.id, None))),
+        }
+        Ok(())
+    }
+
+    /// A node has made a step. After a tick, a leader that has nothing in flight must have nothing overdue. It has had
+    /// all the true time since it applied the last entry with a time, whoever has led since.
+    pub(super) fn stepped(&mut self, who: Who, strong: &Strong, now_ms: u64) -> Verdict {
+        let (memory, services) = (strong.log().memory(), strong.services());
+        let (ticks, applied) = (strong.now_ticks(), strong.applied());
+        let before = self.views.get(&who.node).copied().filter(|view| view.life == who.life && view.ticks <= ticks);
+        let has_time =
+            |slot| memory.entries.get(slot).is_none_or(|entry| matches!(entry.command, LogCommand::Service(_)));
+        let kept = before.filter(|view| view.applied <= applied && !(view.applied + 1..=applied).any(has_time));
+        let since_ms = kept.map_or(now_ms, |view| view.since_ms);
+        self.views.insert(who.node, View { life: who.life, ticks, applied, since_ms });
+        let has_ticked = kept.is_some_and(|view| view.ticks < ticks && view.applied == applied);
+        if !has_ticked || strong.log().leads().is_none() || applied < memory.length() {
+            return Ok(());
+        }
+        let reached = (services.time_ms() + now_ms - since_ms).saturating_sub(ROUNDING_MS);
+        let overdue = services.next_deadline().filter(|deadline| *deadline < reached);
+        ensure(overdue.is_none(), rule::LATE, || {
+            format!("{} keeps what was due at {overdue:?} until {reached} ms", who.node)
+        })?;
+        let has_more = (self.slot + 1..=applied).any(has_time);
+        if self.slot > applied || has_more {
+            return Ok(());
+        }
+        let sessions = services.sessions_list(0, usize::MAX).entries;
+        let deadline = |id, ttl_ms| Some(self.idle.get(&id).copied()?? + ttl_ms);
+        let overdue = sessions.iter().find(|row| deadline(row.id, row.session.ttl_ms).is_some_and(|due| due < reached));
+        ensure(overdue.is_none(), rule::LATE, || format!("{} keeps the idle {overdue:?} until {reached} ms", who.node))
+    }
+}

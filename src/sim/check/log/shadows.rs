@@ -1,0 +1,66 @@
+//! Two more copies of the reference state: one that evicts clients' records at once, and a backup that is restored when
+//! the run ends.
+
+use super::rule;
+use crate::protocol::service::Services;
+use crate::protocol::service::command::{Action, Command, V6};
+use crate::protocol::service::limits::Limits;
+use crate::protocol::service::reply::{Position, Refusal, Reply, Standing};
+use crate::sim::check::{Verdict, ensure};
+
+/// The copies, from the first entry of the newest version on.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Shadows {
+    evicting: Option<Services>,
+    backup: Option<Services>,
+}
+
+impl Shadows {
+    /// The reference has applied an entry. With almost no room for records the answer must be the same, unless the
+    /// entry repeats a request: then it may be that the outcome or the result is not known.
+    pub(super) fn applied(&mut self, bytes: &[u8], is_retry: bool, reply: &Reply, services: &Services) -> Verdict {
+        let Some(evicting) = &mut self.evicting else {
+            if services.version() >= V6 {
+                self.evicting = Some(services.limited_to(Limits { clients: 1, clients_bytes: 0, ..Limits::default() }));
+                self.backup = Some(services.clone());
+            }
+            return Ok(());
+        };
+        let at = services.applied();
+        let other = evicting.apply(at, bytes, &mut Vec::new());
+        let is_unknown =
+            matches!(other, Reply::Refused(Refusal::RequestUnknown { .. } | Refusal::ResultEvicted { .. }));
+        ensure(other == *reply || is_retry && is_unknown, rule::EVICTED, || {
+            format!("entry {at} gets {reply:?}, and {other:?} after an eviction")
+        })
+    }
+
+    /// The numbers that a restored cluster hands out must be beyond those of the old one.
+    pub(super) fn restore(&self, last: &Services) -> Verdict {
+        let Some(mut restored) = self.backup.clone() else { return Ok(()) };
+        restored.start_new_cluster(0);
+        let (old, new) = (next_numbers(last.clone()), next_numbers(restored));
+        ensure(old.iter().zip(&new).all(|(old, new)| new.is_none() || old <= new), rule::RESTORED, || {
+            format!("the old cluster has reached {old:?}, and the restored one hands out {new:?}")
+        })
+    }
+}
+
+/// The next session ID, token and version of a key.
+fn next_numbers(mut services: Services) -> [Option<u64>; 3] {
+    let actions = [
+        Action::SessionOpen { name: None, caller: None, ttl_ms: 1 },
+        Action::LockTake { name: "unused", owner: "probe", ttl_ms: 1, wait_ms: 0, token: None },
+        Action::KvPut { key: "k0", value: "probe", fence: None },
+    ];
+    actions.map(|action| {
+        let at = Position { counter: services.applied().counter + 1, ..services.applied() };
+        match services.apply(at, &Command { request: None, time_ms: 0, author: 0, action }.encode(), &mut Vec::new()) {
+            Reply::Opened { at } => Some(at.counter),
+            Reply::Lock { standing: Standing::Held { token: number, .. }, .. } | Reply::Put { version: number, .. } => {
+                Some(number)
+            }
+            _ => None,
+        }
+    })
+}
