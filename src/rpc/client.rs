@@ -23,7 +23,6 @@ use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
 use ureq::{Agent, Body, Error};
 
 use super::http::{check_identity, not_a_certificate};
-use super::reply_head::MAX_REPLY_BYTES;
 use super::transport::{PlainConnector, SocketConnector};
 use crate::node::measure::Histogram;
 use crate::xmlrpc::{EncodeError, Fault, Limits, from_response, to_call};
@@ -339,7 +338,7 @@ impl Client {
 /// Reads a response: the body, or the status if it is not 200.
 fn read(mut response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
     let status = response.status().as_u16();
-    let bytes = response.body_mut().with_config().limit(MAX_REPLY_BYTES as u64).read_to_vec()?;
+    let bytes = response.body_mut().with_config().limit(Limits::RESPONSE.body_bytes as u64).read_to_vec()?;
     Ok(if status == 200 { Ok(bytes) } else { Err(status) })
 }
 
@@ -361,8 +360,7 @@ fn without_answer(error: Error, sent_before: bool) -> CallError {
 
 /// Decodes a node's response.
 pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<Result<T, Fault>, CallError> {
-    let limits = Limits { body_bytes: MAX_REPLY_BYTES, ..Limits::default() };
-    from_response(body, &limits).map_err(|error| CallError::Garbled(error.to_string()))
+    from_response(body, &Limits::RESPONSE).map_err(|error| CallError::Garbled(error.to_string()))
 }
 
 /// Describes an HTTP status other than 200.

@@ -10,14 +10,14 @@ use tiny_http::StatusCode;
 use super::http::{DeferredReply, Reply, Request};
 use super::methods::Method;
 use super::problem::{problem, with_status};
-use crate::xmlrpc::{self, Fault, Limits, Value};
+use crate::xmlrpc::{self, Fault, I8, Limits, Value};
 
 /// The beginning of the paths that take calls with JSON.
 pub(super) const PATH: &str = "/v1/";
 /// The path of the description of all methods.
 pub(crate) const OPENAPI: &str = "/v1/openapi.json";
-/// How many levels a node puts around a value that a caller gave it.
-const AROUND: usize = 8;
+/// The members of results that hold a client's value. Elsewhere a whole double is one of the node's own integers.
+const STORED: [&str; 3] = ["value", "accepted_value", "address"];
 
 /// The method that a path names; there may be none of this name.
 pub(crate) fn method_of(path: &str) -> Option<&str> {
@@ -80,21 +80,25 @@ pub(super) fn parameters(method: &Method, body: &[u8], limits: &Limits) -> Resul
 }
 
 /// Defers the reply to a request, and has it rewritten.
-pub(super) fn defer(request: &Request<'_>) -> (DeferredReply, Reply) {
+pub(super) fn defer(request: &Request<'_>, i8: I8) -> (DeferredReply, Reply) {
     let (deferred, placeholder) = request.defer();
-    (deferred.rewritten_by(rewritten), placeholder)
+    (deferred.rewritten_by(rewriter(i8)), placeholder)
 }
 
-/// The JSON form of an XML-RPC reply.
-pub(super) fn rewritten(reply: Reply) -> Reply {
+/// Converts an XML-RPC reply that was written with this setting. Without `<i8>`, stored integers are doubles, too.
+pub(super) fn rewriter(i8: I8) -> fn(Reply) -> Reply {
+    if i8 == I8::Nowhere { |reply| rewritten(reply, &[]) } else { |reply| rewritten(reply, &STORED) }
+}
+
+/// The JSON form of an XML-RPC reply, in which the content of these members keeps its exact types.
+fn rewritten(reply: Reply, preserved: &[&str]) -> Reply {
     if reply.status != StatusCode(200) {
         return reply;
     }
     // The node wrote it itself.
-    let depth = Limits::default().depth + AROUND;
-    let limits = Limits { body_bytes: usize::MAX, values: usize::MAX, depth };
+    let limits = Limits { body_bytes: usize::MAX, ..Limits::RESPONSE };
     match xmlrpc::from_response::<Value>(&reply.body, &limits) {
-        Ok(Ok(value)) => Reply::new(200_u16, "application/json", xmlrpc::to_json(&value)),
+        Ok(Ok(value)) => Reply::new(200_u16, "application/json", xmlrpc::to_json_preserving(&value, preserved)),
         Ok(Err(fault)) => problem(&fault),
         Err(error) => problem(&Fault { code: -32603, string: format!("the result cannot be sent: {error}") }),
     }

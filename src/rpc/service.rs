@@ -46,7 +46,7 @@ struct Heard {
 
 impl Service {
     pub(crate) fn new(handle: Arc<Handle>) -> Self {
-        Self { handle, limits: Limits::default(), multicall: Default::default(), panics: AtomicU64::new(0) }
+        Self { handle, limits: Limits::CALL, multicall: Default::default(), panics: AtomicU64::new(0) }
     }
 
     /// Answers the body of a POST with the body of the response. Errors are XML-RPC faults, too.
@@ -74,20 +74,24 @@ impl Service {
         if let Some(refusal) = json::refused(request) {
             return refusal;
         }
-        let mut out = Vec::new();
+        let (mut out, mut i8) = (Vec::new(), I8::InFragments);
         let answered = guarded(&self.panics, || {
             let method = Method::known(method)?;
             let params = json::parameters(method, request.body, &self.limits)?;
             if method.is_multicall() {
                 let calls = multicall::from_values(params, self.multicall.calls)?;
+                if calls.iter().flatten().any(|call| call.request.i8() == I8::Nowhere) {
+                    i8 = I8::Nowhere;
+                }
                 return multicall::write(self.many(calls, known), self.multicall.output_bytes, &mut out).map(|()| None);
             }
             let arguments = method.read_values(params)?;
-            self.finish(method, arguments, known, &|| Some(json::defer(request)), &mut out)
+            i8 = arguments.i8();
+            self.finish(method, arguments, known, &|| Some(json::defer(request, i8)), &mut out)
         });
         match answered {
             Ok(Some(deferred)) => deferred,
-            Ok(None) => json::rewritten(Reply::xml(out)),
+            Ok(None) => json::rewriter(i8)(Reply::xml(out)),
             Err(fault) => problem(&fault),
         }
     }

@@ -29,8 +29,6 @@ use crate::xmlrpc::{self, Fault, Limits};
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of calls that take a while. It is longer than the deadline of a proposal.
 const LONG_TIMEOUT: Duration = Duration::from_secs(15);
-/// The limit for this node's own answers, which are trusted.
-const MAX_ANSWER_BYTES: usize = 64 << 20;
 
 /// The user of the page.
 #[derive(Debug, Clone)]
@@ -66,6 +64,11 @@ impl Nodes {
         Some(clients.entry((address.clone(), timeout)).or_insert_with(connect).clone())
     }
 
+    /// The body of another node's response to a `GET` without credentials; `None` on any failure.
+    pub(super) fn fetch(&self, node: NodeId, path: &str) -> Option<String> {
+        self.client(node, TIMEOUT)?.get(path).ok()
+    }
+
     /// Calls a method of this node.
     ///
     /// # Errors
@@ -80,8 +83,7 @@ impl Nodes {
         let mut body = Vec::with_capacity(512);
         xmlrpc::to_call(method, params, &mut body).map_err(|error| internal(error.to_string()))?;
         let answer = self.service.call(&body, &caller.known);
-        let limits = Limits { body_bytes: MAX_ANSWER_BYTES, values: usize::MAX, ..Limits::default() };
-        xmlrpc::from_response(&answer, &limits).map_err(|error| internal(error.to_string()))?
+        xmlrpc::from_response(&answer, &Limits::RESPONSE).map_err(|error| internal(error.to_string()))?
     }
 
     /// Calls a method of one node, this one or another.

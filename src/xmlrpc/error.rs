@@ -5,6 +5,8 @@ use std::fmt::{self, Display};
 
 use serde::{Deserialize, Serialize, de, ser};
 
+use super::DEPTH;
+
 /// A failure as a response carries it: `<fault>` with `faultCode` and `faultString`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("fault {code}: {string}")]
@@ -122,7 +124,9 @@ impl From<DecodeError> for Fault {
 /// Errors that serde finds are type errors: valid XML-RPC with wrong parameters.
 impl de::Error for DecodeError {
     fn custom<T: Display>(message: T) -> Self {
-        Self::params(message.to_string())
+        let message = message.to_string();
+        // A value that is too deep to store exceeds a limit, whether or not its message does. Serde passes only text.
+        if message == EncodeError::Depth(DEPTH).to_string() { Self::request(message) } else { Self::params(message) }
     }
 
     fn invalid_type(unexpected: de::Unexpected<'_>, expected: &dyn de::Expected) -> Self {

@@ -8,7 +8,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde::ser::{Serialize, Serializer};
+use serde::ser::{Serialize, SerializeMap as _, Serializer};
 use serde_json::error::Category;
 
 use super::Limits;
@@ -21,6 +21,8 @@ use super::wide::whole;
 /// The names of the types that JSON lacks. A value of such a type is an object with this one member.
 const BASE64: &str = "base64";
 const DATE_TIME: &str = "dateTime.iso8601";
+/// An additional member, always null, that marks such an object as a plain struct. No stored value contains null.
+const STRUCT: &str = "struct";
 
 /// The JSON form of a value:
 ///
@@ -37,12 +39,18 @@ const DATE_TIME: &str = "dateTime.iso8601";
 /// A struct whose only member is a string named `base64` or `dateTime.iso8601` looks like these, and is read as such.
 #[must_use]
 pub fn to_json(value: &Value) -> Vec<u8> {
-    // All names of members are texts, so this cannot fail.
-    serde_json::to_vec(&Shown(value)).unwrap_or_default()
+    to_json_preserving(value, &[])
+}
+
+/// Like [`to_json`], but [`from_json`] restores the content of members with these names exactly: there a whole double
+/// keeps its point, and a struct that looks like bytes or a date gets the member `"struct": null`.
+pub(crate) fn to_json_preserving(value: &Value, members: &[&str]) -> Vec<u8> {
+    // All names of members are strings, so this cannot fail.
+    serde_json::to_vec(&Shown { value, preserved: members, is_exact: false }).unwrap_or_default()
 }
 
 /// Reads a value from its JSON form. An outermost object is a struct in any case. It does not count for the depth: in a
-/// call it holds the parameters.
+/// call it holds the parameters. `{"base64": "text", "struct": null}` is a struct with only the first member.
 ///
 /// # Errors
 ///
@@ -66,20 +74,37 @@ pub fn from_json(body: &[u8], limits: &Limits) -> Result<Value, DecodeError> {
     }
 }
 
-struct Shown<'a>(&'a Value);
+#[derive(Clone, Copy)]
+struct Shown<'a> {
+    value: &'a Value,
+    /// The names of the members whose content is written exactly.
+    preserved: &'a [&'a str],
+    /// Whether `value` is inside such a member.
+    is_exact: bool,
+}
 
 impl Serialize for Shown<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.0 {
+        match self.value {
             // A node writes its own integers beyond 32 bits as doubles, see `WithI8`.
-            Value::Double(number) if number.abs() > f64::from(i32::MAX) => match whole(*number) {
+            Value::Double(number) if !self.is_exact && number.abs() > f64::from(i32::MAX) => match whole(*number) {
                 Ok(number) => serializer.serialize_i64(number),
                 Err(_) => serializer.serialize_f64(*number),
             },
             Value::DateTime(date) => serializer.collect_map([(DATE_TIME, date.to_string())]),
             Value::Base64(bytes) => serializer.collect_map([(BASE64, STANDARD.encode(bytes))]),
-            Value::Array(elements) => serializer.collect_seq(elements.iter().map(Shown)),
-            Value::Struct(members) => serializer.collect_map(members.iter().map(|(name, value)| (name, Shown(value)))),
+            Value::Array(elements) => serializer.collect_seq(elements.iter().map(|value| Self { value, ..*self })),
+            Value::Struct(members) => {
+                let mut object = serializer.serialize_map(None)?;
+                for (name, value) in members {
+                    let is_exact = self.is_exact || self.preserved.contains(&name.as_str());
+                    object.serialize_entry(name, &Self { value, is_exact, ..*self })?;
+                }
+                if self.is_exact && members.len() == 1 && type_tag(members).is_some() {
+                    object.serialize_entry(STRUCT, &())?;
+                }
+                object.end()
+            }
             flat => flat.serialize(serializer),
         }
     }
@@ -98,7 +123,7 @@ impl Nested<'_> {
     fn inner<E: de::Error>(self) -> Result<Self, E> {
         let Limits { depth, values, .. } = *self.limits;
         if self.depth >= depth {
-            return Err(E::custom(format!("values nest deeper than {depth}, the limit")));
+            return Err(E::custom(self.limits.too_deep()));
         }
         self.count.set(self.count.get() + 1);
         if self.count.get() > values {
@@ -185,18 +210,25 @@ impl<'de> DeserializeSeed<'de> for Inner<'_> {
 }
 
 /// What an object is: a struct, unless it has the form of a type that JSON lacks.
-fn typed<E: de::Error>(members: BTreeMap<String, Value>) -> Result<Value, E> {
-    if let (Some((name, Value::String(text))), 1) = (members.first_key_value(), members.len()) {
-        match &**name {
-            BASE64 => {
-                let bytes = STANDARD.decode(text);
-                return bytes.map(Value::Base64).map_err(|error| E::custom(format!("this is no base64: {error}")));
-            }
-            DATE_TIME => return text.parse().map(Value::DateTime).map_err(E::custom),
-            _ => {}
+fn typed<E: de::Error>(mut members: BTreeMap<String, Value>) -> Result<Value, E> {
+    match (type_tag(&members), members.len()) {
+        (Some((BASE64, text)), 1) => {
+            let bytes = STANDARD.decode(text);
+            return bytes.map(Value::Base64).map_err(|error| E::custom(format!("this is no base64: {error}")));
         }
+        (Some((_, text)), 1) => return text.parse().map(Value::DateTime).map_err(E::custom),
+        (Some(_), 2) if members.get(STRUCT) == Some(&Value::Nil) => _ = members.remove(STRUCT),
+        _ => {}
     }
     Ok(Value::Struct(members))
+}
+
+/// The name and text of a string member that is named after a type that JSON lacks.
+fn type_tag(members: &BTreeMap<String, Value>) -> Option<(&'static str, &str)> {
+    [BASE64, DATE_TIME].into_iter().find_map(|name| match members.get(name) {
+        Some(Value::String(text)) => Some((name, text.as_str())),
+        _ => None,
+    })
 }
 
 /// An escape can stand for a character that no answer in XML could carry.

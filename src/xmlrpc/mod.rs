@@ -53,6 +53,8 @@
 //!   type from it.
 //! - Dropping a deeply nested [`Value`] needs no more stack than a flat one, and the writer refuses values that nest
 //!   too deeply to be read.
+//! - Readers have headroom over writers: with [`Limits::CALL`] and [`Limits::RESPONSE`] they accept any message around
+//!   any value that [`to_fragment`] accepts.
 //! - This module reads back equal whatever [`to_call`] and [`to_response`] write; they refuse everything else.
 //!
 //! # Caveats
@@ -92,6 +94,7 @@ pub use datetime::DateTime;
 pub use decode::{Call, from_fragment, from_response};
 pub use encode::{ArrayResponse, to_call, to_fault, to_fragment, to_response, to_response_with_nil, to_value};
 pub use error::{DecodeError, DecodeErrorKind, EncodeError, Fault};
+pub(crate) use json::to_json_preserving;
 pub use json::{from_json, to_json};
 pub use params::from_params;
 pub use shape::{Probe, Shape};
@@ -99,8 +102,10 @@ pub use text::text;
 pub use value::{Bytes, Fragment, Value};
 pub use wide::{I8, WithI8, any_u64};
 
-/// The default of [`Limits::depth`], and the limit for the writer.
+/// The deepest nesting of a stored value: the default of [`Limits::depth`], and the limit for the writer.
 const DEPTH: usize = 64;
+/// The levels that a message may put around a stored value. A watch event in a multicall takes six.
+const HEADROOM: usize = 16;
 
 /// How large a message may be. Each limit has its own fault text, with code −32600.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,5 +122,20 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self { body_bytes: 4 << 20, depth: DEPTH, values: 100_000 }
+    }
+}
+
+impl Limits {
+    /// For calls. A value of the greatest depth also fits into a transaction, a multicall or a peer's message;
+    /// [`to_fragment`] enforces the depth of the value itself.
+    pub const CALL: Self = Self { body_bytes: 4 << 20, depth: DEPTH + HEADROOM, values: 100_000 };
+
+    /// For a node's responses. They admit every result on a state within its limits; the largest is the list of all
+    /// locks. The size bounds the number of values.
+    pub const RESPONSE: Self = Self { body_bytes: 64 << 20, depth: DEPTH + HEADROOM, values: usize::MAX };
+
+    /// The error for nesting beyond [`Self::depth`]. It omits the headroom, which a value cannot use.
+    fn too_deep(&self) -> EncodeError {
+        EncodeError::Depth(if self.depth == DEPTH + HEADROOM { DEPTH } else { self.depth })
     }
 }

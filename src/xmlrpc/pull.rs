@@ -427,8 +427,7 @@ impl<'de> Pull<'de> {
             return Err(DecodeError::request(format!("more than {limit} values, the limit")));
         }
         if self.depth >= self.limits.depth {
-            let limit = self.limits.depth;
-            return Err(DecodeError::request(format!("values nest deeper than {limit}, the limit")));
+            return Err(DecodeError::request(self.limits.too_deep().to_string()));
         }
         Ok(())
     }
