@@ -34,13 +34,13 @@ fn good(ran: Output) -> String {
     String::from_utf8(ran.stdout).unwrap()
 }
 
-fn back_up(nodes: &Nodes, file: &Path) -> Head {
+pub(crate) fn back_up(nodes: &Nodes, file: &Path) -> Head {
     good(synod(&["backup", "--connect", &address_of(nodes.ports.at(1))], &[file]));
     look(file).unwrap()
 }
 
 /// A cluster of three nodes whose directories are made from a backup. What its first node had before is in `old`.
-fn restored(file: &Path) -> Nodes {
+pub(crate) fn restored(file: &Path) -> Nodes {
     let mut nodes = Nodes::service(3);
     nodes.kill_all();
     let dirs: Vec<_> = nodes.all().map(|node| nodes.data_of(node)).collect();

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use synod::api::OutcomeAnswer;
+use synod::protocol::faults::RESULT_EVICTED;
 
 use crate::command::{Definition, Ended, Lab, Status, one_line};
 
@@ -22,15 +23,12 @@ Example:
 fn outcome(lab: &mut Lab, request: &str) -> Ended {
     let outcome: OutcomeAnswer = lab.caller.read("synod.outcome", |options| (request, options))?.answer;
     let request = one_line(request);
-    let sequence = || request.rsplit_once('/')?.1.parse::<u64>().ok();
     lab.console.put("applied", json!(outcome.applied));
-    match (outcome.applied, outcome.fault_string, outcome.last) {
-        (true, Some(fault), _) => lab.console.say(format!("{request} was refused: {fault}")),
-        (true, None, _) => lab.console.say_good(format!("{request} was done.")),
-        (false, _, Some(last)) if sequence().is_some_and(|sequence| sequence < last) => lab.console.say(format!(
-            "{request} cannot be told any more: its client has gone on to {last}; it will not be done now."
-        )),
-        (false, ..) => lab.console.say(format!("{request} was not done so far.")),
+    let refusal = outcome.fault_string.filter(|_| outcome.fault_code != Some(RESULT_EVICTED.code));
+    match (outcome.applied, refusal) {
+        (true, Some(fault)) => lab.console.say(format!("{request} was refused: {fault}")),
+        (true, None) => lab.console.say_good(format!("{request} was done.")),
+        (false, _) => lab.console.say(format!("{request} was not done so far.")),
     }
     Ok(Status::Done)
 }

@@ -132,7 +132,7 @@ impl Strong {
 
     /// Gives the sessions of earlier epochs their deadlines and marks them as idle, once the entries of those epochs are
     /// applied. Returns whether that is done.
-    fn inherit_sessions(&mut self) -> bool {
+    pub(super) fn inherit_sessions(&mut self) -> bool {
         if self.deadlines.has_inherited || self.applied < self.deadlines.barrier || self.log.leads().is_none() {
             return self.deadlines.has_inherited;
         }

@@ -349,6 +349,7 @@ impl Strong {
             }
         }
         self.apply(out);
+        self.inherit_sessions();
         self.log.set_learners(self.services.learners().addresses());
         self.answer_aware(true, out);
         self.note_due();

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::command::Action;
+use crate::protocol::service::command::{Action, Command, raise};
 use crate::protocol::service::tests::{Node, small};
 
 #[derive(Debug, Clone)]
@@ -138,14 +138,31 @@ fn refusals_are_kept() {
 fn repeated_call_may_take_another_way() {
     let mut node = Node::default();
     let request = Some(RequestKey { client: "c", sequence: 1 });
-    let command = crate::protocol::service::command::Command {
-        request,
-        time_ms: 5,
-        author: 8000,
-        action: Action::BoardPost { text: "x" },
-    };
+    let command = Command { request, time_ms: 5, author: 8000, action: Action::BoardPost { text: "x" } };
     let first = node.apply(&command.encode());
-    let again = crate::protocol::service::command::Command { time_ms: 9, author: 8003, ..command };
+    let again = Command { time_ms: 9, author: 8003, ..command };
     assert_eq!(node.apply(&again.encode()), first);
     assert_eq!(node.services.board_list(0, 10).entries.len(), 1);
+}
+
+/// A request is never applied twice while fewer than [`Limits::tombstones`] clients were evicted after its own, and
+/// `outcome` never denies one.
+#[test]
+fn tombstones_are_bounded_and_an_outcome_is_never_denied() {
+    let (mut node, limits) = (Node::new(small()), small());
+    let mut first = Command { request: None, time_ms: 0, author: 1, action: Action::Expire }.encode();
+    raise(&mut first);
+    node.apply(&first);
+    let incr = Action::KvIncr { key: "n", by: 1, fence: None };
+    for newest in 0..200_u64 {
+        node.command(Some((&newest.to_string(), 1)), 0, incr);
+        node.reincarnate();
+        for client in newest.saturating_sub(limits.clients + limits.tombstones - 1)..=newest {
+            node.command(Some((&client.to_string(), 1)), 0, incr);
+        }
+        assert_eq!(node.services.kv_get("n").unwrap().version, newest + 1);
+    }
+    let outcome = |client: u64| node.services.outcome(&RequestKey { client: &client.to_string(), sequence: 1 });
+    assert!((0..200).all(|client| !matches!(outcome(client), Outcome::NotApplied { .. })));
+    assert!((0..200).filter(|client| outcome(*client) == Outcome::Evicted).count() as u64 <= 2 * limits.tombstones);
 }

@@ -66,6 +66,8 @@ struct View {
     life: u64,
     ticks: u64,
     applied: u64,
+    /// The true time of the step.
+    seen_ms: u64,
     /// The true time at which it applied the last entry that has a time, or started.
     since_ms: u64,
 }
@@ -107,12 +109,16 @@ impl Expiry {
             |slot| memory.entries.get(slot).is_none_or(|entry| matches!(entry.command, LogCommand::Service(_)));
         let kept = before.filter(|view| view.applied <= applied && !(view.applied + 1..=applied).any(has_time));
         let since_ms = kept.map_or(now_ms, |view| view.since_ms);
-        self.views.insert(who.node, View { life: who.life, ticks, applied, since_ms });
-        let has_ticked = kept.is_some_and(|view| view.ticks < ticks && view.applied == applied);
-        if !has_ticked || strong.log().leads().is_none() || applied < memory.length() {
+        self.views.insert(who.node, View { life: who.life, ticks, applied, seen_ms: now_ms, since_ms });
+        // Not every tick is reported, so all that is known of this one is that it came after the step before.
+        let Some(View { seen_ms: tick_ms, .. }) = kept.filter(|view| view.ticks < ticks && view.applied == applied)
+        else {
+            return Ok(());
+        };
+        if strong.log().leads().is_none() || applied < memory.length() {
             return Ok(());
         }
-        let reached = (services.time_ms() + now_ms - since_ms).saturating_sub(ROUNDING_MS);
+        let reached = (services.time_ms() + tick_ms - since_ms).saturating_sub(ROUNDING_MS);
         let overdue = services.next_deadline().filter(|deadline| *deadline < reached);
         ensure(overdue.is_none(), rule::LATE, || {
             format!("{} keeps what was due at {overdue:?} until {reached} ms", who.node)
