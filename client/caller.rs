@@ -14,8 +14,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::api::{ReadOptions, WriteOptions};
 use synod::protocol::faults::{
-    BAD_OPTION, COMPARE, EXISTS, FENCED, FULL, FaultKind, NOT_FOUND, NOT_HOLDER, RESTARTED, REUSED, STOPPED, TOO_LARGE,
-    UNAVAILABLE, UNKNOWN,
+    BAD_OPTION, COMPARE, EXISTS, FENCED, FULL, FaultKind, NOT_FOUND, NOT_HOLDER, RESTARTED, RESULT_EVICTED, REUSED,
+    STOPPED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
 };
 use synod::rpc::client::{CallError, Client};
 use ureq::Error;
@@ -319,6 +319,8 @@ fn judge(error: &CallError, write: bool, doubted: bool) -> Verdict {
         // A restart has forgotten the request id too: sent again, the write would be done in the new life.
         Some(RESTARTED) if write => Verdict::Final,
         Some(RESTARTED) => Verdict::Nothing,
+        // The write was applied, and no node has its result.
+        Some(RESULT_EVICTED) => Verdict::Final,
         kind if doubted && !kind.is_some_and(|kind| SETTLED.contains(&kind)) => Verdict::Doubt,
         _ => Verdict::Final,
     }
@@ -338,4 +340,18 @@ fn in_doubt(first: Failed, request: &str) -> Failed {
 
 fn millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn evicted_result_is_not_retried() {
+        let error = CallError::Fault(RESULT_EVICTED.fault("applied"));
+        for doubted in [false, true] {
+            assert!(matches!(judge(&error, true, doubted), Verdict::Final), "{doubted}");
+        }
+        assert_eq!(Failed::of(Port::new(1).unwrap(), &error).status, Status::Unknown);
+    }
 }

@@ -4,16 +4,18 @@
 //! what is not there yet, and deletes nothing: where a key or a file has other content it stops, unless it is told to
 //! replace that. So it can be repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Write};
 use std::path::Path;
 
 use log::error;
 use serde::Serialize;
-use synod::api::{FileAnswer, FileRow, Listed, PostRow, ReadOptions, Wrote};
+use synod::api::{FileAnswer, FileRow, Listed, OperationRow, PostRow, ReadOptions, TxnAnswer, Wrote};
+use synod::protocol::service::limits::Limits as ServiceLimits;
+use synod::protocol::service::txn;
 use synod::protocol::types;
-use synod::xmlrpc::{Limits, Value, from_fragment, from_json, to_json};
+use synod::xmlrpc::{Limits, Value, from_fragment, from_json, to_fragment, to_json};
 
 use crate::args::{ConnectArgs, ExportArgs, ImportArgs};
 use crate::caller::Caller;
@@ -36,7 +38,7 @@ impl Line {
     /// What is wrong with it.
     fn read(text: &str) -> Result<Self, String> {
         // A line is as long as the value or the file in it.
-        let limits = Limits { body_bytes: usize::MAX, values: usize::MAX, ..Limits::default() };
+        let limits = Limits { body_bytes: usize::MAX, ..Limits::RESPONSE };
         let line = from_json(text.as_bytes(), &limits).map_err(|error| error.to_string())?;
         let Value::Struct(members) = &line else { return Err("it is no object".to_owned()) };
         let members: Vec<(&str, &Value)> = members.iter().map(|(name, value)| (&**name, value)).collect();
@@ -76,7 +78,7 @@ fn line_of_key(key: String, value: &types::Value) -> Vec<u8> {
 }
 
 pub(crate) fn export(args: &ExportArgs) -> Status {
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out = BufWriter::new(output::stdout());
     let exported = connect(&args.connection).and_then(|mut caller| {
         write_all(&mut caller, args.prefix.as_deref(), &mut out)?;
         out.flush().map_err(|error| unwritten(&error))
@@ -143,8 +145,8 @@ fn lines_of(caller: &mut Caller, file: &str) -> Result<Vec<String>, Failed> {
 fn posts(caller: &mut Caller, mut take: impl FnMut(String) -> Result<(), Failed>) -> Result<(), Failed> {
     let mut after: Option<String> = None;
     loop {
-        let page: Vec<PostRow> =
-            caller.read("board.strong.list", |options| (ReadOptions { after: after.take(), ..options },))?.answer;
+        let params = |options| (ReadOptions { after: after.take(), limit: Some(PAGE_POSTS), ..options },);
+        let page: Vec<PostRow> = caller.read("board.strong.list", params)?.answer;
         let Some(last) = page.last() else { return Ok(()) };
         after = Some(last.id.to_string());
         page.into_iter().try_for_each(|row| take(row.text))?;
@@ -159,21 +161,30 @@ struct Call<P> {
     params: P,
 }
 
-/// How many keys are put with one call, and how long their lines may be together.
+/// The posts per read.
+const PAGE_POSTS: u32 = 1000;
+/// The most keys per call.
 const BATCH_KEYS: usize = 500;
-const BATCH_BYTES: usize = 1 << 20;
+/// A batch ends once it has this many bytes of names, texts and encoded values. With XML escapes and one more value it
+/// stays within the limits of a call and of a transaction.
+const BATCH_BYTES: usize = 512 << 10;
+/// The fault of a node that lacks a method.
+const NO_METHOD: i32 = -32601;
 
 struct Import {
     caller: Caller,
     /// Whether other content is replaced.
     replaces: bool,
     /// The files that are there.
-    files: Vec<String>,
+    files: BTreeSet<String>,
     /// How often each post was there and not yet in the input.
     posts: BTreeMap<String, u64>,
-    /// Keys that are still to be put, and the length of their lines.
-    batch: Vec<(String, Value)>,
+    /// Keys that are still to be put, and their size.
+    batch: Vec<(String, types::Value)>,
     bytes: usize,
+    /// Posts and appends that are still to be written, and the size of their texts.
+    appends: Vec<OperationRow>,
+    append_bytes: usize,
 }
 
 impl Import {
@@ -184,7 +195,16 @@ impl Import {
             *there.entry(post).or_default() += 1;
             Ok(())
         })?;
-        Ok(Self { caller, replaces, files, posts: there, batch: Vec::new(), bytes: 0 })
+        Ok(Self {
+            caller,
+            replaces,
+            files,
+            posts: there,
+            batch: Vec::new(),
+            bytes: 0,
+            appends: Vec::new(),
+            append_bytes: 0,
+        })
     }
 
     /// Imports a file, and says so.
@@ -208,7 +228,7 @@ impl Import {
             count += 1;
             self.take(&line.map_err(cannot)?).map_err(|failed| stopped(count, failed))?;
         }
-        self.put_batch().map_err(|failed| stopped(count, failed))?;
+        self.put_batch().and_then(|()| self.write_appends()).map_err(|failed| stopped(count, failed))?;
         Ok(format!("{count} lines are imported.\n"))
     }
 
@@ -220,8 +240,9 @@ impl Import {
             Line::File { file, lines } => return self.write_file(&file, &lines),
             Line::Post { post } => return self.post(post),
         };
+        let value = encoded(&key, &value)?;
+        self.bytes += key.len() + value.as_str().len();
         self.batch.push((key, value));
-        self.bytes += text.len();
         if self.batch.len() >= BATCH_KEYS || self.bytes >= BATCH_BYTES { self.put_batch() } else { Ok(()) }
     }
 
@@ -232,7 +253,7 @@ impl Import {
     }
 
     /// Puts those of the keys that do not have these values.
-    fn put(&mut self, keys: Vec<(String, Value)>) -> Result<(), Failed> {
+    fn put(&mut self, keys: Vec<(String, types::Value)>) -> Result<(), Failed> {
         let gets: Vec<_> = keys.iter().map(|(key, _)| Call { method_name: "kv.get", params: (key,) }).collect();
         let there = self.call_all(&gets)?;
         if keys.len() > 1 && there.iter().any(|answer| matches!(answer, Value::Struct(_))) {
@@ -242,8 +263,8 @@ impl Import {
         let mut puts = Vec::new();
         for ((key, value), answer) in keys.into_iter().zip(&there) {
             let found = result(&key, answer)?;
-            let held = found.get("value");
-            if held == Some(&value) {
+            let held = found.get("value").map(|held| encoded(&key, held)).transpose()?;
+            if held.as_ref() == Some(&value) {
                 continue;
             }
             if held.is_some() && !self.replaces {
@@ -264,7 +285,7 @@ impl Import {
     /// Writes the lines that a file lacks.
     fn write_file(&mut self, file: &str, lines: &[String]) -> Result<(), Failed> {
         let caller = &mut self.caller;
-        let mut is_there = self.files.iter().any(|there| there == file);
+        let mut is_there = !self.files.insert(file.to_owned());
         let there = if is_there { lines_of(caller, file)? } else { Vec::new() };
         let missing = match lines.strip_prefix(&there[..]) {
             Some(missing) => missing,
@@ -278,10 +299,14 @@ impl Import {
         if !is_there {
             let _: Wrote = caller.write("files.create", |options| (file, options))?.answer;
         }
-        for line in missing {
-            let _: Wrote = caller.write("files.append", |options| (file, line, options))?.answer;
+        let counted: u64 = lines.iter().map(|line| line.len() as u64 + ServiceLimits::LINE).sum();
+        let appends = if counted > ServiceLimits::default().file_bytes { joined(missing) } else { missing.to_vec() };
+        for line in appends {
+            let bytes = file.len() + line.len();
+            self.append(OperationRow { append: Some(file.to_owned()), line: Some(line), ..Default::default() }, bytes)?;
         }
-        Ok(())
+        // A later line of the input may read this file.
+        self.write_appends()
     }
 
     /// Posts a text, unless it is there.
@@ -290,9 +315,58 @@ impl Import {
             *count -= 1;
             return Ok(());
         }
-        let _: Wrote = self.caller.write("board.strong.post", |options| (post, options))?.answer;
+        let bytes = post.len();
+        self.append(OperationRow { post: Some(post), ..Default::default() }, bytes)
+    }
+
+    fn append(&mut self, operation: OperationRow, bytes: usize) -> Result<(), Failed> {
+        self.appends.push(operation);
+        self.append_bytes += bytes;
+        if self.appends.len() >= txn::MOST || self.append_bytes >= BATCH_BYTES { self.write_appends() } else { Ok(()) }
+    }
+
+    /// Writes the pending posts and appends in one transaction: in order, exactly once, and with one disk sync.
+    fn write_appends(&mut self) -> Result<(), Failed> {
+        self.append_bytes = 0;
+        let appends = std::mem::take(&mut self.appends);
+        if appends.is_empty() {
+            return Ok(());
+        }
+        let none: &[OperationRow] = &[];
+        match self.caller.write::<_, TxnAnswer>("kv.txn", |options| (none, &appends, none, options)) {
+            // The first release has no transactions.
+            Err(failed) if failed.code == Some(NO_METHOD) => appends.iter().try_for_each(|row| self.write_one(row)),
+            written => written.map(drop),
+        }
+    }
+
+    fn write_one(&mut self, OperationRow { append, line, post, .. }: &OperationRow) -> Result<(), Failed> {
+        let _: Wrote = match post {
+            Some(post) => self.caller.write("board.strong.post", |options| (post, options))?.answer,
+            None => self.caller.write("files.append", |options| (append, line, options))?.answer,
+        };
         Ok(())
     }
+}
+
+/// A key's value in its stored form, in which it does not count towards the depth of a call.
+fn encoded(key: &str, value: &Value) -> Result<types::Value, Failed> {
+    let fragment = to_fragment(value).map_err(|error| Failed::usage(format!("the key '{key}': {error}")))?;
+    Ok(types::Value::new(&fragment))
+}
+
+/// The same text in as few appends as possible. Each append counts towards the limit of a file, so a file whose appends
+/// contained line breaks may not fit line by line.
+fn joined(lines: &[String]) -> Vec<String> {
+    let most = ServiceLimits::default().text_bytes;
+    let mut appends: Vec<String> = Vec::new();
+    for line in lines {
+        match appends.last_mut() {
+            Some(last) if last.len() + line.len() < most => last.extend(["\n", line]),
+            _ => appends.push(line.clone()),
+        }
+    }
+    appends
 }
 
 /// The result of one call of many about a key. It is in an array, and a fault is not.

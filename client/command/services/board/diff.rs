@@ -6,8 +6,8 @@ use serde_json::json;
 use synod::api::{Consistency, EntryRow, PostRow, ReadOptions};
 use synod::rpc::client::CallError;
 
-use super::all_pages;
 use super::eventual::entries;
+use super::{PAGE_POSTS, all_pages};
 use crate::cluster::Member;
 use crate::command::{Ended, Lab, Port, Status, one_line};
 use crate::console::Console;
@@ -77,7 +77,8 @@ fn compare<K: Ord + Clone + ToString>(
 fn posts(member: &Member) -> Result<Vec<PostRow>, CallError> {
     all_pages(|last: Option<&PostRow>| {
         let after = last.map(|post| post.id.to_string());
-        let options = ReadOptions { read: Some(Consistency::Local), after, ..ReadOptions::default() };
+        let (read, limit) = (Some(Consistency::Local), Some(PAGE_POSTS));
+        let options = ReadOptions { read, after, limit, ..ReadOptions::default() };
         member.quick.call("board.strong.list", &(options,))
     })
 }

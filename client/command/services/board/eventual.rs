@@ -73,7 +73,9 @@ fn show(lab: &mut Lab, &on: &Option<Port>) -> Ended {
 pub(super) fn entries(member: &Member) -> Result<Vec<EntryRow>, CallError> {
     all_pages(|last: Option<&EntryRow>| {
         let after = last.map(|entry| entry.id.to_string());
-        member.quick.call("board.eventual.list", &(ListOptions { after, ..ListOptions::default() },))
+        member
+            .quick
+            .call("board.eventual.list", &(ListOptions { after, limit: Some(super::PAGE_POSTS), newest: None },))
     })
 }
 

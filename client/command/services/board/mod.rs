@@ -12,6 +12,9 @@ use crate::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Lab, Status, Typed, UsageError, one_line, word_of,
 };
 
+/// The posts per call, so that each call ends well within its timeout.
+const PAGE_POSTS: u32 = 1000;
+
 pub(crate) const COMMAND: Definition = Definition {
     usage: "board post|modify|delete|show [...]",
     summary: "the boards that all nodes share",
@@ -109,7 +112,7 @@ fn change<P: Serialize>(lab: &mut Lab, method: &str, what: &str, params: impl Fn
 fn show(lab: &mut Lab, (): &()) -> Ended {
     let posts = all_pages(|last: Option<&PostRow>| {
         let after = last.map(|post| post.id.to_string());
-        let options = |options| (ReadOptions { after, ..options },);
+        let options = |options| (ReadOptions { after, limit: Some(PAGE_POSTS), ..options },);
         Ok::<Vec<PostRow>, Failed>(lab.caller.read("board.strong.list", options)?.answer)
     })?;
     lab.console.put("posts", json!(posts));
