@@ -35,12 +35,13 @@ import uuid
 from base64 import b64encode
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime, timedelta, timezone
 from http.client import BadStatusLine, HTTPException, HTTPResponse
 from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict
 from urllib.parse import unquote, urlsplit
 from xml.parsers.expat import ExpatError
 from xmlrpc.client import Error as XmlRpcError
-from xmlrpc.client import Fault, Marshaller, loads
+from xmlrpc.client import ExpatParser, Fault, Marshaller, Unmarshaller
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -49,7 +50,7 @@ __version__ = "0.2.0"
 __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", "Post", "Decision", "Transaction", "Options"]
 __all__ += ["Barrier", "Queue", "Item", "Service"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]
-__all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost"]
+__all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost", "ResultEvicted"]
 
 # How long one node is given: a few times what an election takes. Then another one is asked.
 _ATTEMPT = 3.0
@@ -122,6 +123,10 @@ class SessionLost(DefiniteError):
     """The session has ended, and all that was bound to it. Open another."""
 
 
+class ResultEvicted(IndefiniteError):
+    """An earlier attempt of the transaction was applied, and its result is no longer cached. Read the keys instead."""
+
+
 _CLASSES = {
     **{100: Unavailable, 101: Unavailable, 115: Forbidden, 116: Conflict, 117: NotFound, 118: Exists},
     **{119: Fenced, 120: Fenced, 123: HistoryLost, 132: HistoryLost, 133: SessionLost},
@@ -132,6 +137,7 @@ _DEFINITE |= {-32700, -32701, -32702, -32600, -32601, -32602}
 # What the log itself says to a request: it settles what earlier attempts left in doubt.
 _SETTLED = {112, 113, 114, 116, 117, 118, 119, 120, 122, 133}
 _RESTARTED = 103
+_RESULT_EVICTED = 134
 # The node could not; another one may.
 _ELSEWHERE = {100, 101, 125}
 
@@ -166,8 +172,67 @@ def _escape(text: str) -> str:
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("\r", "&#13;")
 
 
+_UTC = timezone(timedelta())
+# The canonical form in which nodes send dates.
+_DATE = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d):(\d\d):(\d\d)(?:\.(\d+))?(Z|([+-]\d\d):(\d\d))?")
+
+
+class _TruncatedDate(datetime):
+    """A stored date with nanoseconds or a leap second, which `datetime` lacks. It is written back as it was read."""
+
+    # Dates computed from this one have none.
+    _stored: str | None = None
+
+    def __reduce_ex__(self, protocol: Any) -> Any:
+        return (_parse_date, (self._stored,)) if self._stored else super().__reduce_ex__(protocol)
+
+
+def _parse_date(text: str) -> datetime:
+    match = _DATE.fullmatch(text)
+    if not match:
+        raise ExpatError(f"invalid date {text[:80]!r}")
+    year, month, day, hour, minute, second = map(int, match.groups()[:6])
+    fraction, zone = match[7] or "", _UTC if match[8] else None
+    if match[9]:
+        zone = timezone(timedelta(hours=int(match[9]), minutes=int(match[9][0] + match[10])))
+    microsecond = 999_999 if second == 60 else int(fraction[:6].ljust(6, "0"))
+    if second < 60 and len(fraction) <= 6:
+        return datetime(year, month, day, hour, minute, second, microsecond, zone)
+    date = _TruncatedDate(year, month, day, hour, minute, min(second, 59), microsecond, zone)
+    date._stored = text
+    return date
+
+
+def _format_date(date: datetime) -> str:
+    if isinstance(date, _TruncatedDate) and date._stored:
+        return date._stored
+    # ISO 8601 has no offsets with seconds.
+    if (date.utcoffset() or timedelta()) % timedelta(minutes=1):
+        date = date.astimezone(_UTC)
+    return date.isoformat()
+
+
+class _Unmarshaller(Unmarshaller):
+    """The standard one cannot read dates with a zone or a fraction."""
+
+    dispatch = dict(Unmarshaller.dispatch)  # noqa: RUF012
+
+    def _date(self, text: str) -> None:
+        self.append(_parse_date(text))
+
+    dispatch["dateTime.iso8601"] = _date  # type: ignore[assignment]
+
+
+def _decode(answer: bytes) -> Any:
+    unmarshaller = _Unmarshaller(use_builtin_types=True)
+    parser = ExpatParser(unmarshaller)
+    parser.feed(answer)
+    parser.close()
+    return unmarshaller.close()[0]
+
+
 class _Marshaller(Marshaller):
-    """The module's own refuses more than 32 bits, and loses carriage returns."""
+    """The module's own refuses more than 32 bits, and loses carriage returns, zones and microseconds."""
 
     dispatch = dict(Marshaller.dispatch)
 
@@ -186,7 +251,11 @@ class _Marshaller(Marshaller):
     def _struct(self, value: dict[str, Any], write: Any) -> None:
         self.dump_struct(value, write, _escape)
 
+    def _date(self, value: datetime, write: Any) -> None:
+        write(f"<value><dateTime.iso8601>{_format_date(value)}</dateTime.iso8601></value>\n")
+
     dispatch.update({int: _int, str: _text, dict: _struct, type(None): _none})  # type: ignore[dict-item]
+    dispatch.update({datetime: _date, _TruncatedDate: _date})  # type: ignore[dict-item]
 
 
 def _encode(method: str, args: Sequence[Any]) -> bytes:
@@ -353,6 +422,8 @@ class _Call:
     def _refused(self, code: int, text: str) -> None:
         if code in _ELSEWHERE and (code != 125 or self.may_repeat):
             self.nothing = _CLASSES.get(code, DefiniteError)(text, code)
+        elif code == _RESULT_EVICTED:
+            raise ResultEvicted(text, code, self.request)
         elif code not in _DEFINITE:
             self._doubted(code, text)
         elif self.doubt is None or code in _SETTLED:
@@ -569,6 +640,8 @@ class Cluster:
         options: dict[str, Any] = {"also": builtins.list(also)} if also else {}
         if previous:
             options["prev"] = True
+        if isinstance(since, float):
+            since = int(since)  # A counter beyond 32 bits, as `call` returns it.
         return Watch(self, prefix, options, None if since is None else str(since), existing, idle)
 
     # How a call finds its node.
@@ -702,7 +775,7 @@ class Cluster:
                 self._idle.setdefault(address, []).append(connection)
         else:
             connection.sock.close()
-        return loads(answer, use_builtin_types=True)[0][0]
+        return _decode(answer)
 
 
 def _context(ca: str | os.PathLike[str] | ssl.SSLContext | None) -> ssl.SSLContext:
@@ -812,7 +885,7 @@ class Keys:
         """
         args = [builtins.list(compare), *([_with_life(**row) for row in rows] for rows in (then, otherwise))]
         answer = self._cluster._write("kv.txn", args, **options)
-        return Transaction(answer["succeeded"], answer["results"])
+        return Transaction(answer["succeeded"], [_with_ints(row) for row in answer["results"]])
 
     def delete(self, key: str, **options: Unpack[Options]) -> bool:
         """Deletes a key, and says whether there was one."""
@@ -1215,7 +1288,7 @@ class Queue:
         after: dict[str, Any] = {}
         while True:
             page = self._cluster.call("queue.list", self.name, after)
-            yield from page["entries"]
+            yield from map(_with_ints, page["entries"])
             if not page["more"]:
                 return
             after = {"after": str(int(page["entries"][-1]["id"]))}
@@ -1438,6 +1511,11 @@ def _with_life(*, session: Session | int | None = None, ttl: float | None = None
     if ttl is not None:
         members.update(ttl_ms=_ms(ttl))
     return members
+
+
+def _with_ints(row: dict[str, Any]) -> dict[str, Any]:
+    """The row with the node's own numbers as integers: beyond 32 bits they arrive as floats."""
+    return {name: int(item) if name != "value" and isinstance(item, float) else item for name, item in row.items()}
 
 
 def _ms(seconds: float) -> int:
