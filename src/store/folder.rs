@@ -12,7 +12,16 @@ use std::thread::{self, JoinHandle};
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
-type Folded = rusqlite::Result<()>;
+/// Whether a checkpoint was complete.
+type Folded = rusqlite::Result<bool>;
+
+/// Runs a checkpoint in this mode. It is incomplete if another connection still reads an older state, or holds a lock.
+pub(super) fn checkpoint(connection: &Connection, mode: &str) -> Folded {
+    connection.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |row| {
+        let (is_busy, frames, copied): (bool, i64, i64) = row.try_into()?;
+        Ok(!is_busy && frames == copied)
+    })
+}
 
 /// The thread and the state of its work.
 #[derive(Debug)]
@@ -36,7 +45,7 @@ impl Folder {
         let (tell, folded) = sync_channel(1);
         let run = move || {
             while ordered.recv().is_ok() {
-                let outcome = connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()));
+                let outcome = checkpoint(&connection, "PASSIVE");
                 if tell.send(outcome).is_err() {
                     break;
                 }
@@ -69,10 +78,10 @@ impl Folder {
     /// Waits for the running checkpoint, if any, and takes its outcome.
     pub(super) fn finish(&mut self) -> Folded {
         if !std::mem::take(&mut self.is_busy) {
-            return Ok(());
+            return Ok(false);
         }
         // If the thread panicked, the store repeats the checkpoint itself.
-        self.outcome.take().or_else(|| self.folded.recv().ok()).unwrap_or(Ok(()))
+        self.outcome.take().or_else(|| self.folded.recv().ok()).unwrap_or(Ok(false))
     }
 }
 

@@ -13,6 +13,10 @@
 //! **Checkpoints.** The store copies the write-ahead log into the database when the node is idle, or when the log has
 //! grown long; then mostly in another thread (`store::folder`).
 //!
+//! **Outside readers.** A read transaction of another process stops checkpoints, and the store never waits for it. The
+//! write-ahead log grows meanwhile, and the store syncs it where it would have checkpointed, so durability and the seal
+//! are unaffected. When the reader has gone, the other thread copies the backlog, and the store truncates the log.
+//!
 //! **Snapshots.** Their states have files of their own (`store::states`), which another thread may write. The rows of
 //! entries that a snapshot replaces are deleted a few at a time, in the transactions that follow.
 //!
@@ -33,7 +37,7 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ffi};
 
 use super::digest::{Counts, Writer};
-use super::folder::Folder;
+use super::folder::{self, Folder};
 use super::loading::{self, Inspection, Note};
 use super::migration::{self, IfCorrupt};
 use super::opening::Opening;
@@ -56,6 +60,11 @@ use crate::protocol::types::{NodeId, Value};
 /// blocks costs half as much as one that extends the file.
 const CHECKPOINT_RECORDS: usize = 1024;
 
+/// The store warns when a reader has held back this many records.
+const BACKLOG_WARNING_RECORDS: usize = 16 * CHECKPOINT_RECORDS;
+/// How long a write waits for another process's write lock; rusqlite's default.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// How long the next process waits for the directory: a stopping node closes its port before its store.
 const LOCK_PATIENCE: Duration = Duration::from_secs(3);
 const LOCK_POLL: Duration = Duration::from_millis(20);
@@ -70,6 +79,9 @@ pub struct Sqlite {
     id: NodeId,
     /// Records in the write-ahead log since the last checkpoint was begun.
     since_checkpoint: usize,
+    /// Set by an incomplete checkpoint, until the write-ahead log is truncated: the number of records that the other
+    /// thread has to copy. That may take long, so the store does not wait for it.
+    backlog: Option<usize>,
     seal: Seal,
     /// The content of the seal.
     sealed: Option<Line>,
@@ -150,6 +162,7 @@ impl Sqlite {
             file,
             id,
             since_checkpoint: 0,
+            backlog: None,
             seal,
             sealed,
             log: 0,
@@ -370,10 +383,16 @@ impl Sqlite {
     }
 
     /// Copies the write-ahead log into the database. Data written without a sync are durable afterwards; if there is no
-    /// room for its content, the log stays.
+    /// room for its content, or a reader needs it, the log stays.
     fn checkpoint(&mut self) -> Result<(), StoreError> {
-        self.since_checkpoint = 0;
-        match self.with_reserve(|store| store.fold()) {
+        if self.backlog.is_none() {
+            self.since_checkpoint = 0;
+        }
+        self.checkpoint_with(Self::fold)
+    }
+
+    fn checkpoint_with(&mut self, run: impl FnMut(&mut Self) -> rusqlite::Result<()>) -> Result<(), StoreError> {
+        match self.with_reserve(run) {
             Err(StoreError::NoRoom { .. }) => Ok(()),
             Err(error) => {
                 self.fold_no_more();
@@ -390,8 +409,55 @@ impl Sqlite {
     }
 
     fn fold(&mut self) -> rusqlite::Result<()> {
-        self.folder.finish()?;
-        self.connection.query_row("PRAGMA wal_checkpoint(RESTART)", [], |_| Ok(()))
+        if self.backlog.is_none() {
+            self.folder.finish()?;
+            // This mode never waits. After a complete checkpoint the next write restarts the log.
+            if folder::checkpoint(&self.connection, "PASSIVE")? {
+                return Ok(());
+            }
+            self.backlog = Some(0);
+        }
+        // SQLite syncs the log only if it copies something. It holds no lock on this file that closing it could release.
+        File::open(self.wal()).and_then(|wal| wal.sync_data()).map_err(|error| {
+            rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_IOERR_FSYNC), Some(error.to_string()))
+        })
+    }
+
+    /// Advances the work on a backlog without waiting for the other thread. `retry` starts a checkpoint even if few
+    /// records were written since the last one.
+    fn drain_backlog(&mut self, retry: bool) -> rusqlite::Result<()> {
+        let Some(mut backlog) = self.backlog else { return Ok(()) };
+        if self.folder.has_ended() && self.folder.finish()? {
+            // The store copies the rest itself once that is short, or once further rounds would not catch up.
+            if self.since_checkpoint < CHECKPOINT_RECORDS || self.since_checkpoint > backlog / 2 {
+                return self.truncate_wal();
+            }
+            backlog = 0;
+        }
+        if self.folder.is_busy() || !(retry || self.since_checkpoint >= CHECKPOINT_RECORDS) {
+            return Ok(());
+        }
+        let grown = backlog + std::mem::take(&mut self.since_checkpoint);
+        if backlog < BACKLOG_WARNING_RECORDS && grown >= BACKLOG_WARNING_RECORDS {
+            warn!("{} keeps growing: another process has a read transaction open; close it", self.wal().display());
+        }
+        self.backlog = Some(grown);
+        if self.folder.begin() { Ok(()) } else { self.truncate_wal() }
+    }
+
+    /// Ends a backlog and frees its disk space, unless a reader is in the way.
+    fn truncate_wal(&mut self) -> rusqlite::Result<()> {
+        self.connection.busy_timeout(Duration::ZERO)?;
+        let truncated = folder::checkpoint(&self.connection, "TRUNCATE");
+        self.connection.busy_timeout(BUSY_TIMEOUT)?;
+        if truncated? {
+            (self.backlog, self.since_checkpoint) = (None, 0);
+        }
+        Ok(())
+    }
+
+    fn wal(&self) -> PathBuf {
+        self.file.with_extension("db-wal")
     }
 
     /// Runs a write, and repeats it once with the space of the reserve if the disk is full.
@@ -415,7 +481,7 @@ impl Sqlite {
             return Some(source.to_string());
         }
         let length = |file: &Path| fs::metadata(file).map_or(0, |file| file.len());
-        let longest = length(&self.file).max(length(&self.file.with_extension("db-wal")));
+        let longest = length(&self.file).max(length(&self.wal()));
         let is_write = error.extended_code == ffi::SQLITE_IOERR_WRITE;
         is_write.then(|| self.reserve.refusal(longest)).flatten().map(|refusal| refusal.to_string())
     }
@@ -435,6 +501,9 @@ impl Sqlite {
 
     /// Starts a checkpoint if the write-ahead log is long.
     fn mind_log(&mut self) -> Result<(), StoreError> {
+        if self.backlog.is_some() {
+            return self.checkpoint_with(|store| store.drain_backlog(false));
+        }
         let is_long = self.since_checkpoint >= CHECKPOINT_RECORDS;
         if is_long && !self.is_short && self.folder.begin() {
             self.since_checkpoint = 0;
@@ -519,6 +588,8 @@ impl Store for Sqlite {
     }
 
     fn find_room(&mut self) -> Result<bool, StoreError> {
+        // The backlog may be what fills the disk.
+        self.checkpoint_with(|store| store.drain_backlog(true))?;
         if !self.reserve.make() {
             return Ok(false);
         }
@@ -536,7 +607,8 @@ impl Store for Sqlite {
     }
 
     fn idle(&mut self) -> Result<(), StoreError> {
-        if self.since_checkpoint > 0 || self.folder.is_busy() {
+        if self.since_checkpoint > 0 || self.folder.is_busy() || self.backlog.is_some() {
+            self.checkpoint_with(|store| store.drain_backlog(true))?;
             self.checkpoint()?;
             // Now everything is on disk, including data written without a sync.
             self.write_seal()?;
