@@ -13,11 +13,13 @@ use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PublicKeyData as _, date_time_ymd,
 };
+use synod::protocol::text::shell_word;
 use tempfile::NamedTempFile;
 use x509_parser::pem::parse_x509_pem;
 
 use crate::args::{AuthorityArgs, CertsAction, ClientCertArgs, NodeCertArgs, SignedArgs, WriteArgs};
 use crate::output;
+use crate::recover::quoted;
 use crate::shell::Status;
 
 /// The name of the authority's files.
@@ -68,7 +70,7 @@ fn make_authority(args: &AuthorityArgs) -> Result<String, CertsError> {
          synod certs node NAME --address HOST --dir {}\n",
         files.certificate.display(),
         files.key.display(),
-        args.write.dir.display()
+        quoted(&args.write.dir)
     ))
 }
 
@@ -79,10 +81,11 @@ fn certify_node(args: &NodeCertArgs) -> Result<String, CertsError> {
     let (certificate, key) = (files.certificate.display(), files.key.display());
     Ok(format!(
         "{certificate} is a certificate for {}, valid until {until}.\n{key} is its key: only this node may have it.\n\n\
-         Next, with these files on the node's machine:\n  synod serve ... --tls-cert {certificate} --tls-key {key} \
-         --tls-ca {}\n",
+         Next, with these files on the node's machine:\n  synod serve ... --tls-cert {} --tls-key {} --tls-ca {}\n",
         args.addresses.join(" and "),
-        authority.path.display()
+        quoted(&files.certificate),
+        quoted(&files.key),
+        quoted(&authority.path)
     ))
 }
 
@@ -90,11 +93,13 @@ fn certify_node(args: &NodeCertArgs) -> Result<String, CertsError> {
 fn certify_client(args: &ClientCertArgs) -> Result<String, CertsError> {
     let ClientCertArgs { name, signed } = args;
     let (files, authority, until) = certify(signed, name, Vec::new(), vec![ExtendedKeyUsagePurpose::ClientAuth])?;
-    let (certificate, key, authority) = (files.certificate.display(), files.key.display(), authority.path.display());
+    let (certificate, key, authority) = (files.certificate.display(), files.key.display(), quoted(&authority.path));
     Ok(format!(
         "{certificate} is a certificate for the caller {name}, valid until {until}.\n{key} is its key: only {name} may \
-         have it.\n\nNext, where the nodes run with --tls-clients {authority}:\n  synod credentials add {name}\nand \
-         where {name} is:\n  synod --connect HOST:PORT --tls-ca {authority} --client-cert {certificate}\n"
+         have it.\n\nNext, where the nodes run with --tls-clients {authority}:\n  synod credentials add {}\nand \
+         where {name} is:\n  synod --connect HOST:PORT --tls-ca {authority} --client-cert {}\n",
+        shell_word(name),
+        quoted(&files.certificate)
     ))
 }
 

@@ -35,7 +35,7 @@ pub(crate) fn run(args: &CheckArgs) -> ExitCode {
             outcome
         }
         Err(error) => {
-            _ = writeln!(io::stderr().lock(), "error: not checked: {}: {error}", args.file.display());
+            _ = writeln!(output::stderr(), "error: not checked: {}: {error}", args.file.display());
             Outcome::Unsaid
         }
     };

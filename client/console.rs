@@ -8,6 +8,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::args::Output;
 use crate::command::usage::Place;
+use crate::output;
 use crate::screen;
 use crate::shell::{Status, has_colours};
 
@@ -126,7 +127,7 @@ impl Console {
             Output::Json => self.put("error", json!(text)),
             Output::Text => {
                 // Nowhere is left to complain if stderr is closed.
-                _ = writeln!(io::stderr().lock(), "{}", screen::wrapped(&format!("error: {text}")));
+                _ = writeln!(output::stderr(), "{}", screen::wrapped(&format!("error: {text}")));
             }
         }
     }
@@ -141,7 +142,8 @@ impl Console {
     ) {
         let mut table = Table::new();
         table.load_style(presets::UTF8_BORDERS_ONLY).set_header(header);
-        rows.into_iter().for_each(|row| _ = table.add_row(row));
+        // Before the layout, because escapes widen a cell.
+        rows.into_iter().for_each(|row| _ = table.add_row(row.map(|cell| self.escaped(&cell))));
         if table.row_count() == 0 {
             return self.tell(none);
         }
@@ -160,6 +162,7 @@ impl Console {
 
     fn line(&mut self, line: String, style: Style) {
         self.last.clone_from(&line);
+        let line = self.escaped(&line);
         match self.output {
             Output::Json => self.said.push(line),
             Output::Text if self.colours => self.write(&format!("{style}{}{style:#}\n", screen::wrapped(&line))),
@@ -167,21 +170,25 @@ impl Console {
         }
     }
 
-    /// Writes to a terminal as it stands.
+    /// The text as stdout may show it. JSON is escaped as a whole when it is written, which keeps its meaning.
+    fn escaped(&self, text: &str) -> String {
+        if self.is_json() { text.to_owned() } else { output::stdout().escape(text).into_owned() }
+    }
+
+    /// Writes a prompt or an escape sequence of the program's own, without a line feed.
     pub(crate) fn raw(&mut self, text: &str) {
         self.write(text);
     }
 
     fn write(&mut self, text: &str) {
-        let mut stdout = io::stdout().lock();
-        if let Err(error) = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
+        if let Err(error) = output::stdout().write_styled(text) {
             if error.kind() == io::ErrorKind::BrokenPipe {
                 self.reader_gone = true;
                 return;
             }
             if !self.unwritten {
                 // To stderr also if the output is JSON: that is what cannot be written.
-                _ = writeln!(io::stderr().lock(), "error: cannot write to stdout: {error}");
+                _ = writeln!(output::stderr(), "error: cannot write to stdout: {error}");
             }
             self.unwritten = true;
         }

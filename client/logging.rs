@@ -16,6 +16,7 @@ use env_logger::fmt::Formatter;
 use env_logger::{Builder, Env, Logger, Target, WriteStyle};
 use jiff::Timestamp;
 use log::{Level, Log, Metadata, Record, error, info};
+use synod::protocol::text::escape_controls;
 
 use crate::shell::has_colours_on;
 use queue::{Lost, Queue, Shared};
@@ -40,7 +41,37 @@ pub(crate) fn start(verbose: u8, quiet: &str, for_programs: bool) {
     } else if verbose == 0 && env::var_os("RUST_LOG").is_none() {
         builder.format(complaint);
     }
-    builder.init();
+    let logger = builder.build();
+    log::set_max_level(logger.filter());
+    // This fails only if the log has been started already.
+    _ = install(logger, io::stderr().is_terminal());
+}
+
+/// Makes this the process's logger.
+fn install(logger: impl Log + 'static, is_terminal: bool) -> Result<(), log::SetLoggerError> {
+    if is_terminal { log::set_boxed_logger(Box::new(Escaped(logger))) } else { log::set_boxed_logger(Box::new(logger)) }
+}
+
+/// A logger that escapes control characters in messages, as [`crate::output`] does on a terminal.
+struct Escaped<L>(L);
+
+impl<L: Log> Log for Escaped<L> {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        self.0.enabled(metadata)
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if self.enabled(record.metadata()) {
+            let message = record.args().to_string();
+            let mut escaped = Record::builder();
+            escaped.metadata(record.metadata().clone()).module_path(record.module_path());
+            self.0.log(&escaped.args(format_args!("{}", escape_controls(&message))).build());
+        }
+    }
+
+    fn flush(&self) {
+        self.0.flush();
+    }
 }
 
 /// Starts the log of a node, which goes to this file or to stderr. No thread of the node waits for it: a terminal that
@@ -71,7 +102,7 @@ pub(crate) fn start_node(verbose: u8, quiet: &str, file: Option<&Path>) -> Resul
     };
     let log = NodeLog { audit: logger(queue.for_audit()), others: logger(queue) };
     log::set_max_level(log.others.filter());
-    log::set_boxed_logger(Box::new(log)).map_err(|error| error.to_string())
+    install(log, is_terminal).map_err(|error| error.to_string())
 }
 
 /// The log of a node, whose queue has to know the lines of the audit log.

@@ -68,7 +68,7 @@ fn main() -> ExitCode {
     };
     if let Some(Action::Serve(serve)) = &args.action {
         if let Err(why) = logging::start_node(args.verbose, "warn,synod=info,audit=info", serve.log.as_deref()) {
-            _ = writeln!(io::stderr().lock(), "error: {why}");
+            _ = writeln!(output::stderr(), "error: {why}");
             return Status::Usage.into();
         }
     } else {
@@ -185,7 +185,7 @@ fn explain(topic: &str) -> Status {
         Ok(_) => String::new(),
         Err(error) => {
             // Nowhere is left to complain if stderr is closed.
-            _ = writeln!(io::stderr().lock(), "error: {error}");
+            _ = writeln!(output::stderr(), "error: {error}");
             return Status::Usage;
         }
     };

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use synod::api::{Consistency, FileRow, KeyOptions, ListedQueues, ListedSessions, LockRow, ReadOptions};
+use synod::protocol::text::is_control;
 use synod::rpc::client::{CallError, Client};
 
 /// What a name is of.
@@ -65,7 +66,8 @@ impl Names {
                 listed.map(|listed: ListedSessions| listed.entries.iter().map(|row| row.id.to_string()).collect())
             }
         };
-        names.unwrap_or_default()
+        // The line editor prints completions unescaped.
+        names.into_iter().flatten().filter(|name| !name.contains(is_control)).collect()
     }
 
     fn ask<T: DeserializeOwned>(&self, method: &str, params: &impl serde::Serialize) -> Option<T> {

@@ -2,12 +2,59 @@
 //!
 //! A pipe that no program reads any more is no failure: the reader that closed it has had enough. A full disk is one, and a program
 //! that reads only the exit code must learn of it.
+//!
+//! Output goes through [`stdout`] and [`stderr`]. On a terminal they escape control characters, so that users' text
+//! cannot move the cursor or reorder a line. Pipes and files get the bytes unchanged.
 
-use std::io::{self, ErrorKind, Write};
+use std::borrow::Cow;
+use std::io::{self, ErrorKind, IsTerminal, StderrLock, StdoutLock, Write};
 
 use log::error;
+use synod::protocol::text::escape_controls;
 
 use crate::shell::Status;
+
+/// A stream that escapes control characters if it is a terminal. Each write must hold whole characters.
+pub(crate) struct Escaping<W> {
+    stream: W,
+    is_terminal: bool,
+}
+
+pub(crate) fn stdout() -> Escaping<StdoutLock<'static>> {
+    Escaping { stream: io::stdout().lock(), is_terminal: io::stdout().is_terminal() }
+}
+
+pub(crate) fn stderr() -> Escaping<StderrLock<'static>> {
+    Escaping { stream: io::stderr().lock(), is_terminal: io::stderr().is_terminal() }
+}
+
+impl<W: Write> Escaping<W> {
+    /// The text as this stream would write it, for callers that lay it out or colour it first.
+    pub(crate) fn escape<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        if self.is_terminal { escape_controls(text) } else { Cow::Borrowed(text) }
+    }
+
+    /// Writes and flushes a text whose ESC characters are all the program's own, and keeps them.
+    pub(crate) fn write_styled(&mut self, text: &str) -> io::Result<()> {
+        let parts: Vec<_> = text.split('\x1b').map(|part| self.escape(part)).collect();
+        self.stream.write_all(parts.join("\x1b").as_bytes())?;
+        self.stream.flush()
+    }
+}
+
+impl<W: Write> Write for Escaping<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if !self.is_terminal {
+            return self.stream.write(bytes);
+        }
+        self.stream.write_all(escape_controls(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.stream.flush()
+    }
+}
 
 /// Writes a text to stdout, whole.
 ///
@@ -38,7 +85,7 @@ fn is_nowhere() -> io::Result<bool> {
 }
 
 fn write_all(text: &str) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
+    let mut stdout = stdout();
     stdout.write_all(text.as_bytes())?;
     stdout.flush()
 }
@@ -49,6 +96,14 @@ pub(crate) fn print(text: &str, what: &str) -> Status {
     match write(text) {
         Ok(()) => Status::Done,
         Err(error) => failed(&error, what),
+    }
+}
+
+/// Like [`print`], for a coloured text: see [`Escaping::write_styled`].
+pub(crate) fn print_styled(text: &str) -> Status {
+    match stdout().write_styled(text) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => failed(&error, ""),
+        _ => Status::Done,
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use log::LevelFilter;
+use synod::protocol::text::shell_word;
 use synod::store::recover::{Outlook, Plan, RecoverError, look};
 
 use crate::args::RecoverArgs;
@@ -91,9 +92,7 @@ fn command(args: &RecoverArgs) -> String {
 
 /// A path as a shell takes it for one word.
 pub(crate) fn quoted(path: &Path) -> String {
-    let text = path.display().to_string();
-    let is_plain = |char: char| char.is_alphanumeric() || "/._-+=:,@%".contains(char);
-    if !text.is_empty() && text.chars().all(is_plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+    shell_word(&path.to_string_lossy()).into_owned()
 }
 
 #[cfg(test)]

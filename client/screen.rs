@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::process::{Command, Stdio};
 
 use synod::lab::explain::{WIDTH, wrap};
+use synod::protocol::text::escape_controls;
 use unicode_width::UnicodeWidthStr;
 
 /// The columns and rows; `None` if stdout is no terminal, or one without a size.
@@ -41,7 +42,7 @@ pub(crate) fn page(lines: &[String]) -> bool {
     if !io::stdin().is_terminal() || size().is_none_or(|(_, rows)| lines.len() < rows) {
         return false;
     }
-    let text = lines.join("\n") + "\n";
+    let text = format!("{}\n", escape_controls(&lines.join("\n")));
     match env::var("PAGER") {
         Ok(pager) => !pager.trim().is_empty() && show(Command::new("sh").args(["-c", &pager]), &text),
         // With -X the text stays on the screen, above the next prompt.

@@ -100,7 +100,7 @@ pub(crate) trait Executor {
 
     /// Ends a command that the shell itself carried out; its text for people (help, history) ends in a line feed.
     fn conclude(&mut self, _command: &Command, text: &str, status: Status) -> Status {
-        let mut stdout = io::stdout().lock();
+        let mut stdout = crate::output::stdout();
         match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
             Ok(()) => status,
             Err(error) => {

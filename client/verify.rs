@@ -1,6 +1,6 @@
 //! `synod verify`: says whether what a stopped node keeps on disk is what was written.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::process::ExitCode;
 
 use synod::store::verify;
@@ -22,7 +22,7 @@ pub(crate) fn run(args: &VerifyArgs) -> ExitCode {
             if report.is_whole() { WHOLE } else { DAMAGED }
         }
         Err(error) => {
-            _ = writeln!(io::stderr().lock(), "error: not checked: {error}");
+            _ = writeln!(output::stderr(), "error: not checked: {error}");
             NOT_CHECKED
         }
     };

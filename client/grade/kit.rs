@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::args::Language;
 use super::paxos::CASES;
+use crate::recover::quoted;
 
 struct Starter {
     /// Names and texts; the first file is the one that students complete.
@@ -80,7 +81,8 @@ pub(super) fn write(dir: &Path, language: Language) -> Result<String, String> {
         let written = fs::create_dir_all(path.parent().unwrap_or(dir)).and_then(|()| fs::write(&path, text));
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }
-    Ok(format!("The lab is in {shown}. Read README.md, complete {source}, and check it with:\n  synod grade {shown}\n"))
+    let word = quoted(dir);
+    Ok(format!("The lab is in {shown}. Read README.md, complete {source}, and check it with:\n  synod grade {word}\n"))
 }
 
 /// The tasks in Markdown, with the grader's own titles and points.

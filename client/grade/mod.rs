@@ -29,7 +29,7 @@ mod results;
 mod servers;
 mod shrink;
 
-use std::io::{self, Write};
+use std::io::Write;
 
 use crate::args::Output;
 use crate::output;
@@ -78,7 +78,7 @@ fn grade(args: &GradeArgs) -> Result<Status, String> {
     }
     let report = Report { class: &class, is_class: args.all, hints: args.hints };
     let text = if args.output == Output::Text { report.text(has_colours()) } else { report.json() };
-    let printed = output::print(&text, "");
+    let printed = output::print_styled(&text);
     let has_failed = |graded: &Graded| graded.stop.is_some() || graded.with("failed").count() > 0;
     Ok(match report.write_files(args) {
         Err(why) => fail(Status::Unwritten, &why),
@@ -96,6 +96,6 @@ fn print(result: Result<String, String>) -> Status {
 
 fn fail(status: Status, why: &str) -> Status {
     // Nowhere is left to complain if stderr is closed.
-    _ = writeln!(io::stderr().lock(), "error: {}", why.trim_end());
+    _ = writeln!(output::stderr(), "error: {}", why.trim_end());
     status
 }

@@ -16,6 +16,7 @@ use rustyline::hint::{Hint, Hinter};
 use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{Config, Context, Editor, ExternalPrinter as _, Helper};
+use synod::protocol::text::escape_controls;
 
 use super::{MAX_HISTORY, Session, Status, Step, assist, has_colours};
 use crate::command::{Port, UsageError};
@@ -117,7 +118,7 @@ fn open(session: &mut Session<'_>, history: Option<&Path>) -> Option<LineEditor>
     };
     match editor.create_external_printer() {
         Ok(mut printer) => session.executor.set_printer(Box::new(move |line| {
-            if let Err(error) = printer.print(format!("{line}\n")) {
+            if let Err(error) = printer.print(format!("{}\n", escape_controls(line))) {
                 log::debug!("cannot print above the prompt: {error}");
             }
         })),

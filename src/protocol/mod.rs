@@ -46,6 +46,7 @@ pub(crate) mod restart_count;
 pub mod rules;
 pub mod service;
 pub mod strong;
+pub mod text;
 pub mod tpc;
 pub(crate) mod type_encoding;
 pub mod types;

@@ -87,7 +87,7 @@ fn save(lab: &mut Lab, file: &str) -> Ended {
     written.map_err(|error| unwritten(file, &error))?;
     let count = trace.events.len();
     lab.console.put("events", json!(count));
-    lab.console.say(format!("{count} events are in {file}; 'diagram --from {file}' draws them."));
+    lab.console.say(format!("{count} events are in {file}; 'diagram --from {}' draws them.", word_of(file)));
     Ok(Status::Done)
 }
 

@@ -248,7 +248,8 @@ fn take(lab: &mut Lab, lock: &Lock) -> Ended {
         },
     );
     Err(Failed::refused(format!(
-        "lock '{shown_name}' was not granted: {holder}; try again, or wait for it with 'lock {shown_name} -- <program>'"
+        "lock '{shown_name}' was not granted: {holder}; try again, or wait for it with 'lock {} -- <program>'",
+        word_of(name)
     )))
 }
 
