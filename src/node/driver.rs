@@ -18,7 +18,7 @@ use super::disk_space::DiskSpace;
 use super::input::{Action, Answering, Ending, Input, Reaction, Watch};
 use super::reports::Reports;
 use super::snapshot_writer::SnapshotWriter;
-use super::status::{Counters, MemoryStatus};
+use super::status::{CommitStall, Counters, MemoryStatus};
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
 use crate::lab::links::Fate;
@@ -89,6 +89,7 @@ pub(crate) struct Driver {
     pub(super) records: Vec<Record>,
     pub(super) tasks: Vec<Task>,
     pub(super) counters: Counters,
+    pub(super) commit_stall: CommitStall,
     /// The last known leader and its epoch.
     leader: Option<(NodeId, Ballot)>,
     /// Whether keys and values had nearly reached a limit after the last turn.
@@ -129,6 +130,7 @@ impl Driver {
             records: Vec::new(),
             tasks: Vec::new(),
             counters: Counters::default(),
+            commit_stall: CommitStall::default(),
             leader: None,
             nearly_full: false,
             reports: Reports::default(),
@@ -182,6 +184,7 @@ impl Driver {
         }
         if due > 0 {
             self.reports.look(&self.host);
+            self.commit_stall.observe(&self.host, due);
             self.peers.release_due();
             self.idle_ticks = self.idle_ticks.saturating_add(due);
             if self.idle_ticks >= IDLE_TICKS {

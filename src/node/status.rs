@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::driver::Driver;
+use super::driver::{Driver, TICK};
 use super::measure::Histogram;
 use crate::protocol::clock::Stamp;
 use crate::protocol::durable::Remembered;
@@ -53,6 +54,24 @@ pub struct Snapshot {
     pub memory: MemoryStatus,
     /// The logical clocks.
     pub clock: Stamp,
+    /// How long this node has led with uncommitted entries while its commit index stood still; zero on a follower.
+    pub commit_stall: Duration,
+}
+
+/// Measures [`Snapshot::commit_stall`]. It counts ticks, so a pause of the whole process is no stall.
+#[derive(Debug, Default)]
+pub(super) struct CommitStall {
+    committed: u64,
+    ticks: u32,
+}
+
+impl CommitStall {
+    pub(super) fn observe(&mut self, host: &Host, ticks: u32) {
+        let Some(log) = host.strong().map(Strong::log) else { return };
+        let (committed, length) = (log.memory().committed, log.memory().length());
+        let is_stalled = log.leads().is_some() && length > committed && committed == self.committed;
+        *self = Self { committed, ticks: if is_stalled { self.ticks.saturating_add(ticks) } else { 0 } };
+    }
 }
 
 impl Driver {
@@ -88,6 +107,7 @@ impl Driver {
             register_quorum: self.host.protocol().map(Register::sizes).map(|sizes| sizes.read.max(sizes.write)),
             memory: MemoryStatus::of(&self.host),
             clock: self.clocks.now().clone(),
+            commit_stall: TICK * self.commit_stall.ticks,
         }
     }
 }

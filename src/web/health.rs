@@ -5,6 +5,7 @@
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
+use super::nodes::Nodes;
 use crate::node::driver::TICK;
 use crate::node::status::Snapshot;
 use crate::protocol::ask::Ask;
@@ -13,32 +14,35 @@ use crate::rpc::http::{Reply, Request};
 
 /// The node counts as not serving if its driver does not report its state within this time.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// No node is ready once the leader has had pending entries for this long without committing one.
+const MAX_COMMIT_STALL: Duration = Duration::from_secs(3);
+/// The query with which a follower asks the leader for [`Snapshot::commit_stall`], in milliseconds.
+const STALL_QUERY: &str = "stalled_ms";
 
-pub(super) fn answer(handle: &Handle, request: &Request<'_>) -> Option<Reply> {
+pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
     if request.method != tiny_http::Method::Get {
         return None;
     }
     let judged = match request.path {
-        "/livez" => lives(handle),
-        "/readyz" => is_ready(handle),
+        "/livez" => status(&nodes.handle).map(|_| "ok".to_owned()),
+        "/readyz" if request.query == STALL_QUERY => {
+            status(&nodes.handle).map(|status| status.commit_stall.as_millis().to_string())
+        }
+        "/readyz" => is_ready(nodes).map(|()| "ok".to_owned()),
         _ => return None,
     };
     let reply = match judged {
-        Ok(()) => Reply::text(200_u16, "ok\n"),
+        Ok(text) => Reply::text(200_u16, format!("{text}\n")),
         Err(why) => Reply::text(503_u16, format!("{why}\n")).with_header("Retry-After", "1"),
     };
     Some(reply.with_header("Cache-Control", "no-store"))
 }
 
-/// The node is alive if its driver answers.
-fn lives(handle: &Handle) -> Result<(), String> {
-    status(handle).map(drop)
-}
-
 /// The node is ready if its memory is complete, it knows the leader, it has applied all committed entries that it knows
-/// of, and it can confirm a linearizable read.
-fn is_ready(handle: &Handle) -> Result<(), String> {
-    let Snapshot { strong, members, .. } = status(handle)?;
+/// of, it can confirm a linearizable read, and the leader can commit.
+fn is_ready(nodes: &Nodes) -> Result<(), String> {
+    let handle = &nodes.handle;
+    let Snapshot { strong, members, commit_stall, .. } = status(handle)?;
     let Some(log) = strong else { return Ok(()) };
     if !log.votes {
         return Err("this node's memory is empty or damaged, and not repaired yet".to_owned());
@@ -59,9 +63,18 @@ fn is_ready(handle: &Handle) -> Result<(), String> {
         Ok(Ok(())) => Ok(()),
         Ok(Err(_)) => Err(format!("{leader} leads, and does not confirm it within {} s", PATIENCE.as_secs())),
         Err(_) => Err("the node is stopping, or its driver is stuck".to_owned()),
+    }?;
+    // Reads need no new entry, so they succeed while writes are stuck. Only the leader knows of entries that reach no
+    // follower. If it does not report a number, as older releases do not, the read has to suffice.
+    let reported = || nodes.fetch(leader, &format!("/readyz?{STALL_QUERY}"))?.trim().parse().ok();
+    let stall = if leader == handle.place.id { commit_stall } else { Duration::from_millis(reported().unwrap_or(0)) };
+    if stall >= MAX_COMMIT_STALL {
+        return Err(format!("the leader {leader} cannot commit: entries have been pending for {} s", stall.as_secs()));
     }
+    Ok(())
 }
 
+/// The node is alive if this succeeds.
 fn status(handle: &Handle) -> Result<Snapshot, String> {
     let stuck = |_| "the node is stopping, or its driver is stuck".to_owned();
     handle.status(None, 0).recv_timeout(PATIENCE).map_err(stuck)

@@ -23,6 +23,7 @@
 //! | `GET /guide`, `GET /guide/<chapter>` | the [`guide`](crate::guide) |
 //! | `GET /assets/<name>` | style, scripts, icon |
 //! | `GET /livez`, `GET /readyz` | whether the process is alive; whether it is ready, and if not (503), why |
+//! | `GET /readyz?stalled_ms` | for other nodes: how long this leader has been unable to commit |
 //! | `GET /metrics` | metrics for Prometheus |
 //!
 //! The page works without scripts: the server draws all of it, and its forms are plain HTML forms.
@@ -81,6 +82,7 @@ use self::stage::run::Runs;
 use self::trace::Topic;
 use crate::protocol::faults::FORBIDDEN;
 use crate::protocol::method::Role;
+use crate::protocol::text::{escape_controls, shell_word};
 use crate::protocol::types::Instance;
 use crate::rpc::access::{Denied, Known};
 use crate::rpc::client::Calling;
@@ -114,7 +116,7 @@ pub(crate) struct Web {
 
 impl http::Service for Web {
     fn answer(&self, request: &Request<'_>) -> Reply {
-        if let Some(reply) = health::answer(&self.nodes.handle, request) {
+        if let Some(reply) = health::answer(&self.nodes, request) {
             return reply;
         }
         if self.open_metrics && request.method == Method::Get && request.path == "/metrics" {
@@ -147,7 +149,7 @@ pub(crate) struct LocalWeb(pub(crate) Arc<Web>);
 
 impl http::Service for LocalWeb {
     fn answer(&self, request: &Request<'_>) -> Reply {
-        health::answer(&self.0.nodes.handle, request)
+        health::answer(&self.0.nodes, request)
             .unwrap_or_else(|| self.0.answer_known(request, self.0.nodes.handle.access.local(request.peer.ip())))
     }
 
@@ -333,10 +335,11 @@ fn topic(query: &Form) -> Topic {
 
 /// The answer to a caller with a good certificate for a name that the credentials file does not have.
 fn not_in_file(request: &Request<'_>, name: &str) -> Reply {
-    let name = name.escape_debug();
+    let escaped = escape_controls(name);
+    let (name, word) = (name.escape_debug(), shell_word(&escaped));
     let why = format!(
         "forbidden: your certificate names '{name}', who is not in the credentials file of this node; an admin adds it \
-         with: synod credentials add {name}; nothing was done"
+         with: synod credentials add {word}; nothing was done"
     );
     let is_post = request.method == Method::Post;
     if is_post && is_for_calls(request.path) {
