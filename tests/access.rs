@@ -1,8 +1,10 @@
 //! Who may call what, on real nodes: credentials, the secret that the nodes share, and TLS.
 
+mod coverage;
 mod files;
 mod local;
 mod operators;
+mod revocation;
 pub(crate) mod roles;
 mod rules;
 

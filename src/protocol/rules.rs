@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::text::{is_control, shell_word};
 use super::types::{Instance, NodeId};
 
 /// The longest name in a fault, in characters. Valid names are shorter.
@@ -84,6 +85,29 @@ pub struct Object<'a> {
     pub name: Cow<'a, str>,
     /// What the call does with it.
     pub usage: Use,
+}
+
+impl Object<'_> {
+    pub(crate) fn into_owned(self) -> Object<'static> {
+        Object { space: self.space, name: Cow::Owned(self.name.into_owned()), usage: self.usage }
+    }
+
+    /// The object whose name is this one's followed by `suffix`.
+    pub(crate) fn with_suffix(mut self, suffix: &str) -> Self {
+        self.name.to_mut().push_str(suffix);
+        self
+    }
+
+    /// The rule that allows this object and no more. `None` if no printable rule does: a name that ends in `*`, for
+    /// example, would be read as a prefix.
+    fn rule(&self) -> Option<Rule> {
+        if self.name.chars().nth(SHOWN).is_some() || self.name.contains(is_control) {
+            return None;
+        }
+        let (is_prefix, writes) = (self.usage == Use::List, self.usage == Use::Write);
+        let rule = Rule { space: self.space, name: self.name.to_string(), is_prefix, writes };
+        rule.to_string().parse().ok().filter(|parsed| *parsed == rule)
+    }
 }
 
 /// The object as the name in a rule: `kv:app/x`, or `kv:app/*`.
@@ -211,6 +235,16 @@ impl From<Rule> for String {
     }
 }
 
+/// Whether a caller with these rules may use the object.
+pub(crate) fn allows(rules: &Rules, object: &Object<'_>) -> bool {
+    rules.as_ref().is_none_or(|rules| rules.iter().any(|rule| rule.allows(object)))
+}
+
+/// Whether a caller with these rules may read a lock that its call does not name.
+pub(crate) fn may_read_lock(rules: &Rules, name: &str) -> bool {
+    allows(rules, &Object { space: Space::Lock, name: Cow::Borrowed(name), usage: Use::Read })
+}
+
 /// Checks that a caller with these rules may use all these objects; `None` are more than rules can name.
 ///
 /// # Errors
@@ -223,15 +257,23 @@ pub(crate) fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<
         return Ok(());
     };
     let (name, thing) = (shown(&missing.name), missing.space.names().1);
-    let (what, usage) = match missing.usage {
-        Use::Read => (format!("read the {thing} '{name}'"), "read"),
-        Use::Write => (format!("write the {thing} '{name}'"), "read,write"),
-        Use::List if missing.name.is_empty() => (format!("read all {thing}s"), "read"),
-        Use::List => (format!("read all {thing}s that begin with '{name}'"), "read"),
+    let what = match missing.usage {
+        Use::Read => format!("read the {thing} '{name}'"),
+        Use::Write => format!("write the {thing} '{name}'"),
+        Use::List if missing.name.is_empty() => format!("read all {thing}s"),
+        Use::List => format!("read all {thing}s that begin with '{name}'"),
     };
-    Err(format!(
-        "'{caller}' may not {what}; an admin grants it with: synod credentials allow {caller} '{missing} {usage}'"
-    ))
+    let hint = match missing.rule() {
+        Some(rule) => {
+            format!(
+                "an admin grants it with: synod credentials allow {} {}",
+                shell_word(caller),
+                shell_word(&rule.to_string())
+            )
+        }
+        None => "an admin grants it with a rule for a prefix of this name".to_owned(),
+    };
+    Err(format!("'{caller}' may not {what}; {hint}"))
 }
 
 #[cfg(test)]

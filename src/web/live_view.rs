@@ -333,9 +333,17 @@ pub(super) struct Events {
     spoke: Option<Instant>,
 }
 
+impl Events {
+    /// Whether a reload has changed the caller's credentials. Then the stream ends, and the client's next request is
+    /// authorized like any other.
+    fn is_revoked(&self) -> bool {
+        self.live_view.nodes.handle.access.refresh(&self.caller.known).as_ref() != Some(&self.caller.known)
+    }
+}
+
 impl Stream for Events {
     fn next(&mut self) -> Option<Vec<u8>> {
-        if self.opened.elapsed() > STREAM_LIFE {
+        if self.opened.elapsed() > STREAM_LIFE || self.is_revoked() {
             return None;
         }
         let mut out = String::new();
@@ -343,6 +351,10 @@ impl Stream for Events {
             out.push_str("retry: 1000\n\n");
         }
         let news = self.live_view.news(&self.caller, &self.after, self.with_trace);
+        // Again, because the news may include changes that followed a reload.
+        if self.is_revoked() {
+            return None;
+        }
         let Seen { traced, .. } = self.live_view.seen(&self.after);
         for fresh in &news.panels {
             let id = self.live_view.id(Seen { version: fresh.version, traced });

@@ -1,6 +1,7 @@
 //! What a reader and a caller with rules may do, by every way in.
 
 use std::fs;
+use std::process::Command;
 
 use serde::de::IgnoredAny;
 use synod::api::{CompareRow, Listed, OperationRow, ReadOptions, Status, TxnAnswer, WatchOptions, WriteOptions, Wrote};
@@ -15,12 +16,13 @@ use super::roles::arguments;
 use super::{Keys, credentials, record};
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, fault};
+use crate::support::process::Ran;
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
 /// What a method is for callers with few rights.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
-enum For {
+pub(super) enum For {
     /// Readers, and callers with any rules.
     Everyone,
     /// Callers with any rules, for what is their own, and no readers.
@@ -135,7 +137,7 @@ const METHODS_FOR: &[(For, &[&str])] = &[
     (For::WritersOfAll, &["tpc.open", "tpc.transfer"]),
 ];
 
-fn whom(method: &Method) -> For {
+pub(super) fn whom(method: &Method) -> For {
     let row = METHODS_FOR.iter().find(|(_, names)| names.contains(&method.name));
     let is_for_clients = matches!(method.role, Role::Reader | Role::Client);
     assert_eq!(row.is_some(), is_for_clients, "{}: say in METHODS_FOR who may call it", method.name);
@@ -143,7 +145,7 @@ fn whom(method: &Method) -> For {
 }
 
 /// Adds a caller, and returns its `Authorization` header.
-fn caller(keys: &Keys, name: &str, role: &str, rules: &[&str]) -> String {
+pub(super) fn caller(keys: &Keys, name: &str, role: &str, rules: &[&str]) -> String {
     let allow: Vec<&str> = rules.iter().flat_map(|rule| ["--allow", rule]).collect();
     let words = [&["add", name, "--role", role][..], &allow, &["--file"]].concat();
     basic(name, credentials(&words, &keys.path("credentials.toml")).good()[0])
@@ -347,4 +349,39 @@ fn a_caller_with_rules_can_use_the_shell() {
     let ran = shell("put prod/x 5");
     assert_eq!(ran.code, Some(1), "{}{}", ran.stdout, ran.stderr);
     assert!(format!("{}{}", ran.stdout, ran.stderr).contains("'ann' may not write the key 'prod/x'"));
+}
+
+#[test]
+fn a_cursor_outside_the_prefix_does_not_reveal_whether_its_key_exists() {
+    let keys = Keys::make();
+    let authorization = caller(&keys, "ann", "reader", &["kv:app/* read"]);
+    let nodes = keys.cluster(1, false);
+    until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("app/x", 1)).is_ok());
+    let ann = nodes.client_as(0, Some(authorization));
+    let options = ReadOptions { newest: Some(true), after: Some("payroll/ann".to_owned()), ..ReadOptions::default() };
+    let list = || fault(ann.call::<_, Listed>("kv.list", &("app/", &options)));
+    let while_absent = list();
+    nodes.call::<Wrote>(0, "kv.put", &("payroll/ann", 1));
+    assert_eq!(list(), while_absent);
+}
+
+#[test]
+fn the_hint_of_a_refusal_is_one_command_that_grants_one_name() {
+    let keys = Keys::make();
+    let authorization = caller(&keys, "ann", "client", &["kv:app/* read,write"]);
+    let nodes = keys.cluster(1, false);
+    let ann = nodes.client_as(0, Some(authorization));
+    let hint = |key: &str| {
+        let text = refused(ann.call::<_, Wrote>("kv.put", &(key, 1)));
+        let (_, command) = text.split_once("grants it with: synod ")?;
+        Some(command.strip_suffix("; nothing was done").unwrap().to_owned())
+    };
+    for key in ["x'; echo hello #", "$(echo hello) `echo hello`", "a\"b\\c", "plain"] {
+        let ran = Ran::of(Command::new("sh").args(["-c", &format!("printf '%s\\n' {}", hint(key).unwrap())]), "");
+        assert_eq!(ran.good(), ["credentials", "allow", "ann", &format!("kv:{key} read,write")]);
+    }
+    // No rule names exactly these keys: it would grant a prefix, another key, or text that a terminal interprets.
+    for key in ["*", "prod/*", "prod ", "a\rb", "a\u{202e}b"] {
+        assert_eq!(hint(key), None, "{key:?}");
+    }
 }

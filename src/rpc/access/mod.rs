@@ -30,10 +30,12 @@
 //! - An unknown name takes as long as a wrong secret: the node compares the secret with another caller's hash.
 //! - The node compares secrets in constant time, and never logs them; `Debug` hides them.
 //! - When the node reads the credentials file again, a check that runs at this moment counts for the old callers only. So
-//!   no secret that was replaced stays valid.
+//!   no secret that was replaced stays valid. Calls and streams that are already running are checked again before they
+//!   deliver anything: see [`Access::refresh`].
 
 mod files;
 mod hashing;
+mod permit;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -52,6 +54,8 @@ use xxhash_rust::xxh64::xxh64;
 
 pub use self::files::{AccessError, add, allow, list, make_cluster_secret, remove};
 pub use self::hashing::Counts;
+
+pub(super) use self::permit::Permit;
 
 use self::files::{Entries, Entry};
 use self::hashing::Hashing;
@@ -110,9 +114,40 @@ pub struct Known {
     pub rules: Rules,
     /// The caller's address.
     pub from: IpAddr,
+    proof: Proof,
+}
+
+/// How a caller was authenticated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Proof {
+    /// Without the credentials file: a node, the Unix socket, or any caller of a node without credentials.
+    Permanent,
+    /// By a certificate for a name in the file.
+    Certificate,
+    /// By the secret of an entry in the file; this is the checksum of its hash.
+    Secret(u64),
+}
+
+impl Proof {
+    fn secret_of(entry: &Entry) -> Self {
+        Self::Secret(xxh64(entry.secret.as_bytes(), 0))
+    }
 }
 
 impl Known {
+    /// A caller whose rights do not come from the credentials file.
+    fn permanent(grant: Grant, name: Option<&str>, from: IpAddr) -> Self {
+        Self { grant, name: name.map(Arc::from), rules: None, from, proof: Proof::Permanent }
+    }
+
+    fn of_entry(name: Arc<str>, entry: &Entry, from: IpAddr, proof: Proof) -> Self {
+        Self { grant: Grant::Role(entry.role), name: Some(name), rules: entry.allow.clone(), from, proof }
+    }
+
+    fn is_revocable(&self) -> bool {
+        self.proof != Proof::Permanent
+    }
+
     /// What methods learn of the caller.
     pub(super) fn caller(&self) -> Caller<'_> {
         Caller { name: self.name.as_deref(), rules: self.rules.as_ref() }
@@ -277,7 +312,7 @@ impl Access {
     /// The header is missing or wrong, or its secret cannot be checked now.
     pub fn check(&self, authorization: Option<&str>, certified: Option<&str>, from: IpAddr) -> Result<Known, Denied> {
         if self.is_open() {
-            return Ok(Known { grant: Grant::All, name: None, rules: None, from });
+            return Ok(Known::permanent(Grant::All, None, from));
         }
         if let (None, Some(name)) = (authorization, certified) {
             return self.named(name, from);
@@ -286,9 +321,23 @@ impl Access {
         if let Some(user) = name.strip_prefix(FOR_USER) {
             return self.node(&secret).and_then(|_| self.named(user, from));
         }
-        let (role, rules) =
-            if name == NODE_NAME { (self.node(&secret)?, None) } else { self.caller(&name, &secret, from)? };
-        Ok(Known { grant: Grant::Role(role), name: Some(Arc::from(name)), rules, from })
+        if name == NODE_NAME {
+            return Ok(Known::permanent(Grant::Role(self.node(&secret)?), Some(NODE_NAME), from));
+        }
+        self.caller(&name, &secret, from)
+    }
+
+    /// An authenticated caller with the role and rules that it has now; `None` if a reload has removed it or replaced
+    /// the secret that it used.
+    #[must_use]
+    pub fn refresh(&self, known: &Known) -> Option<Known> {
+        if !known.is_revocable() {
+            return Some(known.clone());
+        }
+        let (name, callers) = (known.name.as_ref()?, self.callers.read());
+        let is_valid = |entry: &&Entry| known.proof == Proof::Certificate || known.proof == Proof::secret_of(entry);
+        let entry = callers.entries.get(&**name).filter(is_valid)?;
+        Some(Known::of_entry(Arc::clone(name), entry, known.from, known.proof))
     }
 
     /// The caller of this name, of which something else than a secret has convinced the node.
@@ -296,8 +345,7 @@ impl Access {
         let callers = self.callers.read();
         // The cluster's secret alone makes a node.
         let entry = callers.entries.get(name).filter(|_| name != NODE_NAME).ok_or(Denied::NotInFile)?;
-        let (grant, rules) = (Grant::Role(entry.role), entry.allow.clone());
-        Ok(Known { grant, name: Some(Arc::from(name)), rules, from })
+        Ok(Known::of_entry(Arc::from(name), entry, from, Proof::Certificate))
     }
 
     /// The `Authorization` header with which this node calls another one for a user who has shown a certificate.
@@ -310,9 +358,9 @@ impl Access {
     #[must_use]
     pub fn local(&self, from: IpAddr) -> Known {
         if self.is_open() {
-            return Known { grant: Grant::All, name: None, rules: None, from };
+            return Known::permanent(Grant::All, None, from);
         }
-        Known { grant: Grant::Role(Role::Admin), name: Some(Arc::from(LOCAL_NAME)), rules: None, from }
+        Known::permanent(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
     }
 
     /// How often secrets were checked and refused.
@@ -329,7 +377,7 @@ impl Access {
         Err(Denied::Unknown)
     }
 
-    fn caller(&self, name: &str, secret: &str, from: IpAddr) -> Result<(Role, Rules), Denied> {
+    fn caller(&self, name: &str, secret: &str, from: IpAddr) -> Result<Known, Denied> {
         let callers = Arc::clone(&self.callers.read());
         let entry = callers.entries.get(name);
         let is_verified = callers.verified.read().get(name).is_some_and(|known| known.equals(secret));
@@ -346,7 +394,7 @@ impl Access {
             while_blocked(|| self.hashing.check(from, &key, secret, verify))?;
             callers.verified.write().insert(name.to_owned(), Secret(secret.to_owned()));
         }
-        entry.map(|entry| (entry.role, entry.allow.clone())).ok_or(Denied::Unknown)
+        entry.map(|entry| Known::of_entry(Arc::from(name), entry, from, Proof::secret_of(entry))).ok_or(Denied::Unknown)
     }
 }
 
@@ -400,8 +448,8 @@ mod tests {
         let shared = Secret::read(&cluster).unwrap();
         let access = Access::load(Some(&file), Some(shared.clone())).unwrap();
         let check = |header: &str| access.check(Some(header), None, HERE).map(|known| known.grant);
-        let alice = Known { grant: Grant::Role(Role::Client), name: Some("alice".into()), rules: None, from: HERE };
-        assert_eq!(access.check(Some(&basic("alice", &secret)), None, HERE), Ok(alice));
+        let Known { grant, name, rules, from, .. } = access.check(Some(&basic("alice", &secret)), None, HERE).unwrap();
+        assert_eq!((grant, name, rules, from), (Grant::Role(Role::Client), Some("alice".into()), None, HERE));
         assert_eq!(check(&basic("alice", &secret)), Ok(Grant::Role(Role::Client)), "the second time from memory");
         assert_eq!(check(&basic("alice", &secret).replace("Basic", "bAsIc")), Ok(Grant::Role(Role::Client)));
         assert_eq!(check(&shared.header()), Ok(Grant::Role(Role::Peer)));
@@ -419,10 +467,7 @@ mod tests {
             assert_eq!(check(&wrong), Err(Denied::Unknown), "{wrong}");
         }
         assert_eq!(access.check(None, None, HERE), Err(Denied::Unknown));
-        assert_eq!(
-            Access::open().check(None, None, HERE),
-            Ok(Known { grant: Grant::All, name: None, rules: None, from: HERE })
-        );
+        assert_eq!(Access::open().check(None, None, HERE), Ok(Known::permanent(Grant::All, None, HERE)));
         let text = format!("{access:?} {shared:?}");
         assert!(!text.contains(&secret) && !text.contains(&shared.0), "a secret must not be logged");
     }

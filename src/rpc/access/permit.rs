@@ -1,0 +1,45 @@
+//! Authorizes a call a second time when its answer is ready, because the credentials may be reloaded while it waits.
+
+use super::{Access, Known, Role};
+use crate::protocol::faults::{FORBIDDEN, UNKNOWN};
+use crate::protocol::rules::{self, Object};
+use crate::xmlrpc::Fault;
+
+/// A running call's caller, and the rights that the call needs.
+pub(in crate::rpc) struct Permit {
+    caller: Known,
+    role: Role,
+    objects: Option<Vec<Object<'static>>>,
+}
+
+impl Permit {
+    /// `None` if no reload can affect the caller.
+    pub(in crate::rpc) fn new<'a>(
+        caller: &Known,
+        role: Role,
+        objects: impl FnOnce() -> Option<Vec<Object<'a>>>,
+    ) -> Option<Box<Self>> {
+        caller.is_revocable().then(|| {
+            let objects = objects().map(|objects| objects.into_iter().map(Object::into_owned).collect());
+            Box::new(Self { caller: caller.clone(), role, objects })
+        })
+    }
+
+    /// Returns the fault that replaces the answer if the caller has lost the right to make the call.
+    pub(in crate::rpc) fn check(&self, access: &Access) -> Result<(), Fault> {
+        let is_allowed = access.refresh(&self.caller).is_some_and(|Known { grant, rules, .. }| {
+            let is_covered = |object| rules::allows(&rules, object);
+            grant.includes(self.role) && self.objects.as_ref().map_or(rules.is_none(), |all| all.iter().all(is_covered))
+        });
+        match self.role {
+            _ if is_allowed => Ok(()),
+            Role::Reader => {
+                Err(FORBIDDEN.fault("forbidden: your access was revoked during the call; nothing was read"))
+            }
+            // Fault 115 is definite, and a write may have been applied.
+            _ => {
+                Err(UNKNOWN.fault("outcome unknown: your access was revoked during the call; it may have been applied"))
+            }
+        }
+    }
+}
