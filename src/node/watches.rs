@@ -1,9 +1,13 @@
 //! Clients' calls that wait for a change.
 //!
 //! A change wakes only the calls that wait for its topic, so that thousands of calls can wait beside a busy log.
+//!
+//! A watch of keys is checked in the same turn as a change that concerns it: `Strong::unchanged_through` relies on that.
+//! All other checks may be expensive and can be late, so they wait in a queue, of which each turn takes one time slice.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
+use std::time::{Duration, Instant};
 
 use super::input::Watch;
 use crate::protocol::host::Host;
@@ -13,6 +17,8 @@ use crate::protocol::service::reply::Notice;
 /// After so many ticks a call is checked even if nothing has happened: a node that takes over a snapshot does not learn
 /// what has changed.
 const RECHECK_TICKS: u64 = 100;
+/// How long one turn runs queued checks. The rest waits for the next turn, at the latest one tick later.
+const SLICE: Duration = Duration::from_millis(5);
 
 /// The calls that wait.
 #[derive(Default)]
@@ -22,8 +28,8 @@ pub(super) struct Watches {
     /// The next tick at which each call is checked in any case.
     due: BTreeSet<(u64, u64)>,
     topics: Topics,
-    /// The calls that were not checked yet.
-    new: Vec<u64>,
+    /// The calls to be checked, in order.
+    queue: VecDeque<u64>,
     /// How many changes the calls have seen of the protocols that have no leader.
     changes: u64,
 }
@@ -32,7 +38,9 @@ struct Waiting {
     topic: Topic,
     /// The tick of the last check.
     last_tick: u64,
-    due: u64,
+    /// Its tick in [`Watches::due`]; `None` until the first check, which also adds it to the topics.
+    due: Option<u64>,
+    is_queued: bool,
     watch: Watch,
 }
 
@@ -105,20 +113,25 @@ impl Watches {
     pub(super) fn add(&mut self, topic: Topic, last_tick: u64, watch: Watch) {
         let id = self.next_id;
         self.next_id += 1;
-        self.topics.insert(&topic, id);
-        self.due.insert((last_tick, id));
-        self.waiting.insert(id, Waiting { topic, last_tick, due: last_tick, watch });
-        self.new.push(id);
+        self.waiting.insert(id, Waiting { topic, last_tick, due: None, is_queued: true, watch });
+        self.queue.push_back(id);
     }
 
     /// Runs the checks of the calls that are new or that a change concerns. At a tick it also runs those that are due.
     pub(super) fn look(&mut self, host: &mut Host, now_ticks: u64, ticked: bool) {
         let changes = host.changes();
         let merged = mem::replace(&mut self.changes, changes) != changes;
-        let mut ids: BTreeSet<u64> = self.new.drain(..).collect();
+        let mut ids = BTreeSet::new();
         if let Some(strong) = host.strong_mut() {
             strong.take_changes().for_each(|notice| self.topics.concerned(&notice, &mut ids));
         }
+        ids.retain(|&id| {
+            let is_urgent = self.waiting.get(&id).is_some_and(|waiting| matches!(waiting.topic, Topic::Keys(_)));
+            if is_urgent {
+                self.check(id, host, now_ticks);
+            }
+            !is_urgent
+        });
         if merged {
             ids.extend(&self.topics.registry);
         }
@@ -127,22 +140,44 @@ impl Watches {
         if ticked {
             ids.extend(self.due.range(..=(now_ticks, u64::MAX)).map(|(_, id)| id));
         }
-        for id in ids {
+        let is_added =
+            |id: &u64| self.waiting.get_mut(id).is_some_and(|waiting| !mem::replace(&mut waiting.is_queued, true));
+        self.queue.extend(ids.into_iter().filter(is_added));
+        self.check_queued(host, now_ticks);
+    }
+
+    fn check_queued(&mut self, host: &Host, now_ticks: u64) {
+        let mut began = None;
+        while let Some(id) = self.queue.pop_front() {
+            let began = *began.get_or_insert_with(Instant::now);
+            self.waiting.entry(id).and_modify(|waiting| waiting.is_queued = false);
             self.check(id, host, now_ticks);
+            if began.elapsed() >= SLICE {
+                return;
+            }
         }
     }
 
     fn check(&mut self, id: u64, host: &Host, now_ticks: u64) {
         let Some(waiting) = self.waiting.get_mut(&id) else { return };
-        self.due.remove(&(waiting.due, id));
+        let is_new = waiting.due.is_none();
+        if let Some(due) = waiting.due {
+            self.due.remove(&(due, id));
+        }
         let is_last = waiting.last_tick <= now_ticks;
         if (waiting.watch)(host, is_last) {
-            self.topics.remove(&waiting.topic, id);
+            if !is_new {
+                self.topics.remove(&waiting.topic, id);
+            }
             self.waiting.remove(&id);
-        } else {
-            waiting.due = waiting.last_tick.min(now_ticks.saturating_add(RECHECK_TICKS));
-            self.due.insert((waiting.due, id));
+            return;
         }
+        if is_new {
+            self.topics.insert(&waiting.topic, id);
+        }
+        let due = waiting.last_tick.min(now_ticks.saturating_add(RECHECK_TICKS));
+        waiting.due = Some(due);
+        self.due.insert((due, id));
     }
 }
 

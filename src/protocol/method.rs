@@ -24,14 +24,18 @@
 //! - `public`: about the node, the cluster or the caller itself, and nothing that other callers have stored;
 //! - `reads(SPACE PARAMETER)`, `writes(SPACE PARAMETER)` or `lists(SPACE PARAMETER)`: the names that a call concerns, as
 //!   [`rules`](super::rules) have them; a text may stand in place of a parameter, and several parameters if their types
-//!   say themselves what each name is for;
+//!   say themselves what each name is for; `A + B` is one name made of two parameters;
 //! - `writes(own)`: only what belongs to the caller itself, which the services check;
 //! - `reads` or `writes` alone: more than rules can name, so no caller with rules may call it.
 //!
 //! After `admin` only `reads` may stand. Without it each call of the method is a line of the audit log, which also has
 //! the node in `admin(Node PARAMETER)`.
 //!
+//! Before a method starts, its parameters are checked against their [`limits`].
+//!
 //! `methods!` lists the methods of a protocol, and the registry in `rpc::methods` lists the protocols.
+
+pub mod limits;
 
 use core::net::SocketAddr;
 use std::sync::Arc;
@@ -40,6 +44,7 @@ use std::time::Duration;
 use serde::de::{DeserializeOwned, Deserializer};
 use serde::{Deserialize, Serialize};
 
+use self::limits::{Checker, Unit};
 use super::Out;
 use super::ask::{Ask, Done};
 use super::faults::{BAD_OPTION, DISK_FULL};
@@ -96,6 +101,11 @@ pub(crate) trait Definition: Sized + Send + 'static {
 
     /// Decodes the parameters; optional ones may be missing.
     fn read<'de, D: Deserializer<'de>>(parameters: D) -> Result<Self, D::Error>;
+
+    /// Refuses parameters above their [`limits`].
+    fn check(&self) -> Result<(), Fault> {
+        Ok(())
+    }
 
     /// Whether the caller allows `<i8>` in the answer, if it says so.
     fn i8(&self) -> Option<bool> {
@@ -276,11 +286,45 @@ pub(crate) trait Typed {
     const TYPES: &'static [&'static str];
     /// See [`Parameter::is_optional`].
     const IS_OPTIONAL: bool = false;
+
+    /// Checks the strings and arrays in a parameter of this name. Types of a fixed size need no check.
+    fn check(&self, _checker: Checker, _name: &str) -> Result<(), Fault> {
+        Ok(())
+    }
 }
 
 impl<T: Typed> Typed for Option<T> {
     const TYPES: &'static [&'static str] = T::TYPES;
     const IS_OPTIONAL: bool = true;
+
+    fn check(&self, checker: Checker, name: &str) -> Result<(), Fault> {
+        self.as_ref().map_or(Ok(()), |value| value.check(checker, name))
+    }
+}
+
+impl<T: Typed> Typed for Vec<T> {
+    const TYPES: &'static [&'static str] = &["array"];
+
+    fn check(&self, checker: Checker, name: &str) -> Result<(), Fault> {
+        checker.size(name, self.len(), Unit::Elements)?;
+        self.iter().try_for_each(|element| element.check(checker, name))
+    }
+}
+
+impl Typed for String {
+    const TYPES: &'static [&'static str] = &["string"];
+
+    fn check(&self, checker: Checker, name: &str) -> Result<(), Fault> {
+        checker.size(name, self.len(), Unit::Bytes)
+    }
+}
+
+impl Typed for Bytes {
+    const TYPES: &'static [&'static str] = &["base64"];
+
+    fn check(&self, checker: Checker, name: &str) -> Result<(), Fault> {
+        checker.size(name, self.0.len(), Unit::Bytes)
+    }
 }
 
 /// Defines the names of types in signatures.
@@ -294,19 +338,22 @@ macro_rules! typed {
 pub(crate) use typed;
 
 typed! {
-    "string" => String;
     "int" => u32;
     "int" => u64;
     "int" => NodeId;
     "boolean" => bool;
     "string" => Instance;
-    "base64" => Bytes;
     ANY => Value;
     BALLOT => Ballot;
 }
 
 /// The last argument of a method: a struct of options.
 pub(crate) trait Options: Default {
+    /// Checks the strings and arrays among the options.
+    fn check(&self, _checker: Checker) -> Result<(), Fault> {
+        Ok(())
+    }
+
     /// Whether the caller allows `<i8>` in the answer, if it says so.
     fn i8(&self) -> Option<bool> {
         None
@@ -388,6 +435,13 @@ macro_rules! method {
                 $crate::protocol::method::method!(@read parameters $($field: $kind),* $(; $options: $Options)?)
             }
 
+            fn check(&self) -> Result<(), $crate::xmlrpc::Fault> {
+                let _checker = $crate::protocol::method::limits::Checker($name);
+                $($crate::protocol::method::Typed::check(&self.$field, _checker, stringify!($field))?;)*
+                $($crate::protocol::method::Options::check(&self.$options, _checker)?;)?
+                Ok(())
+            }
+
             $(fn i8(&self) -> Option<bool> {
                 $crate::protocol::method::Options::i8(&self.$options)
             })?
@@ -434,6 +488,10 @@ macro_rules! method {
     (@objects $self:ident $usage:ident($space:ident $field:ident)) => {
         Some($crate::protocol::method::method!(@$usage $space &$self.$field))
     };
+    (@objects $self:ident $usage:ident($space:ident $field:ident + $suffix:ident)) => {{
+        let objects = $crate::protocol::method::method!(@$usage $space &$self.$field);
+        Some(objects.into_iter().map(|object| object.with_suffix(&$self.$suffix)).collect())
+    }};
     (@objects $self:ident $usage:ident($space:ident $($field:ident),+)) => {
         Some([$($crate::protocol::method::method!(@of $space Write &$self.$field)),+].concat())
     };
@@ -581,7 +639,8 @@ macro_rules! methods {
             ) -> R::Started {
                 match self {
                     $(Self::$Method(method) => {
-                        runner.run($crate::protocol::method::Method::start(method, node, caller))
+                        let checked = $crate::protocol::method::Definition::check(&method);
+                        runner.run(checked.and_then(|()| $crate::protocol::method::Method::start(method, node, caller)))
                     })+
                 }
             }

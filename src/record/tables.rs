@@ -3,9 +3,11 @@
 use super::golden::golden_tables;
 use crate::guide::CHAPTERS;
 use crate::protocol::faults::FAULTS;
-use crate::protocol::log::members::MAX_MEMBERS;
+use crate::protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
+use crate::protocol::method::limits::{LIMITS, Limit, Unit};
 use crate::protocol::method::{MAX_DEADLINE, Role};
 use crate::protocol::overlay::{self, items};
+use crate::protocol::service::calls::MAX_ENTRY_BYTES;
 use crate::protocol::service::kv::history::HistoryLimits;
 use crate::protocol::service::kv::limits::KvLimits;
 use crate::protocol::service::limits::Limits;
@@ -13,6 +15,8 @@ use crate::protocol::service::txn;
 use crate::protocol::types::Instance;
 use crate::protocol::{paxos, register, values};
 use crate::rpc::methods::{METHODS, Method};
+use crate::rpc::node::STATUS_BYTES;
+use crate::xmlrpc;
 
 #[test]
 fn tables_say_what_the_definitions_say() {
@@ -21,6 +25,7 @@ fn tables_say_what_the_definitions_say() {
         "src/rpc/methods.rs" => methods(),
         "src/protocol/faults.rs" => faults(),
         "src/protocol/service/limits.rs" => limits(),
+        "src/protocol/method/limits.rs" => parameter_limits(),
         _ => panic!("there are no definitions for a table in {path}"),
     });
 }
@@ -96,6 +101,7 @@ fn limits() -> String {
         events_bytes,
     } = Limits::default();
     let KvLimits { keys, bytes: kv_bytes, value_bytes } = KvLimits::default();
+    let request = xmlrpc::Limits::default();
     let both = |number: u64, of: u64| format!("{}, and {} in all", count(number), bytes(of));
     let rows = [
         ("a value that is proposed", bytes(values::MAX_VALUE_BYTES)),
@@ -132,9 +138,29 @@ fn limits() -> String {
         ("keys of an overlay on one node", both(items::MAX_KEYS as u64, items::MAX_BYTES as u64)),
         ("members of a cluster", count(MAX_MEMBERS)),
         ("`deadline_ms` and `timeout_ms`", format!("{} seconds", MAX_DEADLINE.as_secs())),
+        ("a request", format!("{} values, and {} in all", count(request.values), bytes(request.body_bytes))),
+        ("the address of a member", bytes(MAX_ADDRESS)),
+        ("an entry of the replicated log", bytes(MAX_ENTRY_BYTES)),
+        ("values of instances in `status`", bytes(STATUS_BYTES)),
     ];
     let rows = rows.map(|(what, most)| format!("| {what} | {most} |\n"));
     format!("| what | at most |\n|---|---|\n{}", rows.concat())
+}
+
+fn parameter_limits() -> String {
+    let list = |names: Vec<String>, all: &str| if names.is_empty() { all.to_owned() } else { names.join(", ") };
+    let row = |limit: &Limit| {
+        let method = |prefix: &&str| format!("`{prefix}{}`", if prefix.ends_with('.') { "*" } else { "" });
+        let methods = list(limit.methods.iter().map(method).collect(), "all");
+        let (other, max) = match limit.unit {
+            Unit::Bytes => ("any other string", bytes(limit.max)),
+            Unit::Elements => ("any other array", format!("{} elements", count(limit.max))),
+        };
+        let names = list(limit.names.iter().map(|name| format!("`{name}`")).collect(), other);
+        format!("| {methods} | {names} | {max} | {} |\n", limit.fault.code)
+    };
+    let rows: String = LIMITS.iter().map(row).collect();
+    format!("| methods | parameter, option or member | at most | fault |\n|---|---|---|---|\n{rows}")
 }
 
 fn kept(HistoryLimits { history_ms, history_bytes }: HistoryLimits) -> String {

@@ -7,7 +7,7 @@
 //! | `caller` | the name in its credentials; absent if it has none, or if the node does not know the name |
 //! | `address` | where it called from |
 //! | `method` | absent if the node did not read the call |
-//! | `objects` | the names that the call concerned, as in rules |
+//! | `objects` | the names that the call concerned, as in rules; the first 16 |
 //! | `outcome` | `done`; `refused`; `failed` without effect; or `unknown`, if the call may have had its effect |
 //! | `fault` | the code of the fault that the caller got |
 //! | `unlogged` | how many refusals of callers without a name had no line since the last one |
@@ -32,6 +32,8 @@ use crate::xmlrpc::Fault;
 
 /// The target of all lines.
 const TARGET: &str = "audit";
+/// The most names in one line.
+const MAX_OBJECTS: usize = 16;
 
 /// One line.
 #[derive(Debug, Serialize)]
@@ -91,7 +93,7 @@ fn entry(known: &Known, method: &'static str, objects: Option<Vec<Object<'_>>>) 
         caller: known.name.clone(),
         address: known.from,
         method: Some(method),
-        objects: objects.unwrap_or_default().iter().map(ToString::to_string).collect(),
+        objects: objects.unwrap_or_default().iter().take(MAX_OBJECTS).map(ToString::to_string).collect(),
         outcome: "unknown",
         fault: None,
         unlogged: None,

@@ -31,8 +31,6 @@ pub const MAX_TTL: Duration = Duration::from_secs(3600);
 const DEFAULT_TTL_MS: u32 = 300_000;
 /// The most events in one answer of `lab.trace`.
 pub const MAX_EVENTS: u32 = 1000;
-/// The longest text of `lab.trace.mark`, in bytes.
-const MAX_MARK: usize = 200;
 
 methods! {
     /// The lab's methods.
@@ -497,9 +495,6 @@ impl Method for TraceMark {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<bool>, Fault> {
-        if self.text.len() > MAX_MARK {
-            return Err(BAD_OPTION.fault(format!("the text is longer than {MAX_MARK} bytes; nothing was done")));
-        }
         handle.ring.record(trace::Kind::Note, &Stamp::default(), || About::named("Mark", self.text));
         Ok(Plan::Answer(Ok(true)))
     }

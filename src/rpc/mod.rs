@@ -3,8 +3,10 @@
 
 pub mod access;
 pub(crate) mod audit;
+mod budget;
 pub mod client;
 mod connection;
+mod encoders;
 #[cfg(test)]
 pub(crate) mod exchange;
 pub(crate) mod handle;
@@ -20,6 +22,7 @@ pub(crate) mod problem;
 pub mod reply_head;
 mod run;
 pub(crate) mod service;
+mod size;
 pub mod system;
 mod transport;
 mod validator1;

@@ -12,8 +12,10 @@ use std::{fmt, mem};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize, forward_to_deserialize_any};
 
-use super::methods::{InOnePass, Method, Request};
+use super::methods::{self, InOnePass, Method, Request};
 use super::run::{Outcome, cannot_encode};
+use crate::protocol::rules::{Space, Use};
+use crate::protocol::service::txn::methods::TxnMethods;
 use crate::xmlrpc::{self, ArrayResponse, Call, Fault, I8, Value};
 
 /// The limits of one `system.multicall`.
@@ -22,13 +24,15 @@ pub(super) struct Limits {
     /// The most calls. With more, the node does nothing. Default 1,000.
     pub(super) calls: usize,
     /// The most bytes of all results together; faults, which are short, do not count. A result that would exceed it is
-    /// left out. Default 4 MiB.
+    /// left out. Default 4 MiB. See also [`Budget`](super::budget::Budget).
     pub(super) output_bytes: usize,
+    /// The most calls in flight whose results come from other nodes: see [`OneCall::fetches_values`]. Default 16.
+    pub(super) fetches: usize,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { calls: 1_000, output_bytes: 4 << 20 }
+        Self { calls: 1_000, output_bytes: 4 << 20, fetches: 16 }
     }
 }
 
@@ -87,7 +91,7 @@ pub(super) fn write(
 }
 
 /// An internal error rather than a definite fault: the call had its effect, and only its result is missing.
-fn too_much(output_bytes: usize) -> Fault {
+pub(super) fn too_much(output_bytes: usize) -> Fault {
     let string = format!(
         "the call was made, but its result is left out: the results of a multicall may have {output_bytes} bytes together; \
          ask for fewer at once"
@@ -118,6 +122,21 @@ struct Failed<'a> {
 pub(super) struct OneCall {
     pub(super) method: &'static Method,
     pub(super) request: Request,
+}
+
+impl OneCall {
+    /// Whether other nodes may send stored values for the result. Those take memory before any budget can count them.
+    pub(super) fn fetches_values(&self) -> bool {
+        match &self.request {
+            Request::Call(methods::Call::TxnMethods(TxnMethods::Transact(txn))) => txn.has_gets(),
+            Request::Call(call @ methods::Call::ProtocolMethods(_)) => {
+                // Not flooding: a miss takes its whole timeout there, which each group would wait for.
+                let is_remote = |space| matches!(space, Space::Register | Space::Dht | Space::Index);
+                call.objects().iter().flatten().any(|object| object.usage == Use::Read && is_remote(object.space))
+            }
+            _ => false,
+        }
+    }
 }
 
 /// Reads a call from an untyped value. An invalid call gets its own fault.

@@ -24,6 +24,8 @@ use crate::rpc::handle::Handle;
 use crate::xmlrpc::Fault;
 
 const STATUS_INSTANCES: usize = 100;
+/// The list of instances ends early when their values exceed this size.
+pub(crate) const STATUS_BYTES: usize = 8 << 20;
 
 methods! {
     /// The methods about a node itself.
@@ -188,6 +190,11 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
     let member = |(node, address): (NodeId, Arc<str>)| Member { node, address: address.to_string() };
     let members = snapshot.members.into_iter().map(member).collect();
     let counters = snapshot.counters;
+    let mut bytes = 0;
+    let fits = |row: &InstanceRow| {
+        bytes += row.accepted_value.iter().chain(&row.value).map(|value| value.as_str().len()).sum::<usize>();
+        bytes <= STATUS_BYTES
+    };
     Status {
         node: handle.place.id,
         address: handle.place.address.to_string(),
@@ -200,7 +207,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         uptime_ms: Instant::now().saturating_duration_since(handle.since).as_millis() as u64,
         disk: snapshot.disk.map(str::to_owned),
         certificate_expiry_s: handle.tls.as_ref().map(Certified::expires_in),
-        instances: snapshot.instances.into_iter().map(instance_row).collect(),
+        instances: snapshot.instances.into_iter().map(instance_row).take_while(fits).collect(),
         log: snapshot.strong,
         register_quorum: snapshot.register_quorum.map(|size| size as u64),
         memory: snapshot.memory,

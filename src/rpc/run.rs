@@ -2,7 +2,7 @@
 //!
 //! A call that involves other nodes or waits for a change takes a while, but no thread has to wait for it. The call
 //! defers its reply (see [`DeferredReply`]), and the thread that runs the driver encodes the answer and sends it. Waking
-//! another thread for that cost more than the rest of an answer.
+//! another thread for that cost more than the rest of an answer. Only large answers go to the [`encoders`].
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -14,9 +14,14 @@ use oneshot::{Receiver, RecvTimeoutError, Sender};
 use parking_lot::Mutex;
 use serde::Serialize;
 
+use super::access::Permit;
 use super::audit::Act;
+use super::budget::{Budget, not_started};
 use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
+use super::{encoders, size};
+use crate::protocol::ask::Ask;
 use crate::protocol::faults::{NOT_NOW, NOT_REACHED, STOPPED, UNAVAILABLE, UNKNOWN};
+use crate::protocol::host::Host;
 use crate::protocol::method::{Plan, Runner};
 use crate::rpc::handle::Handle;
 use crate::xmlrpc::{self, ArrayResponse, EncodeError, Fault, I8, WithI8};
@@ -25,6 +30,8 @@ use crate::xmlrpc::{self, ArrayResponse, EncodeError, Fault, I8, WithI8};
 const GLANCE: Duration = Duration::from_millis(200);
 /// A call that takes longer is reported in the log.
 const SLOW_CALL: Duration = Duration::from_secs(1);
+/// The driver does not encode a client's answer that is larger.
+const INLINE_BYTES: usize = 16 << 10;
 
 /// An answer whose type only its method knows.
 pub(super) trait Answer: Send {
@@ -33,6 +40,9 @@ pub(super) trait Answer: Send {
 
     /// Appends the answer as an element of a response, if it takes at most `bytes`: see [`ArrayResponse::push_within`].
     fn push(&self, i8: I8, bytes: usize, response: &mut ArrayResponse<'_>) -> Result<Option<usize>, EncodeError>;
+
+    /// The approximate encoded size; `None` if it is above `max`.
+    fn size_within(&self, max: usize) -> Option<usize>;
 }
 
 impl<A: Serialize + Send> Answer for A {
@@ -42,6 +52,10 @@ impl<A: Serialize + Send> Answer for A {
 
     fn push(&self, i8: I8, bytes: usize, response: &mut ArrayResponse<'_>) -> Result<Option<usize>, EncodeError> {
         response.push_within(bytes, &[WithI8(i8, self)])
+    }
+
+    fn size_within(&self, max: usize) -> Option<usize> {
+        size::within(self, max)
     }
 }
 
@@ -80,6 +94,25 @@ pub(super) struct Recipient {
     call: Option<Timed>,
     /// The call as the audit log has it, if that has it. In a box, because few calls are, and all are moved often.
     act: Option<Box<Act>>,
+    /// Checked again before the answer is delivered.
+    permit: Option<Box<Permit>>,
+    /// Present if the call is part of a multicall.
+    share: Option<Share>,
+}
+
+/// A call's share in the budget of its multicall.
+#[derive(Clone)]
+pub(super) struct Share {
+    pub(super) budget: Arc<Budget>,
+    /// Whether the call changes nothing, so that it can be abandoned at any step.
+    pub(super) is_read: bool,
+}
+
+impl Share {
+    /// The fault that replaces the next step of a read, once the budget is spent.
+    fn skip(&self) -> Option<Fault> {
+        (self.is_read && self.budget.is_spent()).then(|| self.budget.omitted())
+    }
 }
 
 /// A client's call, and when it came.
@@ -108,26 +141,33 @@ enum To {
 impl Recipient {
     /// The client of a connection whose reply is deferred.
     pub(super) const fn connection(deferred: DeferredReply, i8: I8) -> Self {
-        Self { caller: Some(To::Connection(deferred, i8)), call: None, act: None }
+        Self { caller: Some(To::Connection(deferred, i8)), call: None, act: None, permit: None, share: None }
     }
 
     /// No caller: the answer is dropped.
     const fn nobody() -> Self {
-        Self { caller: Some(To::NoCaller), call: None, act: None }
+        Self { caller: Some(To::NoCaller), call: None, act: None, permit: None, share: None }
     }
 
     /// A thread that waits for the answer.
     pub(super) fn thread(looks: bool) -> (Self, Waiter) {
         let ((sender, answer), if_gone) = (oneshot::channel(), looks.then(Arc::default));
         let caller = Some(To::Thread(sender, if_gone.clone()));
-        (Self { caller, call: None, act: None }, Waiter { answer, if_gone })
+        (Self { caller, call: None, act: None, permit: None, share: None }, Waiter { answer, if_gone })
     }
 
     /// The same recipient, of an answer to this method.
-    fn of(mut self, method: &'static str, act: Option<Act>) -> Self {
+    fn of(mut self, method: &'static str, act: Option<Act>, permit: Option<Box<Permit>>, share: Option<Share>) -> Self {
         self.call = Some(Timed { method, since: Instant::now() });
         self.act = act.map(Box::new);
+        self.permit = permit;
+        self.share = share;
         self
+    }
+
+    /// Runs the next step of a method, unless its multicall has no room for the result.
+    fn step(&self, step: impl FnOnce() -> Plan<Box<dyn Answer>>) -> Plan<Box<dyn Answer>> {
+        self.share.as_ref().and_then(Share::skip).map_or_else(|| guarded(step), |fault| Plan::Answer(Err(fault)))
     }
 
     /// Delivers an answer, without waiting for the client.
@@ -136,13 +176,20 @@ impl Recipient {
         if let Some(act) = self.act.take() {
             act.end(&answer);
         }
+        let answer = self.permit.take().map_or(Ok(()), |permit| permit.check(&handle.access)).and(answer);
+        let answer = match &self.share {
+            Some(share) => share.budget.charge(answer),
+            None => answer,
+        };
         match self.caller.take() {
             Some(To::Connection(deferred, i8)) => {
-                // Unwind safe: nothing of the call is used after a panic, and dropping `deferred` sends a reply in any
-                // case.
-                let sent = panic::catch_unwind(AssertUnwindSafe(|| reply(deferred, i8, answer)));
-                if let Err(cause) = sent {
-                    error!("an answer panicked: {}; this is a bug", words_of(&*cause));
+                // Only peers get `<i8>` everywhere. Their answers must not queue behind those of clients.
+                let is_large = i8 != I8::Everywhere
+                    && answer.as_ref().is_ok_and(|answer| answer.size_within(INLINE_BYTES).is_none());
+                if is_large {
+                    encoders::spawn(move || contain(|| deferred.send_from_worker(encode(i8, answer))));
+                } else {
+                    contain(|| deferred.send(encode(i8, answer)));
                 }
             }
             // The waiting thread may have given up.
@@ -159,12 +206,20 @@ impl Recipient {
 impl Drop for Recipient {
     fn drop(&mut self) {
         if let Some(To::Connection(deferred, i8)) = self.caller.take() {
-            reply(deferred, i8, Err(stopped()));
+            deferred.send(encode(i8, Err(stopped())));
         }
     }
 }
 
-fn reply(deferred: DeferredReply, i8: I8, answer: Outcome) {
+/// Logs a panic while a reply is sent. Unwind safe: nothing of the call is used after a panic, and dropping its
+/// [`DeferredReply`] sends a reply in any case.
+fn contain(send: impl FnOnce()) {
+    if let Err(cause) = panic::catch_unwind(AssertUnwindSafe(send)) {
+        error!("an answer panicked: {}; this is a bug", words_of(&*cause));
+    }
+}
+
+fn encode(i8: I8, answer: Outcome) -> Reply {
     // Room for most answers, and a size of which the allocator still keeps some for each thread.
     let mut out = Vec::with_capacity(1000);
     let encoded = answer.and_then(|answer| answer.respond(i8, &mut out).map_err(cannot_encode));
@@ -172,7 +227,7 @@ fn reply(deferred: DeferredReply, i8: I8, answer: Outcome) {
         out.clear();
         xmlrpc::to_fault(&fault, &mut out);
     }
-    deferred.send(Reply::xml(out));
+    Reply::xml(out)
 }
 
 /// Defers the reply to a request, if its connection allows that.
@@ -187,6 +242,8 @@ pub(super) struct Start<'a> {
     pub(super) is_given_up: bool,
     /// The call as the audit log has it, if that has it.
     pub(super) act: Option<Act>,
+    pub(super) permit: Option<Box<Permit>>,
+    pub(super) share: Option<Share>,
     pub(super) defer: Defer<'a>,
 }
 
@@ -200,7 +257,7 @@ impl Start<'_> {
                 (recipient, Started::Waits(waiter))
             }
         };
-        (recipient.of(self.method, self.act), started)
+        (recipient.of(self.method, self.act, self.permit, self.share), started)
     }
 }
 
@@ -246,21 +303,31 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
     match plan {
         Plan::Answer(answer) => to.answer(handle, answer),
         Plan::Ask { ask, deadline_ticks, then } => {
+            // What follows a proposal only formats the chosen value.
+            if let (Ask::Propose(_), Some(share)) = (&ask, &mut to.share) {
+                share.is_read = true;
+            }
             handle.ask(
                 ask,
                 deadline_ticks,
-                Box::new(move |host, done| carry_out(&own, guarded(|| then(host, done)), to)),
+                Box::new(move |host, done| carry_out(&own, to.step(|| then(host, done)), to)),
             );
         }
         Plan::Act { act, without_room } => {
-            let act = move |host: &mut _, out: &mut _| act(host, out);
+            // The result is charged at once, because it is delivered only after all acts of the batch have run.
+            let share = to.share.take();
+            let act = move |host: &mut _, out: &mut _| match share {
+                None => act(host, out),
+                Some(share) if share.budget.is_spent() => Err(share.skip().unwrap_or_else(not_started)),
+                Some(share) => share.budget.charge(act(host, out)),
+            };
             let then = move |done: Option<_>| carry_out(&own, done.map_or(*without_room, Plan::Answer), to);
             handle.act(act, Box::new(then));
         }
         Plan::Look(look) => {
-            handle.look(Box::new(move |host| carry_out(&own, guarded(|| Plan::Answer(look(host))), to)));
+            handle.look(Box::new(move |host| carry_out(&own, to.step(|| Plan::Answer(look(host))), to)));
         }
-        Plan::Watch { topic, ticks, look, if_gone } => {
+        Plan::Watch { topic, ticks, mut look, if_gone } => {
             to.call = None;
             match (&to.caller, if_gone) {
                 (Some(To::Thread(_, Some(place))), if_gone) => *place.lock() = if_gone,
@@ -278,6 +345,11 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
                 let (own, end) = (Arc::clone(handle), Arc::clone(&end));
                 deferred.if_hurried(Box::new(move || own.hurry(end)));
             }
+            let share = to.share.clone();
+            let look = move |host: &Host, last| match share.as_ref().and_then(Share::skip) {
+                Some(fault) => Some(Plan::Answer(Err(fault))),
+                None => look(host, last),
+            };
             handle.watch(&end, topic, ticks, look, Box::new(move |plan| carry_out(&own, plan, to)));
         }
         Plan::Beside(side, next) => {
@@ -286,11 +358,14 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
         }
         Plan::Wait(run) => match to.caller.take() {
             Some(To::Thread(waiter, _)) => {
-                let act = to.act.take();
+                let (act, share) = (to.act.take(), to.share.take());
                 let run = move || {
-                    let answer = run();
+                    let answer = share.as_ref().and_then(Share::skip).map_or_else(run, Err);
                     act.into_iter().for_each(|act| act.end(&answer));
-                    answer
+                    match share {
+                        Some(share) => share.budget.charge(answer),
+                        None => answer,
+                    }
                 };
                 _ = waiter.send(Sent::Run(Box::new(run)));
             }

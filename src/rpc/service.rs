@@ -4,17 +4,19 @@
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 use log::error;
 
-use super::access::Known;
+use super::access::{Known, Permit};
 use super::audit::Act;
+use super::budget::{Budget, not_started};
 use super::http::{self, Reply, caller_is_a_node};
 use super::json;
 use super::methods::{Method, Request};
 use super::multicall::{self, OneCall};
 use super::problem::problem;
-use super::run::{Defer, Outcome, Recipient, Start, Started, cannot_encode, outcome, words_of};
+use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, words_of};
 use super::wire;
 use crate::lab::links::Fate;
 use crate::node::input::Reaction;
@@ -23,6 +25,7 @@ use crate::protocol::answer::{self, Answer, Refusal};
 use crate::protocol::delivery::Arrival;
 use crate::protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB};
 use crate::protocol::host::Sender;
+use crate::protocol::method::{MAX_DEADLINE, Role};
 use crate::protocol::rules;
 use crate::protocol::values::check_size;
 use crate::rpc::handle::Handle;
@@ -42,6 +45,12 @@ struct Heard {
     said: Arrival,
     refusal: Refusal,
     is_peer: bool,
+}
+
+/// A call of a multicall.
+enum Progress {
+    Running(I8, Waiter),
+    Done(I8, Outcome),
 }
 
 impl Service {
@@ -130,7 +139,7 @@ impl Service {
         out: &mut Vec<u8>,
     ) -> Result<Option<Reply>, Fault> {
         let i8 = request.i8();
-        match self.start(method, request, known, defer)? {
+        match self.start(method, request, known, None, defer)? {
             Started::Deferred(reply) => Ok(Some(reply)),
             Started::Waits(waiter) => {
                 waiter.wait(&self.handle)?.respond(i8, out).map_err(cannot_encode)?;
@@ -141,21 +150,50 @@ impl Service {
 
     /// Starts all calls before it waits for any, so that the driver takes them in one batch. It waits for the last call
     /// first: when the driver has answered that one, it has answered the others, so this thread does not wake for each.
+    ///
+    /// Only calls that fetch values from other nodes are started in groups, each when the previous one is answered.
     fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Known) -> impl Iterator<Item = (I8, Outcome)> {
-        let start = |call: Result<OneCall, Fault>| {
+        let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), Instant::now());
+        let start = |call: Result<OneCall, Fault>, fetches: bool| {
             let OneCall { method, request } = call?;
-            guarded(&self.panics, || Ok((request.i8(), self.start(method, request, known, &|| None)?)))
+            if fetches && (budget.is_spent() || began.elapsed() > MAX_DEADLINE) {
+                return Err(not_started());
+            }
+            let (i8, share) =
+                (request.i8(), Share { budget: Arc::clone(&budget), is_read: method.role == Role::Reader });
+            match guarded(&self.panics, || self.start(method, request, known, Some(share), &|| None))? {
+                Started::Waits(waiter) => Ok(Progress::Running(i8, waiter)),
+                // The calls of a multicall never defer their replies.
+                Started::Deferred(_) => Err(super::run::stopped()),
+            }
         };
-        let mut started: Vec<Result<(I8, Started), Fault>> =
-            self.handle.together(|| calls.into_iter().map(start).collect());
-        let finish = |started: Result<(I8, Started), Fault>| match started {
-            Ok((i8, Started::Waits(waiter))) => (i8, guarded(&self.panics, || waiter.wait(&self.handle))),
-            // The calls of a multicall never defer their replies.
-            Ok((i8, Started::Deferred(_))) => (i8, Err(super::run::stopped())),
-            Err(fault) => (I8::InFragments, Err(fault)),
+        let finish = |progress| match progress {
+            Progress::Running(i8, waiter) => (i8, guarded(&self.panics, || waiter.wait(&self.handle))),
+            Progress::Done(i8, outcome) => (i8, outcome),
         };
-        let last = started.pop().map(finish);
-        started.into_iter().map(finish).chain(last)
+        let mut started = Vec::with_capacity(calls.len());
+        let mut calls = calls.into_iter();
+        while !calls.as_slice().is_empty() {
+            let mut group = Vec::new();
+            self.handle.together(|| {
+                while group.len() < self.multicall.fetches
+                    && let Some(call) = calls.next()
+                {
+                    let fetches = call.as_ref().is_ok_and(OneCall::fetches_values);
+                    group.extend(fetches.then_some(started.len()));
+                    started.push(Some(
+                        start(call, fetches).unwrap_or_else(|fault| Progress::Done(I8::InFragments, Err(fault))),
+                    ));
+                }
+            });
+            if !calls.as_slice().is_empty() {
+                for index in group {
+                    started[index] = started[index].take().map(finish).map(|(i8, outcome)| Progress::Done(i8, outcome));
+                }
+            }
+        }
+        let last = started.pop().flatten().map(finish);
+        started.into_iter().flatten().map(finish).chain(last)
     }
 
     /// Checks that the caller may make this call, and that this node serves the method. Every call comes by here: single
@@ -179,7 +217,14 @@ impl Service {
             .map_err(|why| FORBIDDEN.fault(format!("forbidden: {why}; nothing was done")))
     }
 
-    fn start(&self, method: &Method, request: Request, known: &Known, defer: Defer<'_>) -> Result<Started, Fault> {
+    fn start(
+        &self,
+        method: &Method,
+        request: Request,
+        known: &Known,
+        share: Option<Share>,
+        defer: Defer<'_>,
+    ) -> Result<Started, Fault> {
         self.permit(method, &request, known)
             .inspect_err(|fault| self.handle.refusals.call(known, method.name, request.objects(), fault))?;
         let i8 = request.i8();
@@ -187,7 +232,9 @@ impl Service {
             Request::Call(call) => {
                 let act = method.is_audited.then(|| Act::new(known, method.name, call.objects()));
                 let is_given_up = call.is_given_up();
-                let start = Start { handle: &self.handle, method: method.name, i8, is_given_up, act, defer };
+                let permit = Permit::new(known, method.role, || call.objects());
+                let start =
+                    Start { handle: &self.handle, method: method.name, i8, is_given_up, act, permit, share, defer };
                 Ok(call.start(&self.handle, &known.caller(), start))
             }
             Request::Message { message, envelope } => {

@@ -22,7 +22,7 @@ methods! {
 type Members = BTreeMap<String, Value>;
 
 typed! {
-    "array" => Vec<Value>;
+    crate::protocol::method::ANY => Value;
     "struct" => Members;
     "int" => i64;
     "double" => f64;

@@ -11,6 +11,7 @@ use crate::protocol::faults::{
     BAD_OPTION, FORGOTTEN, FULL, NO_MEMBER, NOT_FOUND, OTHER_HISTORY, TOO_LARGE, UNAVAILABLE,
 };
 use crate::protocol::host::Host;
+use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, method, methods, timeout};
 use crate::protocol::registry::Callable;
 use crate::protocol::service::limits::Limits;
@@ -130,7 +131,11 @@ pub struct ListOptions {
     pub newest: Option<bool>,
 }
 
-impl Options for ListOptions {}
+impl Options for ListOptions {
+    fn check(&self, checker: Checker) -> Result<(), Fault> {
+        checker.strings(&[("after", &self.after)])
+    }
+}
 
 impl Method for List {
     type Node = Place;

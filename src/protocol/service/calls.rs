@@ -8,19 +8,24 @@ use serde::{Deserialize, Serialize};
 use super::command::{Action, Command, Fence, Lease, SessionKey};
 use super::limits::Limits;
 use super::locks::methods::LockAnswer;
+use super::locks::token_access;
 use super::reply::{Reply, Wrote};
 use super::request::{caller_key, request_key};
 use super::since::{Found, Since};
-use super::txn::methods::TxnAnswer;
+use super::txn::{self, methods::TxnAnswer};
 use crate::protocol::ask::{Ask, Done};
-use crate::protocol::faults::{BAD_OPTION, CHANGING, NO_MEMBER, NOT_FOUND, RESTARTED, UNAVAILABLE, UNKNOWN};
+use crate::protocol::faults::{BAD_OPTION, CHANGING, NO_MEMBER, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE, UNKNOWN};
 use crate::protocol::host::Host;
+use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{
     Caller, DEFAULT_DEADLINE, Options, Place, Plan, Topic, deadline, disk_full, ticks, timeout,
 };
 use crate::protocol::rules::{Concerns as _, Object, Space, Use};
 use crate::protocol::strong::{Failure, Strong};
 use crate::xmlrpc::{Fault, any_u64};
+
+/// The largest entry that a call may become. In base64 it still fits into a message between nodes.
+pub(crate) const MAX_ENTRY_BYTES: usize = txn::MOST_BYTES + (64 << 10);
 
 /// The last argument of a write.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -47,6 +52,10 @@ pub struct WriteOptions {
 }
 
 impl Options for WriteOptions {
+    fn check(&self, checker: Checker) -> Result<(), Fault> {
+        checker.strings(&[("request", &self.request), ("lock", &self.lock)])
+    }
+
     /// The answer tells whether the grant of the lock still holds.
     fn objects(&self) -> Vec<Object<'_>> {
         self.lock.iter().flat_map(|lock| lock.objects(Space::Lock, Use::Read)).collect()
@@ -81,6 +90,10 @@ pub struct ReadOptions {
 }
 
 impl Options for ReadOptions {
+    fn check(&self, checker: Checker) -> Result<(), Fault> {
+        checker.strings(&[("after", &self.after)])
+    }
+
     fn i8(&self) -> Option<bool> {
         self.i8
     }
@@ -152,7 +165,7 @@ impl WriteOptions {
     }
 
     /// Any other write.
-    pub(super) fn write<A: 'static>(
+    pub(super) fn write<A: Send + 'static>(
         &self,
         place: &Place,
         caller: &Caller<'_>,
@@ -179,7 +192,7 @@ impl WriteOptions {
         Ok(())
     }
 
-    pub(super) fn command<A: 'static>(
+    pub(super) fn command<A: Send + 'static>(
         &self,
         place: &Place,
         caller: &Caller<'_>,
@@ -189,13 +202,17 @@ impl WriteOptions {
         let deadline_ticks = deadline(self.deadline_ms)?;
         let request = self.request.as_deref().map(|request| caller_key(caller, request));
         let (ask, place) = (command(place, request.as_deref(), action)?, *place);
-        Ok(Plan::Ask {
+        let write = Plan::Ask {
             ask,
             deadline_ticks,
             then: Box::new(move |_, done| {
                 let applied = done.applied().map_err(|failure| failed(&place, &failure, "nothing was written"));
                 Plan::Answer(applied.and_then(answer))
             }),
+        };
+        Ok(match (self.token, &self.lock) {
+            (Some(token), None) => token_access::authorize(write, token, request, caller, place, deadline_ticks),
+            _ => write,
         })
     }
 }
@@ -220,7 +237,14 @@ pub(super) fn command(place: &Place, request: Option<&str>, action: Action<'_>) 
     let request = request.map(request_key).transpose()?;
     let command = Command { request, time_ms: 0, author: place.id.number(), action };
     command.check(&Limits::default()).map_err(|refusal| refusal.fault())?;
-    Ok(Ask::Command { command: command.encode(), keyed: request.is_some() })
+    let command = command.encode();
+    // An entry that cannot be replicated would block all later ones.
+    if command.len() > MAX_ENTRY_BYTES {
+        let bytes = command.len();
+        return Err(TOO_LARGE
+            .fault(format!("a log entry of {bytes} bytes is larger than {MAX_ENTRY_BYTES}; nothing was written")));
+    }
+    Ok(Ask::Command { command, keyed: request.is_some() })
 }
 
 impl ReadOptions {

@@ -80,7 +80,7 @@ pub struct LeaderAnswer {
 
 impl LeaderAnswer {
     fn of(strong: &Strong, name: &str) -> Self {
-        let lock = strong.services().lock(name).into_iter().find(|lock| lock.token > 0);
+        let lock = strong.services().lock_holder(name);
         lock.map_or_else(Self::default, |lock| Self {
             leader: Some(lock.owner.to_string()),
             token: Some(lock.token),

@@ -13,7 +13,8 @@ use super::limits::Limits;
 use super::reply::Wrote;
 use super::since::Since;
 use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, Place, Plan, method, methods, typed};
+use crate::protocol::method::limits::{Checker, Unit};
+use crate::protocol::method::{Caller, Method, Place, Plan, Typed, method, methods};
 use crate::protocol::rules::{Concerns, Object, Space, Use};
 use crate::protocol::types::Value;
 use crate::xmlrpc::Fault;
@@ -28,7 +29,13 @@ methods! {
 #[derive(Debug)]
 pub(crate) struct ServiceName(String);
 
-typed! { "string" => ServiceName; }
+impl Typed for ServiceName {
+    const TYPES: &'static [&'static str] = &["string"];
+
+    fn check(&self, checker: Checker, name: &str) -> Result<(), Fault> {
+        checker.size(name, self.0.len() - "service//".len(), Unit::Bytes)
+    }
+}
 
 impl<'de> Deserialize<'de> for ServiceName {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -51,7 +58,7 @@ method! {
     /// It is deleted when the session
     /// in the options ends, or after ttl_ms; one of the two must be given. Returns epoch, counter and version. kv.delete takes
     /// the instance away before that.
-    writes(Kv name) "service.register" as Register(
+    writes(Kv name + id) "service.register" as Register(
         name: ServiceName, id: String, address: Value; options: WriteOptions
     ) -> Wrote
 }

@@ -188,7 +188,12 @@ impl ReplySender {
         drop(before);
     }
 
-    fn reply(self: Arc<Self>, mut reply: Reply) {
+    fn reply(self: Arc<Self>, reply: Reply) {
+        self.deliver(reply, false);
+    }
+
+    /// `is_worker` if this thread has time to compress the reply, so that no thread of the pool has to.
+    fn deliver(self: Arc<Self>, mut reply: Reply, is_worker: bool) {
         let (gzip, is_direct) = match &*self.state.lock() {
             ReplyState::Deferred(deferral) => (deferral.gzip, deferral.is_direct),
             // The client has gone.
@@ -198,19 +203,20 @@ impl ReplySender {
         if !is_direct || self.poller.is_closing() {
             return self.finish(ReplyState::Ready(reply));
         }
-        if gzip && reply.body.len() > gzip::WORTHWHILE_BYTES {
+        let compresses = gzip && reply.body.len() > gzip::WORTHWHILE_BYTES;
+        if compresses && !is_worker {
             return self.send_aside(move || {
                 reply.suit(|| true);
                 printed(reply)
             });
         }
-        reply.suit(|| false);
+        reply.suit(|| compresses);
         let mut bytes = printed(reply);
         match send_now(&self.stream, &bytes) {
             Ok(sent) if sent == bytes.len() => self.finish(ReplyState::Sent),
             Ok(sent) => {
                 bytes.drain(..sent);
-                self.send_aside(move || bytes);
+                if is_worker { self.finish(ReplyState::Rest(bytes)) } else { self.send_aside(move || bytes) }
             }
             Err(error) => self.fail(&error),
         }
@@ -252,6 +258,15 @@ impl DeferredReply {
                 poller.run_aside(move || reply_sender.reply(rewrite(reply)));
             }
         }
+    }
+
+    /// Like [`Self::send`], but rewrites and compresses the reply in this thread.
+    pub(in crate::rpc) fn send_from_worker(mut self, mut reply: Reply) {
+        let Some(reply_sender) = self.reply_sender.take() else { return };
+        if let Some(rewrite) = self.rewrite {
+            reply = rewrite(reply);
+        }
+        reply_sender.deliver(reply, true);
     }
 
     /// Has this function rewrite the reply before it is sent.

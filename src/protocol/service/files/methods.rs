@@ -8,6 +8,7 @@ use super::{FileEvent, FileInfo};
 use crate::protocol::method::{Caller, Method, Place, Plan, method, methods};
 use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions};
 use crate::protocol::service::command::Action;
+use crate::protocol::service::kv::history::methods::look_back;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::reply::Wrote;
@@ -86,10 +87,10 @@ impl Method for Read {
     type Node = Place;
 
     fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<FileAnswer>, Fault> {
-        self.options.read(place, move |strong, options| {
-            let file = strong.services().file_read(&self.name).map_err(|refusal| refusal.fault())?;
+        look_back(self.options, place, move |services, freshness| {
+            let file = services.file_read(&self.name).map_err(|refusal| refusal.fault())?;
             let Position { epoch, counter } = file.info.changed;
-            let (text, lines, freshness) = (file.text(), file.info.lines, options.freshness(strong));
+            let (text, lines) = (file.text(), file.info.lines);
             Ok(FileAnswer { name: self.name, text, lines, epoch, counter, freshness })
         })
     }
@@ -115,7 +116,7 @@ impl Method for List {
     type Node = Place;
 
     fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Vec<FileRow>>, Fault> {
-        self.options.read(place, |strong, _| {
+        look_back(self.options, place, |services, _| {
             let row = |(name, info): (Arc<str>, FileInfo)| FileRow {
                 name: name.to_string(),
                 lines: info.lines,
@@ -123,7 +124,7 @@ impl Method for List {
                 epoch: info.changed.epoch,
                 counter: info.changed.counter,
             };
-            Ok(strong.services().files_list().into_iter().map(row).collect())
+            Ok(services.files_list().into_iter().map(row).collect())
         })
     }
 }

@@ -11,7 +11,8 @@ use super::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
 use super::lives::Life;
 use super::query::Range;
 use super::{KvChange, KvEntry, Page};
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, method, methods, typed};
+use crate::protocol::method::limits::Checker;
+use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, Typed as _, method, methods, typed};
 use crate::protocol::rules::{Concerns as _, Object, Space, Use};
 use crate::protocol::service::Services;
 use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, watch};
@@ -269,7 +270,7 @@ method! {
     /// a counter or '', position is also returned: given as since it is known again, and refused with fault 132 by a cluster
     /// whose history has no such place. Options: i8 (boolean: false for an answer without i8), prev (boolean: events have
     /// previous, if there was such a key: a struct of version, epoch, counter and value, which is left out if a transaction
-    /// replaced more than fits into an answer), also (an array of strings: keys that begin like one of these, too).
+    /// replaced more than fits into an answer), also (an array of up to 256 strings: keys that begin like one of these, too).
     lists(Kv prefix) "kv.watch" as Watch(prefix: String, since: Since, timeout_ms: u32; options: WatchOptions) -> Watched
 }
 
@@ -325,6 +326,10 @@ pub struct WatchOptions {
 }
 
 impl Options for WatchOptions {
+    fn check(&self, checker: Checker) -> Result<(), Fault> {
+        self.also.check(checker, "also")
+    }
+
     fn i8(&self) -> Option<bool> {
         self.i8
     }

@@ -4,11 +4,13 @@
 //! told, and no wait ends because of it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::iter;
 use std::sync::Arc;
 
 use super::methods::LockAnswer;
-use super::{LockInfo, Share};
+use super::{Grant, LockInfo, Locks, Share};
 use crate::protocol::log::entries::Command;
+use crate::protocol::rules::{Rules, may_read_lock};
 use crate::protocol::service::command::proposed_time;
 use crate::protocol::service::queues::methods::ItemRow;
 use crate::protocol::strong::Strong;
@@ -20,23 +22,23 @@ pub(super) fn told(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswe
         return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::of(id, item)), ..answer };
     }
     // Who waits for an item waits for no holder.
-    let is_holder = |lock: &LockInfo| lock.token > 0 && lock.share != Share::Items;
-    let Some(lock) = services.lock(name).into_iter().find(is_holder) else { return answer };
+    let Some(lock) = services.lock_holder(name).filter(|lock| lock.share != Share::Items) else { return answer };
     LockAnswer { holder: Some(lock.owner.to_string()), held_for_ms: held_for_ms(strong, &lock), ..answer }
 }
 
 /// The same for a client that has waited, which is also told if that was in a circle.
-pub(super) fn told_after_waiting(strong: &Strong, name: &str, owner: &str, answer: LockAnswer) -> LockAnswer {
+pub(super) fn told_after_waiting(
+    strong: &Strong,
+    name: &str,
+    owner: &str,
+    rules: &Rules,
+    answer: LockAnswer,
+) -> LockAnswer {
     let answer = told(strong, name, answer);
     if answer.holder.is_none() {
         return answer;
     }
-    let mut locks = strong.services().locks_list();
-    // If its time to wait is over, it is no longer in the queue.
-    if let Some(first) = locks.iter_mut().find(|lock| &*lock.name == name) {
-        first.queue.push(Arc::from(owner));
-    }
-    LockAnswer { deadlock: deadlock(&locks, owner), ..answer }
+    LockAnswer { deadlock: deadlock(&strong.services().state.locks, name, owner, rules), ..answer }
 }
 
 /// For how long a lock has been held, in log time; `None` if this node has the grant from a snapshot, and its log no longer
@@ -49,35 +51,33 @@ pub(in crate::protocol::service) fn held_for_ms(strong: &Strong, lock: &LockInfo
     Some(strong.shown_time_ms().saturating_sub(lock.since_ms.or_else(logged)?))
 }
 
-/// The owners that wait for each other in a circle, beginning with this one. Only a lock that one holds alone, or that any
-/// number share, makes others wait for each of its holders.
-fn deadlock(locks: &[LockInfo], owner: &str) -> Option<Vec<String>> {
-    let queues: BTreeMap<&str, &[Arc<str>]> =
-        locks.iter().filter(|lock| !lock.queue.is_empty()).map(|lock| (&*lock.name, &*lock.queue)).collect();
-    let mut waits_for: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for lock in locks.iter().filter(|lock| lock.token > 0 && matches!(lock.share, Share::Alone | Share::Shared)) {
-        for waiter in queues.get(&*lock.name).copied().unwrap_or_default() {
-            waits_for.entry(waiter).or_default().insert(&lock.owner);
-        }
-    }
-    // The shortest way back to the owner. By each name: who waits for it.
-    let mut reached: BTreeMap<&str, &str> = BTreeMap::new();
-    let mut next = VecDeque::from([owner]);
+/// The shortest cycle in the wait-for graph through this owner, beginning with it. The owner counts as waiting for the
+/// lock `name`, whose queue it has left if its wait timed out. Only exclusive and shared locks make a waiter depend on
+/// each holder. Locks that the caller's rules do not let it read are left out.
+///
+/// The search is breadth-first and visits each lock and each owner once, so it is linear in the grants and waits.
+fn deadlock(locks: &Locks, name: &str, owner: &str, rules: &Rules) -> Option<Vec<String>> {
+    let (name, owner): (Arc<str>, Arc<str>) = (name.into(), owner.into());
+    let blocks = |grant: &&Grant| matches!(grant.terms.share, Share::Alone | Share::Shared);
+    let mut visited = BTreeSet::new();
+    // For each holder that was reached, the owner that waits for it.
+    let mut reached: BTreeMap<&Arc<str>, &Arc<str>> = BTreeMap::new();
+    let mut next = VecDeque::from([&owner]);
     while let Some(waiter) = next.pop_front() {
-        for &holder in waits_for.get(waiter).into_iter().flatten() {
-            if reached.contains_key(holder) {
-                continue;
+        let awaited = (*waiter == owner).then_some(&name).into_iter().chain(locks.index.awaited_by(waiter));
+        for lock in awaited.filter(|lock| visited.insert(*lock) && may_read_lock(rules, lock)) {
+            for Grant { owner: holder, .. } in locks.holders(lock).take_while(blocks) {
+                if *holder == owner {
+                    let path = iter::successors(Some(waiter), |waiter| reached.get(waiter).copied());
+                    let mut cycle: Vec<String> = path.map(ToString::to_string).collect();
+                    cycle.reverse();
+                    return Some(cycle);
+                }
+                reached.entry(holder).or_insert_with(|| {
+                    next.push_back(holder);
+                    waiter
+                });
             }
-            reached.insert(holder, waiter);
-            next.push_back(holder);
-        }
-        if let Some(mut last) = reached.get(owner).copied() {
-            let mut circle = vec![owner.to_owned()];
-            while last != owner {
-                circle.insert(1, last.to_owned());
-                last = reached.get(last)?;
-            }
-            return Some(circle);
         }
     }
     None
@@ -86,35 +86,43 @@ fn deadlock(locks: &[LockInfo], owner: &str) -> Option<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::service::Services;
+    use crate::protocol::service::command::{Action, Command, Lease};
     use crate::protocol::service::reply::Position;
 
-    fn lock(name: &str, owner: &str, queue: &[&str]) -> LockInfo {
-        let queue = queue.iter().copied().map(Arc::from).collect();
-        let (name, owner, at) = (Arc::from(name), Arc::from(owner), Position::default());
-        LockInfo { name, share: Share::Alone, owner, token: 1, expires_ms: 0, session: None, at, since_ms: None, queue }
+    /// The cycle through `owner`, which waits for `name`, after these acquisitions of locks by owners.
+    fn cycle(acquisitions: &[(&str, &str, Share)], name: &str, owner: &str) -> Option<String> {
+        let mut services = Services::default();
+        for (counter, &(name, owner, share)) in (1..).zip(acquisitions) {
+            let action = match share {
+                Share::Alone => Action::LockTake { name, owner, ttl_ms: 1000, wait_ms: 1000, token: None },
+                _ => Action::LockShare { name, owner, wait_ms: 1000, lease: Lease::Time(1000), share },
+            };
+            let command = Command { request: None, time_ms: 0, author: 1, action };
+            services.apply(Position { epoch: 1, counter }, &command.encode(), &mut Vec::new());
+        }
+        deadlock(&services.state.locks, name, owner, &None).map(|owners| owners.join(" "))
     }
 
     #[test]
     fn owners_that_wait_for_each_other_are_found() {
-        let locks = [
-            lock("a", "ann", &["bob", "dan"]),
-            lock("b", "bob", &["eve"]),
-            lock("e", "eve", &["ann"]),
-            lock("f", "fay", &["ann", "fay"]),
-        ];
-        let found = |owner| deadlock(&locks, owner).map(|owners| owners.join(" "));
-        assert_eq!(found("ann").as_deref(), Some("ann eve bob"));
-        assert_eq!(found("bob").as_deref(), Some("bob ann eve"));
-        assert_eq!(found("fay").as_deref(), Some("fay"), "it waits for what it holds itself");
-        assert_eq!(found("dan"), None, "it waits for the circle, and no one waits for it");
-        assert_eq!(deadlock(&locks[..2], "ann"), None);
+        let holders = [("a", "ann"), ("b", "bob"), ("e", "eve"), ("f", "fay")];
+        let waiters = [("a", "bob"), ("a", "dan"), ("b", "eve"), ("f", "ann"), ("f", "fay"), ("e", "ann")];
+        let all: Vec<_> = holders.into_iter().chain(waiters).map(|(name, owner)| (name, owner, Share::Alone)).collect();
+        assert_eq!(cycle(&all, "e", "ann").as_deref(), Some("ann eve bob"));
+        assert_eq!(cycle(&all, "a", "bob").as_deref(), Some("bob ann eve"));
+        assert_eq!(cycle(&all, "f", "fay").as_deref(), Some("fay"), "it waits for what it holds itself");
+        assert_eq!(cycle(&all, "a", "dan"), None, "it waits for the cycle, and no one waits for it");
+        let timed_out = &all[..all.len() - 1];
+        assert_eq!(cycle(timed_out, "e", "ann").as_deref(), Some("ann eve bob"));
+        assert_eq!(cycle(timed_out, "f", "ann"), None);
+    }
 
-        // A writer waits for each reader, and only the first of them has the queue.
-        let reader = |owner, queue| LockInfo { share: Share::Shared, ..lock("a", owner, queue) };
-        let locks = [reader("ann", &["bob"]), reader("cid", &[]), lock("b", "bob", &["cid"])];
-        assert_eq!(deadlock(&locks, "bob").map(|owners| owners.join(" ")).as_deref(), Some("bob cid"));
-        // Any of a semaphore's holders may let go.
-        let locks = locks.map(|lock| LockInfo { share: Share::Holders(2), ..lock });
-        assert_eq!(deadlock(&locks, "bob"), None);
+    #[test]
+    fn a_writer_waits_for_each_reader_but_for_any_holder_of_a_semaphore() {
+        let with =
+            |share| [("a", "ann", share), ("a", "cid", share), ("b", "bob", Share::Alone), ("b", "cid", Share::Alone)];
+        assert_eq!(cycle(&with(Share::Shared), "a", "bob").as_deref(), Some("bob cid"));
+        assert_eq!(cycle(&with(Share::Holders(2)), "a", "bob"), None);
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct Index {
     pub(super) ends: OrdMap<(u64, u64), Arc<str>>,
     /// Waiters by the end of their wait, then by ticket.
     pub(super) waits: OrdMap<(u64, u64), Arc<str>>,
-    /// The tickets of the waiters, by lock and owner.
+    /// The tickets of the waiters, by owner and lock.
     tickets: OrdSet<(Arc<str>, Arc<str>, u64)>,
     /// What lives by sessions, and the lock that it is of.
     sessions: OrdMap<(u64, Bound), Arc<str>>,
@@ -52,7 +52,7 @@ impl Index {
 
     pub(super) fn add_waiter(&mut self, name: &Arc<str>, ticket: u64, waiter: &Waiter) {
         self.waits.insert((waiter.until_ms, ticket), Arc::clone(name));
-        self.tickets.insert((Arc::clone(name), Arc::clone(&waiter.owner), ticket));
+        self.tickets.insert((Arc::clone(&waiter.owner), Arc::clone(name), ticket));
         if let Some(session) = waiter.terms.span.session() {
             self.sessions.insert((session, Bound::Wait(ticket)), Arc::clone(name));
         }
@@ -60,7 +60,7 @@ impl Index {
 
     pub(super) fn remove_waiter(&mut self, name: Arc<str>, ticket: u64, waiter: &Waiter) {
         self.waits.remove(&(waiter.until_ms, ticket));
-        self.tickets.remove(&(name, Arc::clone(&waiter.owner), ticket));
+        self.tickets.remove(&(Arc::clone(&waiter.owner), name, ticket));
         if let Some(session) = waiter.terms.span.session() {
             self.sessions.remove(&(session, Bound::Wait(ticket)));
         }
@@ -68,8 +68,14 @@ impl Index {
 
     /// The tickets of an owner that waits for a lock, in order.
     pub(super) fn tickets(&self, name: &Arc<str>, owner: &Arc<str>) -> impl Iterator<Item = u64> {
-        let range = (Arc::clone(name), Arc::clone(owner), 0)..=(Arc::clone(name), Arc::clone(owner), u64::MAX);
+        let range = (Arc::clone(owner), Arc::clone(name), 0)..=(Arc::clone(owner), Arc::clone(name), u64::MAX);
         self.tickets.range(range).map(|(_, _, ticket)| *ticket)
+    }
+
+    /// The locks that an owner waits for, once for each of its tickets.
+    pub(super) fn awaited_by<'a>(&'a self, owner: &'a Arc<str>) -> impl Iterator<Item = &'a Arc<str>> {
+        let tickets = self.tickets.range((Arc::clone(owner), Arc::<str>::default(), 0)..);
+        tickets.take_while(move |(waiter, ..)| waiter == owner).map(|(_, name, _)| name)
     }
 
     /// The places in queues and the grants that live by a session.

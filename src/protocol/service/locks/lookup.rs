@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Acquire, By, Grant, LockInfo, Locks, Share, Span, Terms, Waiter};
+use crate::protocol::service::Services;
 use crate::protocol::service::command::RequestKey;
 use crate::protocol::service::reply::{Position, Refusal};
 
 impl Locks {
     /// The grants of a lock, the oldest first.
-    pub(super) fn holders(&self, name: &Arc<str>) -> impl Iterator<Item = &Grant> {
+    pub(super) fn holders<'a>(&'a self, name: &Arc<str>) -> impl Iterator<Item = &'a Grant> + use<'a> {
         let range = (Arc::clone(name), 0)..=(Arc::clone(name), u64::MAX);
         self.held.get(&**name).into_iter().chain(self.common.grants.range(range).map(|(_, grant)| grant))
     }
@@ -132,6 +133,25 @@ impl Locks {
             first.queue = self.waiting(name).map(|(_, waiter)| Arc::clone(&waiter.owner)).collect();
         }
         rows
+    }
+}
+
+/// Lookups that copy neither the grants nor the queue of a lock.
+impl Services {
+    /// The oldest grant of a lock, without the queue.
+    pub(in crate::protocol::service) fn lock_holder(&self, name: &str) -> Option<LockInfo> {
+        let name = Arc::from(name);
+        self.state.locks.holders(&name).next().map(|grant| LockInfo::of(&name, grant))
+    }
+
+    /// The owner of the grant with this token, if it holds this lock.
+    pub(in crate::protocol::service) fn lock_owner(&self, name: &str, token: u64) -> Option<&str> {
+        self.state.locks.grant_of(&Arc::from(name), token).map(|grant| &*grant.owner)
+    }
+
+    /// The number of grants that an owner has of a lock.
+    pub(in crate::protocol::service) fn lock_grants_of(&self, name: &str, owner: &str) -> usize {
+        self.state.locks.holders(&Arc::from(name)).filter(|grant| *grant.owner == *owner).count()
     }
 }
 

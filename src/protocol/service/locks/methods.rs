@@ -10,6 +10,7 @@ use super::{LockInfo, Share};
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::host::Host;
+use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{
     Caller, MAX_DEADLINE, Method, Options, Place, Plan, Topic, deadline, method, methods, ticks,
 };
@@ -94,6 +95,10 @@ pub struct LockOptions {
 }
 
 impl Options for LockOptions {
+    fn check(&self, checker: Checker) -> Result<(), Fault> {
+        checker.strings(&[("request", &self.request), ("lock", &self.lock)])
+    }
+
     fn objects(&self) -> Vec<Object<'_>> {
         self.lock.iter().flat_map(|lock| lock.objects(Space::Lock, Use::Read)).collect()
     }
@@ -188,7 +193,7 @@ impl Method for Renew {
             let is_retry = request.is_some_and(|request| {
                 !matches!(services.outcome(&request), Outcome::NotApplied { .. } | Outcome::Untracked)
             });
-            match services.lock(&name).iter().filter(|grant| *grant.owner == *owner).count() {
+            match services.lock_grants_of(&name, &owner) {
                 grants @ 2.. if !is_retry => Err(BAD_OPTION.fault(format!(
                     "'{owner}' has {grants} grants of lock '{name}'; nothing was changed; pass the token of the one to renew"
                 ))),
@@ -241,8 +246,9 @@ fn when_others_have_left(name: String, wrote: Wrote, for_ticks: u64) -> Plan<Wro
     let look = move |host: &Host, last: bool| {
         let services = host.strong()?.services();
         // Who got the lock by this release, or later, was not there at the same time.
-        let was_there = |grant: &LockInfo| grant.token > 0 && grant.at.counter < wrote.counter;
-        let are_gone = services.applied().counter >= wrote.counter && !services.lock(&name).iter().any(was_there);
+        let was_there = |oldest: LockInfo| oldest.at.counter < wrote.counter;
+        let are_gone =
+            services.applied().counter >= wrote.counter && !services.lock_holder(&name).is_some_and(was_there);
         (are_gone || last).then(|| Plan::Answer(Ok(Wrote { released: Some(are_gone), ..wrote.clone() })))
     };
     Plan::Watch { topic, ticks: for_ticks, look: Box::new(look), if_gone: None }

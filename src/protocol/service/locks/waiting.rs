@@ -12,6 +12,7 @@ use crate::protocol::ask::{Ask, Done};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::host::Host;
 use crate::protocol::method::{Caller, MAX_DEADLINE, Place, Plan, Topic, deadline, ticks};
+use crate::protocol::rules::Rules;
 use crate::protocol::service::Services;
 use crate::protocol::service::calls::{WriteOptions, command, failed};
 use crate::protocol::service::command::{Action, Lease, SessionKey};
@@ -89,7 +90,7 @@ impl Wanted {
         // No later call can ask for the place of this one: it lasts no longer.
         let wait_ms = if matches!(by, By::Call(_)) { millis(wait) } else { wait_ms };
         let ask = command(place, Some(by.request()), self.action(wait_ms, session))?;
-        let waiting = Waiting { place: *place, wanted: self, ticks: ticks(wait), by };
+        let waiting = Waiting { place: *place, wanted: self, ticks: ticks(wait), by, rules: caller.rules.cloned() };
         Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(move |_, done| waiting.go_on(done)) })
     }
 
@@ -130,6 +131,7 @@ struct Waiting {
     wanted: Wanted,
     ticks: u64,
     by: By,
+    rules: Rules,
 }
 
 /// Whose the place in the queue is.
@@ -178,6 +180,7 @@ impl Waiting {
         let (name, owner) = (name.clone(), owner.clone());
         let queued = Queued { at, position, name: name.clone(), request: self.by.request().to_owned() };
         let topic = Topic::Lock(name.clone());
+        let rules = self.rules.clone();
         let keeps = matches!(self.by, By::Client(_));
         // A little longer than the queue lets it wait, so that the queue has the last word.
         let for_ticks = self.ticks + 50;
@@ -186,7 +189,7 @@ impl Waiting {
         let left = Arc::clone(&waiting);
         let look = move |host: &Host, last: bool| {
             let strong = host.strong()?;
-            let answer = told_after_waiting(strong, &name, &owner, standing(strong.services(), &queued, last)?);
+            let answer = told_after_waiting(strong, &name, &owner, &rules, standing(strong.services(), &queued, last)?);
             let waiting = waiting.lock().take();
             Some(match (&answer, waiting) {
                 // The call is over and its place is not: a leader was missing, for instance.
@@ -290,6 +293,6 @@ fn standing(services: &Services, queued: &Queued, last: bool) -> Option<LockAnsw
     else {
         return Some(without);
     };
-    let holds = services.lock(&queued.name).iter().any(|lock| lock.token == token);
+    let holds = services.lock_owner(&queued.name, token).is_some();
     Some(if holds { held.into() } else { without })
 }

@@ -1,8 +1,5 @@
 //! The methods of queues.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
 use super::Item;
@@ -129,10 +126,8 @@ impl Method for List {
             let services = strong.services();
             let limit = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
             let page = services.queue_list(&name, after, limit);
-            let owners: BTreeMap<u64, Arc<str>> =
-                services.lock(&name).into_iter().map(|grant| (grant.token, grant.owner)).collect();
             let row = |(id, item): (u64, Item)| {
-                let owner = item.token.and_then(|token| owners.get(&token)).map(ToString::to_string);
+                let owner = item.token.and_then(|token| services.lock_owner(&name, token)).map(str::to_owned);
                 ItemRow { owner, token: item.token, ..ItemRow::of(id, &item) }
             };
             let entries = page.entries.into_iter().map(row).collect();

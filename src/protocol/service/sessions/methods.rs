@@ -6,9 +6,10 @@ use super::{SessionIds, SessionInfo, Sessions};
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::host::Host;
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, deadline, method, methods, typed};
+use crate::protocol::method::{Caller, Method, Options, Place, Plan, deadline, method, methods};
 use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, failed, log_of};
 use crate::protocol::service::command::{Action, SessionKey};
+use crate::protocol::service::kv::history::methods::look_back;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::{Reply, Wrote};
 use crate::xmlrpc::Fault;
@@ -79,11 +80,6 @@ method! {
     writes(own) "session.renew_all" as RenewAll(ids: Vec<u64>; options: RenewOptions) -> RenewedAll
 }
 
-typed! { "array" => Vec<u64>; }
-
-/// How many sessions a call renews at most: other calls wait meanwhile.
-const MOST_RENEWED: usize = 10_000;
-
 /// The result of `session.renew_all`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
@@ -96,11 +92,6 @@ impl Method for RenewAll {
 
     fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<RenewedAll>, Fault> {
         let Self { mut ids, options } = self;
-        if ids.len() > MOST_RENEWED {
-            let count = ids.len();
-            return Err(BAD_OPTION
-                .fault(format!("{count} ids are more than {MOST_RENEWED}; none was renewed; make several calls")));
-        }
         options.renew(place, caller, SessionIds::Many(ids.as_slice().into()), move |open, caller| {
             ids.retain(|&id| open.of(&SessionKey { id, caller }).is_err());
             Ok(RenewedAll { ended: ids })
@@ -186,11 +177,11 @@ impl Method for List {
         let after = self.options.after.as_deref().map_or(Ok(0), |after| {
             after.parse().map_err(|_| BAD_OPTION.fault("after is the id of a session, as a text; nothing was read"))
         })?;
-        self.options.read(place, move |strong, options| {
-            let limit = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
-            let page = strong.services().sessions_list(after, limit);
+        let limit = self.options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
+        look_back(self.options, place, move |services, freshness| {
+            let page = services.sessions_list(after, limit);
             let entries = page.entries.into_iter().map(SessionRow::from).collect();
-            Ok(ListedSessions { entries, more: page.more, freshness: options.freshness(strong) })
+            Ok(ListedSessions { entries, more: page.more, freshness })
         })
     }
 }

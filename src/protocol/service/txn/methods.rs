@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Comparison, Operation, Txn};
 use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, Place, Plan, method, methods, typed};
+use crate::protocol::method::limits::Checker;
+use crate::protocol::method::{Caller, Method, Place, Plan, Typed, method, methods};
 use crate::protocol::rules::{Concerns, Object, Space, Use};
 use crate::protocol::service::calls::{WriteOptions, lease};
 use crate::protocol::service::command::Action;
@@ -12,7 +13,7 @@ use crate::protocol::service::kv::KvEntry;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::{Position, Reply, Wrote};
 use crate::protocol::types::Value;
-use crate::protocol::values::check_size;
+use crate::protocol::values::{MAX_VALUE_BYTES, check_size};
 use crate::xmlrpc::{Fault, any_u64};
 
 methods! {
@@ -97,9 +98,32 @@ pub struct OperationRow {
     pub line: Option<String>,
 }
 
-typed! {
-    "array" => Vec<CompareRow>;
-    "array" => Vec<OperationRow>;
+impl Typed for CompareRow {
+    const TYPES: &'static [&'static str] = &["struct"];
+
+    fn check(&self, checker: Checker, _: &str) -> Result<(), Fault> {
+        checker.strings(&[("key", &self.key), ("lock", &self.lock)])?;
+        // Only by size, so that every stored value can be compared.
+        let too_large = self.value.as_ref().filter(|value| value.as_str().len() > MAX_VALUE_BYTES);
+        too_large.map_or(Ok(()), |value| check_size(value, "nothing was written"))
+    }
+}
+
+impl Typed for OperationRow {
+    const TYPES: &'static [&'static str] = &["struct"];
+
+    fn check(&self, checker: Checker, _: &str) -> Result<(), Fault> {
+        let Self { get, put, delete, incr, append, post, line, .. } = self;
+        checker.strings(&[("get", get), ("put", put), ("delete", delete), ("incr", incr)])?;
+        checker.strings(&[("append", append), ("post", post), ("line", line)])
+    }
+}
+
+impl Transact {
+    /// Whether the result may contain stored values.
+    pub(crate) fn has_gets(&self) -> bool {
+        self.then.iter().chain(self.otherwise.iter().flatten()).any(|row| row.get.is_some())
+    }
 }
 
 /// The result of `kv.txn`.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{HistoryChange, HistoryUsage, KvSeen};
 use crate::protocol::ask::Done;
 use crate::protocol::host::Host;
+use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, deadline, method, methods};
 use crate::protocol::service::Services;
 use crate::protocol::service::calls::{Consistency, Freshness, ReadOptions, WriteOptions, failed, log_of};
@@ -67,6 +68,10 @@ pub struct KeyOptions {
 }
 
 impl Options for KeyOptions {
+    fn check(&self, checker: Checker) -> Result<(), Fault> {
+        checker.strings(&[("after", &self.after), ("from", &self.from), ("until", &self.until)])
+    }
+
     fn i8(&self) -> Option<bool> {
         self.i8
     }
@@ -216,8 +221,7 @@ impl From<HistoryUsage> for HistoryRow {
     }
 }
 
-/// Looks at a copy of the state, in the thread that waits for the answer: to go through the past, or through all keys, may
-/// take long.
+/// Reads a copy of the state in the caller's thread. For reads that may visit many more rows than they return.
 pub(in crate::protocol::service) fn look_back<A: Send + 'static>(
     options: ReadOptions,
     place: &Place,
@@ -231,18 +235,18 @@ pub(in crate::protocol::service) fn look_back<A: Send + 'static>(
         }
         Err(fault) => Plan::Answer(Err(fault)),
     };
-    let (mut study, mut ask) = (Some(study), ask);
-    let start = move |host: &Host, _: bool| {
-        let study = study.take()?;
-        let Some(ask) = ask.take() else { return Some(study(Some(host))) };
+    let start = if let Some(ask) = ask {
         let then = move |host: Option<&Host>, done: Done| match done.readable() {
             Ok(()) => study(host),
             Err(failure) => Plan::Answer(Err(failed(&place, &failure, "nothing was read"))),
         };
-        Some(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
+        Plan::Ask { ask, deadline_ticks, then: Box::new(then) }
+    } else {
+        // It waits for no change, and looks once.
+        let mut study = Some(study);
+        let look = move |host: &Host, _: bool| study.take().map(|study| study(Some(host)));
+        Plan::Watch { topic: Topic::Registry, ticks: 0, look: Box::new(look), if_gone: None }
     };
-    // It waits for no change, and looks once.
-    let start = Plan::Watch { topic: Topic::Registry, ticks: 0, look: Box::new(start), if_gone: None };
     // Beside nothing: a plan that begins by asking the protocols would be answered by the thread that runs them.
     Ok(Plan::Beside(Box::new(Plan::Answer(Ok(()))), Box::new(start)))
 }

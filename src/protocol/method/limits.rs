@@ -1,0 +1,150 @@
+//! Size limits of the strings and arrays in a call.
+//!
+//! `method!` checks each parameter against [`LIMITS`] before the method starts, by the names of the method and the
+//! parameter. Options and struct members are checked under their own names. The last rows match every name, so a new
+//! parameter is never unlimited.
+//!
+//! Values are limited by [`values`](crate::protocol::values), and numbers by the functions that interpret them, such as
+//! `deadline`. The services repeat some of these checks when they apply an entry, because a log may come from a node
+//! of another version.
+
+use crate::protocol::faults::{BAD_OPTION, FaultKind, KEY_TOO_LONG, TOO_LARGE};
+use crate::protocol::service::txn;
+use crate::protocol::values::MAX_VALUE_BYTES;
+use crate::protocol::{overlay, register};
+use crate::xmlrpc::Fault;
+
+// These three equal the defaults of `service::limits::Limits`.
+const NAME_BYTES: usize = 255;
+const KEY_BYTES: usize = 1024;
+const TEXT_BYTES: usize = 64 << 10;
+/// A client's name, a slash and a 64-bit number.
+const REQUEST_BYTES: usize = NAME_BYTES + 1 + 20;
+/// No limit is lower, so most parameters need no lookup.
+const LOWEST: usize = 128;
+
+/// What a limit counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unit {
+    /// The bytes of a string, or of each string in an array.
+    Bytes,
+    /// The elements of an array.
+    Elements,
+}
+
+/// The limit of some parameters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limit {
+    /// Prefixes of the names of the methods; empty for all methods.
+    pub methods: &'static [&'static str],
+    /// The names of the parameters, options or struct members; empty for all names.
+    pub names: &'static [&'static str],
+    /// What the parameter holds, for messages.
+    pub what: &'static str,
+    /// The largest accepted size.
+    pub max: usize,
+    /// The unit of `max`.
+    pub unit: Unit,
+    /// The fault for a larger size.
+    pub fault: FaultKind,
+}
+
+type Names = &'static [&'static str];
+
+const fn bytes(methods: Names, names: Names, what: &'static str, max: usize) -> Limit {
+    Limit { methods, names, what, max, unit: Unit::Bytes, fault: TOO_LARGE }
+}
+
+const fn elements(methods: Names, names: Names, what: &'static str, max: usize) -> Limit {
+    Limit { unit: Unit::Elements, ..bytes(methods, names, what, max) }
+}
+
+const ANY_STRING: Limit = bytes(&[], &[], "a string", 4 << 10);
+const ANY_ARRAY: Limit = elements(&[], &[], "an array", 100_000);
+
+/// All limits. The first row that matches applies.
+pub const LIMITS: &[Limit] = &[
+    bytes(&["kv."], &["key", "get", "put", "delete", "incr"], "a key", KEY_BYTES),
+    bytes(&["service."], &["name", "id"], "a part of a key", KEY_BYTES),
+    bytes(&["dht.", "flood.", "index."], &["key"], "a key", overlay::Key::MAX_BYTES).with_fault(KEY_TOO_LONG),
+    bytes(&["register."], &["name"], "the name of a register", register::MAX_NAME_BYTES),
+    bytes(&["files.", "kv.txn"], &["name", "append"], "the name of a file", NAME_BYTES),
+    bytes(&["files.", "kv.txn"], &["line"], "a line", TEXT_BYTES),
+    bytes(&["board.", "kv.txn"], &["text", "post"], "a post", TEXT_BYTES),
+    bytes(&["session."], &["name"], "the name of a session", NAME_BYTES),
+    bytes(&["lock.", "queue.", "election."], &["name"], "the name of a lock", NAME_BYTES),
+    bytes(&["lock.", "queue.", "election."], &["owner", "candidate"], "the name of an owner", NAME_BYTES),
+    bytes(&["tpc."], &["account", "from", "to"], "the name of an account", NAME_BYTES).with_fault(BAD_OPTION),
+    bytes(&["cluster.backup"], &["from"], "a cursor", 64 << 10),
+    bytes(&["lab.trace.mark"], &["text"], "a mark", 200).with_fault(BAD_OPTION),
+    bytes(&["validator1."], &["text", "string", "bytes"], "a string", MAX_VALUE_BYTES),
+    bytes(&[], &["lock"], "the name of a lock", NAME_BYTES),
+    bytes(&[], &["request"], "a request ID", REQUEST_BYTES),
+    // Longer than a key, because clients append to one to get a bound.
+    bytes(&[], &["prefix", "also", "after", "from", "until"], "a prefix or bound", 2 * KEY_BYTES),
+    ANY_STRING,
+    elements(&["kv.watch"], &["also"], "a list of prefixes", 256),
+    elements(&["kv.txn"], &["compare", "then", "otherwise"], "a transaction's list", txn::MOST),
+    elements(&["session.renew_all"], &["ids"], "a list of sessions", 10_000).with_fault(BAD_OPTION),
+    ANY_ARRAY,
+];
+
+impl Limit {
+    /// The limit of a method's parameter, option or struct member.
+    #[must_use]
+    pub fn of(method: &str, name: &str, unit: Unit) -> Self {
+        let matches = |limit: &&Self| {
+            limit.unit == unit
+                && (limit.names.is_empty() || limit.names.contains(&name))
+                && (limit.methods.is_empty() || limit.methods.iter().any(|prefix| method.starts_with(prefix)))
+        };
+        LIMITS.iter().find(matches).copied().unwrap_or(ANY_STRING)
+    }
+
+    const fn with_fault(self, fault: FaultKind) -> Self {
+        Self { fault, ..self }
+    }
+}
+
+/// Checks the parameters of one method, which has this name.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Checker(pub(crate) &'static str);
+
+impl Checker {
+    /// Refuses a size above its limit.
+    #[inline]
+    pub(crate) fn size(self, name: &str, size: usize, unit: Unit) -> Result<(), Fault> {
+        if size <= LOWEST { Ok(()) } else { self.look_up(name, size, unit) }
+    }
+
+    /// Checks the strings that are present, each under its name.
+    #[inline]
+    pub(crate) fn strings(self, strings: &[(&str, &Option<String>)]) -> Result<(), Fault> {
+        let bytes = |string: &Option<String>| string.as_ref().map_or(0, String::len);
+        strings.iter().try_for_each(|(name, string)| self.size(name, bytes(string), Unit::Bytes))
+    }
+
+    fn look_up(self, name: &str, size: usize, unit: Unit) -> Result<(), Fault> {
+        let Limit { what, max, fault, .. } = Limit::of(self.0, name, unit);
+        if size <= max {
+            return Ok(());
+        }
+        let unit = if unit == Unit::Bytes { "bytes" } else { "elements" };
+        Err(fault.fault(format!(
+            "{what} of {size} {unit} is larger than {max}; nothing was done; pass at most {max} {unit} as '{name}'"
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::service::limits::Limits;
+
+    #[test]
+    fn limits_agree_with_the_services_and_the_fast_path() {
+        let Limits { name_bytes, key_bytes, text_bytes, .. } = Limits::default();
+        assert_eq!((NAME_BYTES, KEY_BYTES, TEXT_BYTES), (name_bytes, key_bytes, text_bytes));
+        assert!(LIMITS.iter().all(|limit| limit.max >= LOWEST && limit.fault.definite));
+    }
+}
