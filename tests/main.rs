@@ -9,7 +9,9 @@
 //! - [`manners`]: does the shell start no more than it needs, refuse options that do not hold, and name a line that fails?
 //! - [`services`]: files, board, keys and locks from the shell: is anything lost or done twice when the leader dies?
 //! - [`limits`]: do all nodes keep to the limits that the cluster sets, and say when they are nearly reached?
+//! - [`call_costs`]: is every parameter limited, and does a node survive any one call within a memory cap?
 //! - [`locks`]: who holds a lock, and for how long: equal names, signals, processes behind processes, waiters that die.
+//! - [`readback`]: can every accepted value, and state at its limits, be read through every interface?
 //! - [`recipes`]: locks that several hold, queues and elections: who is too late, and is an item ever lost or done twice?
 //! - [`expiry`]: does what a silent client leaves end on all nodes, and does a session outlive the leader?
 //! - [`members`]: nodes join and leave under load: is anything lost that was answered, and who belongs to the cluster?
@@ -51,6 +53,9 @@
 //! - [`packaging`]: does the dashboard name metrics that there are, and does the service manager hear of a node?
 //! - [`grade_class`]: does the grader bound and stop a group's processes, report in each format, and judge the other labs?
 //! - [`grade_paxos`]: does the grader pass correct Paxos servers of every style, and fail each wrong one for its defect?
+//! - [`guarantees`]: do expiry, request IDs, restores, watches and history keep their rules?
+//! - [`stalls`]: can a reader of the database stall a node, and is a cluster that cannot commit still ready?
+//! - [`terminal`]: can users' text control a terminal, or break out of a suggested command?
 //! - [`compat`]: do the recorded calls of each release still get the same answers?
 //! - [`upgrade`]: does everything that a release has stored open whole, and does a failed migration lose nothing?
 //! - [`tidy`]: is what is pure still pure?
@@ -61,6 +66,7 @@ mod access;
 mod addresses;
 mod backup;
 mod bench;
+mod call_costs;
 mod certificates;
 mod clients;
 mod compat;
@@ -75,6 +81,7 @@ mod fuzz;
 mod generations;
 mod grade_class;
 mod grade_paxos;
+mod guarantees;
 mod histories;
 mod json;
 mod limits;
@@ -90,6 +97,7 @@ mod pictures;
 mod positions;
 mod python;
 mod races;
+mod readback;
 mod recipes;
 mod reports;
 mod restarts;
@@ -98,8 +106,10 @@ mod services;
 mod sessions;
 mod shell;
 mod simulate;
+mod stalls;
 mod strong;
 mod support;
+mod terminal;
 mod tidy;
 mod transactions;
 mod transfers;

@@ -246,7 +246,7 @@ fn full_board_is_shown_exported_and_imported() {
     import(&nodes, &lines);
     assert!(export(&nodes) == lines, "the export differs from the import");
     assert_eq!(shell(&nodes, "board show")["posts"].as_array().unwrap().len() as u64, count);
-    assert_eq!(nodes.call::<Vec<PostRow>>(0, "board.strong.list", &()).len(), 10_000);
+    assert_eq!(nodes.call::<Vec<PostRow>>(0, "board.strong.list", &()).len() as u64, count);
     assert_pages_load(&nodes);
     assert!(get(nodes.ports.first(), "/board", &[]).body.contains(&format!("p{count}")));
 }

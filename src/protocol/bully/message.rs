@@ -119,6 +119,13 @@ pub struct LogTime {
     pub time_ms: u64,
 }
 
+impl Message {
+    /// The log time that it carries.
+    pub(in crate::protocol) const fn log_time(&self) -> Option<LogTime> {
+        if let Self::Heartbeat(beat) = self { beat.time } else { None }
+    }
+}
+
 /// Why a message is invalid in any state, if it is.
 pub(super) fn implausible(from: NodeId, message: &Message) -> Option<&'static str> {
     match message {

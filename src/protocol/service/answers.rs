@@ -174,16 +174,8 @@ impl Answers {
         (request.map(|RequestKey { client, sequence }| Request { client: Arc::from(client), sequence }), by)
     }
 
-    /// Records a request and its answer, and evicts what exceeds the limits.
-    pub(super) fn record(
-        &mut self,
-        at: Position,
-        request: &RequestKey<'_>,
-        fingerprint: u64,
-        reply: Reply,
-        locks: &Locks,
-        limits: &Limits,
-    ) {
+    /// Records a request and its answer.
+    pub(super) fn record(&mut self, at: Position, request: &RequestKey<'_>, fingerprint: u64, reply: Reply) {
         let row = self.clients.row(request.client);
         let client = row.map_or_else(|| Arc::from(request.client), |(client, _)| Arc::clone(client));
         let continues = |kept: &Kept| kept.sequence + 1 == request.sequence && kept.was_accepted();
@@ -195,8 +187,12 @@ impl Answers {
             None => _ = self.earlier.runs.remove(&client),
         }
         self.put(client, Kept { sequence: request.sequence, fingerprint, at, reply });
-        self.evict_results(at, limits);
-        self.evict_records(at, locks, limits);
+    }
+
+    /// Evicts what exceeds the limits. The answers of ended waits must be amended first.
+    pub(super) fn evict(&mut self, now: Position, locks: &Locks, limits: &Limits) {
+        self.evict_results(now, limits);
+        self.evict_records(now, locks, limits);
     }
 
     /// Never evicts the result of the present entry; the size of an answer limits that.

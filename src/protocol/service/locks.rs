@@ -53,6 +53,7 @@ pub mod methods;
 mod terms;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(super) mod token_access;
 pub(super) mod waiting;
 
 pub use terms::Share;

@@ -176,6 +176,9 @@ impl Services {
         self.settle(&mut settled, notices);
         let reply = self.answer(&command, action_bytes, &mut settled, notices);
         self.settle(&mut settled, notices);
+        if self.version() >= V6 {
+            self.state.answers.evict(at, &self.state.locks, &self.limits);
+        }
         reply
     }
 
@@ -216,9 +219,9 @@ impl Services {
                 let reply = self.act(command, settled, notices);
                 // An answer is not kept under an invalid name: a repeated call is refused again anyway.
                 if self.limits.name(reply::Resource::Client, request.client).is_ok() {
-                    let State { applied, answers, locks, later, .. } = &mut *self.state;
+                    let State { applied, answers, later, .. } = &mut *self.state;
                     if later.version >= V6 {
-                        answers.record(*applied, request, fingerprint, reply.clone(), locks, &self.limits);
+                        answers.record(*applied, request, fingerprint, reply.clone());
                     } else {
                         answers.keep_v5(*applied, request, fingerprint, reply.clone(), &self.limits);
                     }

@@ -198,10 +198,11 @@ impl Strong {
         if from != self.id {
             self.bully.heard(from);
         }
-        if let super::Message::Bully(bully::Message::Heartbeat(bully::Heartbeat { time: Some(time), .. })) = &message
+        if let super::Message::Bully(message) = &message
+            && let Some(time) = message.log_time()
             && self.knows(from)
         {
-            self.clock.observe(*time);
+            self.clock.observe(time);
         }
         match message {
             super::Message::Bully(message) => self.bully.on_message(from, message, out),

@@ -13,9 +13,6 @@ use crate::protocol::service::reply::{Reply, Wrote};
 use crate::protocol::service::since::Since;
 use crate::xmlrpc::Fault;
 
-/// The most posts in one page. Clients of earlier releases read at most 100,000 values and 16 MiB.
-const PAGE_POSTS: usize = 10_000;
-
 methods! {
     /// The methods of the board.
     BoardMethods for Place: Post, Modify, Delete, List, Watch
@@ -63,7 +60,7 @@ impl Method for Delete {
 
 method! {
     /// The posts in the leader's order: an array of structs of id, text, author (node), epoch and counter. A page has at most
-    /// 10000 posts and 2 MiB of text: continue after the last post until a page is empty. Options: limit (int), after
+    /// 2 MiB of text: continue after the last post until a page is empty. Options: limit (int), after
     /// (string, an id: only what comes after it), newest (boolean: the last posts instead of the first).
     reads(Board "strong") "board.strong.list" as List(; options: ReadOptions) -> [PostRow]
 }
@@ -96,7 +93,7 @@ impl Method for List {
                 Some(Ok(id)) => id,
                 Some(Err(_)) => return Err(BAD_OPTION.fault("the option after is the id of a post here, such as '17'")),
             };
-            let limit = options.limit.map_or(PAGE_POSTS, |limit| limit as usize).min(PAGE_POSTS);
+            let limit = options.limit.map_or(usize::MAX, |limit| limit as usize);
             let posts = match options.newest {
                 Some(true) if after > 0 => {
                     return Err(BAD_OPTION.fault("the options after and newest exclude each other"));
