@@ -59,7 +59,7 @@ class Bench:
     def __init__(self, port: int) -> None:
         self.port = port
         self.url = f"http://127.0.0.1:{port}"
-        self.node = ServerProxy(self.url)
+        self.node: Any = ServerProxy(self.url)
         self.longest = multiprocessing.Value("d", 0.0)
         self.rounds = multiprocessing.Value("q", 0)
 
@@ -88,7 +88,7 @@ class Bench:
         self.longest.value = 0
         work(*arguments)
         self.settle()
-        return self.longest.value * 1000
+        return float(self.longest.value) * 1000
 
     def settle(self) -> None:
         rounds = self.rounds.value
@@ -117,7 +117,7 @@ class Bench:
             if role == "peer" or method.startswith(SKIPPED):
                 continue
             named = operation["requestBody"]["content"]["application/json"]["schema"]["anyOf"][0]
-            by_type = {"string": "large" if role == "reader" else "small", "array": [], "object": {}}
+            by_type: dict[str, object] = {"string": "large" if role == "reader" else "small", "array": [], "object": {}}
             arguments = []
             for name in named["required"]:
                 usual = self.port if name.endswith("node") else by_type.get(str(named["properties"][name].get("type")), 1)

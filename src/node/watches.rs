@@ -2,17 +2,17 @@
 //!
 //! A change wakes only the calls that wait for its topic, so that thousands of calls can wait beside a busy log.
 //!
-//! A watch of keys is checked in the same turn as a change that concerns it: `Strong::unchanged_through` relies on that.
-//! All other checks may be expensive and can be late, so they wait in a queue, of which each turn takes one time slice.
+//! Checks may be expensive, so they wait in a queue, of which each turn takes one time slice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::mem;
 use std::time::{Duration, Instant};
+use std::{mem, ptr};
 
 use super::input::Watch;
 use crate::protocol::host::Host;
 use crate::protocol::method::Topic;
 use crate::protocol::service::reply::Notice;
+use crate::protocol::strong::Strong;
 
 /// After so many ticks a call is checked even if nothing has happened: a node that takes over a snapshot does not learn
 /// what has changed.
@@ -40,7 +40,8 @@ struct Waiting {
     last_tick: u64,
     /// Its tick in [`Watches::due`]; `None` until the first check, which also adds it to the topics.
     due: Option<u64>,
-    is_queued: bool,
+    /// While it is queued: the last slot whose changes did not concern it.
+    queued: Option<u64>,
     watch: Watch,
 }
 
@@ -93,19 +94,29 @@ impl Topics {
         }
     }
 
-    /// Adds the calls that the change concerns.
-    fn concerned(&self, notice: &Notice, ids: &mut BTreeSet<u64>) {
-        match notice {
-            Notice::Kv { .. } if self.keys.is_empty() => {}
-            Notice::Kv { key } => {
-                let ends = key.char_indices().map(|(end, _)| end).chain([key.len()]);
-                ids.extend(ends.filter_map(|end| self.keys.get(&key[..end])).flatten());
+    /// The calls that these changes concern.
+    fn concerned(&self, notices: impl Iterator<Item = Notice>) -> BTreeSet<u64> {
+        let (mut ids, mut added) = (BTreeSet::new(), BTreeSet::new());
+        // Each topic once, however many changes it has.
+        let mut add = |topic: &BTreeSet<u64>| {
+            if !topic.is_empty() && added.insert(ptr::from_ref(topic)) {
+                ids.extend(topic);
             }
-            Notice::Lock { name, .. } | Notice::Holders { name } => {
-                ids.extend(self.locks.get(&**name).into_iter().flatten())
+        };
+        for notice in notices {
+            match notice {
+                Notice::Kv { .. } if self.keys.is_empty() => {}
+                Notice::Kv { key } => {
+                    let ends = key.char_indices().map(|(end, _)| end).chain([key.len()]);
+                    ends.filter_map(|end| self.keys.get(&key[..end])).for_each(&mut add);
+                }
+                Notice::Lock { name, .. } | Notice::Holders { name } => {
+                    self.locks.get(&*name).into_iter().for_each(&mut add)
+                }
+                Notice::Board => add(&self.board),
             }
-            Notice::Board => ids.extend(&self.board),
         }
+        ids
     }
 }
 
@@ -113,7 +124,7 @@ impl Watches {
     pub(super) fn add(&mut self, topic: Topic, last_tick: u64, watch: Watch) {
         let id = self.next_id;
         self.next_id += 1;
-        self.waiting.insert(id, Waiting { topic, last_tick, due: None, is_queued: true, watch });
+        self.waiting.insert(id, Waiting { topic, last_tick, due: None, queued: Some(0), watch });
         self.queue.push_back(id);
     }
 
@@ -121,17 +132,8 @@ impl Watches {
     pub(super) fn look(&mut self, host: &mut Host, now_ticks: u64, ticked: bool) {
         let changes = host.changes();
         let merged = mem::replace(&mut self.changes, changes) != changes;
-        let mut ids = BTreeSet::new();
-        if let Some(strong) = host.strong_mut() {
-            strong.take_changes().for_each(|notice| self.topics.concerned(&notice, &mut ids));
-        }
-        ids.retain(|&id| {
-            let is_urgent = self.waiting.get(&id).is_some_and(|waiting| matches!(waiting.topic, Topic::Keys(_)));
-            if is_urgent {
-                self.check(id, host, now_ticks);
-            }
-            !is_urgent
-        });
+        let quiet = host.strong().map_or(0, Strong::reported_through);
+        let mut ids = host.strong_mut().map(|strong| self.topics.concerned(strong.take_changes())).unwrap_or_default();
         if merged {
             ids.extend(&self.topics.registry);
         }
@@ -140,17 +142,21 @@ impl Watches {
         if ticked {
             ids.extend(self.due.range(..=(now_ticks, u64::MAX)).map(|(_, id)| id));
         }
-        let is_added =
-            |id: &u64| self.waiting.get_mut(id).is_some_and(|waiting| !mem::replace(&mut waiting.is_queued, true));
-        self.queue.extend(ids.into_iter().filter(is_added));
+        for id in ids {
+            if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| waiting.queued.is_none()) {
+                waiting.queued = Some(quiet);
+                self.queue.push_back(id);
+            }
+        }
         self.check_queued(host, now_ticks);
     }
 
-    fn check_queued(&mut self, host: &Host, now_ticks: u64) {
+    fn check_queued(&mut self, host: &mut Host, now_ticks: u64) {
         let mut began = None;
         while let Some(id) = self.queue.pop_front() {
             let began = *began.get_or_insert_with(Instant::now);
-            self.waiting.entry(id).and_modify(|waiting| waiting.is_queued = false);
+            let quiet = self.waiting.get_mut(&id).and_then(|waiting| waiting.queued.take()).unwrap_or(0);
+            host.strong_mut().into_iter().for_each(|strong| strong.set_quiet_through(quiet));
             self.check(id, host, now_ticks);
             if began.elapsed() >= SLICE {
                 return;
@@ -198,11 +204,7 @@ mod tests {
         for (id, topic) in (0..).zip(&waiting) {
             topics.insert(topic, id);
         }
-        let concerned = |topics: &Topics, notice: Notice| {
-            let mut ids = BTreeSet::new();
-            topics.concerned(&notice, &mut ids);
-            ids.into_iter().collect::<Vec<_>>()
-        };
+        let concerned = |topics: &Topics, notice: Notice| Vec::from_iter(topics.concerned([notice].into_iter()));
         let key = |key: &str| Notice::Kv { key: Arc::from(key) };
         assert_eq!(concerned(&topics, key("ä/b")), [0, 2]);
         assert_eq!(concerned(&topics, key("ä/bcd")), [0, 2, 3]);

@@ -120,7 +120,7 @@ impl Kv {
         if let Some(revision) = change.compact.filter(|revision| *revision > at.counter) {
             return Err(Refusal::NotYet { revision, newest: at.counter });
         }
-        let is_wanted = change.history_bytes.unwrap_or(self.history.usage().limits.history_bytes) > 0;
+        let is_wanted = change.history_bytes.unwrap_or_else(|| self.history.usage().limits.history_bytes) > 0;
         match (self.history.is_kept(), is_wanted) {
             (false, true) => self.history.begin(at, &std::mem::take(&mut self.journal), change),
             (true, false) => self.journal = Journal::after(self.history.end()),

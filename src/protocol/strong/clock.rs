@@ -6,6 +6,7 @@
 //!
 //! Every node therefore tracks a lower bound on the log time of the newest epoch that has a committed command. It learns
 //! this bound from entries and from heartbeats, and advances it by its own clock. A new leader starts from that bound.
+//! The bound advances a thousandth slower than that clock, so that a fast clock cannot get ahead of the leader's.
 //! Time without a leader counts, and a change of leader loses only the delay of a message.
 //!
 //! If all nodes restart, log time resumes at the last entry. [`CHECKPOINT_MS`] limits what that loses.
@@ -16,6 +17,9 @@ use crate::protocol::service::command::proposed_time;
 
 /// While something can expire, the leader writes its time into the log at least this often.
 pub(super) const CHECKPOINT_MS: u64 = 60_000;
+
+/// The rates of two nodes' clocks may differ by one part in so many.
+const DRIFT: u64 = 1000;
 
 /// A node's knowledge of log time.
 #[derive(Debug, Clone, Copy, Default)]
@@ -41,8 +45,14 @@ struct Anchor {
 }
 
 impl Anchor {
-    const fn at(self, now_ms: u64) -> u64 {
+    /// The time on the epoch's leader.
+    const fn exactly_at(self, now_ms: u64) -> u64 {
         self.time_ms.saturating_add(now_ms.saturating_sub(self.local_ms))
+    }
+
+    /// The lower bound on any other node.
+    const fn at(self, now_ms: u64) -> u64 {
+        self.exactly_at(now_ms) - now_ms.saturating_sub(self.local_ms).div_ceil(DRIFT)
     }
 }
 
@@ -54,7 +64,7 @@ impl Clock {
         self.now_ms = clock_ms.saturating_sub(*self.origin_ms.get_or_insert(clock_ms));
     }
 
-    pub(super) fn tick(&mut self) {
+    fn tick(&mut self) {
         if self.origin_ms.is_none() || mutant!(TimeByTicks) {
             self.now_ms += TICK_MS;
         }
@@ -70,14 +80,18 @@ impl Clock {
     pub(super) fn committed(&mut self, epoch: Ballot, command: &[u8]) {
         match (self.own.filter(|own| own.epoch == epoch), proposed_time(command)) {
             (_, None) => {}
-            (Some(own), _) => self.merge(own),
+            (Some(own), _) => self.merge_own(own),
             (None, Some(time_ms)) => self.observe(LogTime { epoch, time_ms }),
         }
     }
 
+    fn merge_own(&mut self, own: Anchor) {
+        self.merge(Anchor { time_ms: own.exactly_at(self.now_ms), local_ms: self.now_ms, ..own });
+    }
+
     /// A newer epoch replaces the bound even if its time is behind: what it granted is measured by that time.
     fn merge(&mut self, new: Anchor) {
-        let rank = |anchor: Anchor| (anchor.epoch, i128::from(anchor.time_ms) - i128::from(anchor.local_ms));
+        let rank = |anchor: Anchor| (anchor.epoch, anchor.at(self.now_ms + 1));
         let is_kept =
             |known: Anchor| rank(known) >= rank(new) || mutant!(OldEpochTimeKept) && rank(known).1 > rank(new).1;
         if !self.known.is_some_and(is_kept) {
@@ -86,13 +100,22 @@ impl Clock {
     }
 
     /// The lower bound as of now, for other nodes.
-    pub(super) fn reading(&self) -> Option<LogTime> {
+    fn reading(&self) -> Option<LogTime> {
         let known = self.known.filter(|known| !known.is_private)?;
         Some(LogTime { epoch: known.epoch, time_ms: known.at(self.now_ms) })
     }
 }
 
 impl Strong {
+    /// A tick has passed. Heartbeats carry the time only while something can expire.
+    pub(super) fn tick_clock(&mut self) {
+        self.clock.tick();
+        if let Some(own) = self.clock.own.filter(|own| self.clock.known.is_some_and(|known| known.epoch == own.epoch)) {
+            self.clock.merge_own(own);
+        }
+        self.bully.set_time(self.clock.reading().filter(|_| self.services.can_expire()));
+    }
+
     /// The log time for an entry that is appended now. Only meaningful on a leader.
     pub(super) fn time_ms(&mut self) -> u64 {
         if let Some(epoch) = self.log.leads().filter(|epoch| self.clock.own.is_none_or(|own| own.epoch != *epoch)) {
@@ -128,7 +151,25 @@ impl Strong {
     /// The log time now: exact on the leader, a lower bound elsewhere.
     #[must_use]
     pub(crate) fn shown_time_ms(&self) -> u64 {
-        let anchor = self.clock.own.filter(|own| Some(own.epoch) == self.log.leads()).or(self.clock.known);
-        anchor.map_or(0, |anchor| anchor.at(self.clock.now_ms)).max(self.services.time_ms())
+        let Clock { own, known, now_ms, .. } = self.clock;
+        let own = own.filter(|own| Some(own.epoch) == self.log.leads()).map(|own| own.exactly_at(now_ms));
+        own.or_else(|| known.map(|known| known.at(now_ms))).unwrap_or(0).max(self.services.time_ms())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fast_clock_never_gets_ahead_of_the_leader() {
+        let (mut clock, epoch) = (Clock::default(), Ballot { round: 1, node: NodeId::new(1).unwrap() });
+        // A day with a heartbeat each second, and a clock that is 500 ppm fast.
+        for time_ms in (0..86_400_000).step_by(1000) {
+            clock.set(time_ms + time_ms / 2000);
+            let bound = clock.reading().map_or(time_ms, |reading| reading.time_ms);
+            assert!(bound <= time_ms && time_ms <= bound + 3, "{bound} at {time_ms}");
+            clock.observe(LogTime { epoch, time_ms });
+        }
     }
 }

@@ -257,6 +257,24 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn sessions_with_many_keys_end_over_several_ticks() {
+        let mut alone = Alone::new();
+        let sessions: Vec<SessionKey<'_>> = (0..3).map(|_| SessionKey { id: open(&mut alone), caller: None }).collect();
+        for (&session, number) in sessions.iter().flat_map(|session| (0..1000).map(move |number| (session, number))) {
+            let (key, lease) = (format!("{} {number}", session.id), Lease::Session(session));
+            run(&mut alone, Action::KvPutFor { key: &key, value: "v", version: None, lease, fence: None });
+        }
+        alone.step(|strong, out| {
+            strong.on_tick(out);
+            sessions.iter().for_each(|&session| _ = strong.propose(Action::SessionClose { session }));
+        });
+        for keys in [2000, 1000, 0] {
+            assert_eq!(alone.strong.services().keys(), keys);
+            alone.step(Strong::on_tick);
+        }
+    }
+
+    #[test]
     fn renewals_cost_no_entry_and_are_the_owners() {
         let mut alone = Alone::new();
         let id = open(&mut alone);

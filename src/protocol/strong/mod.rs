@@ -55,6 +55,7 @@ use super::{Event, Out};
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command as ServiceCommand};
 use crate::protocol::service::reply::{Notice, Position, Reply};
+use crate::protocol::service::txn;
 use age::Age;
 use calls::{Call, Origin, Read};
 use clock::{CHECKPOINT_MS, Clock};
@@ -67,6 +68,12 @@ pub use snapshots::Snapshots;
 
 /// How many ticks the answer to an addition waits until the new node knows of it.
 const AWARE_TICKS: u64 = 100;
+
+/// How many changes the entries that make many, such as the end of a session with its keys, may make in one tick. Further
+/// entries wait for the next tick, so that heartbeats go on.
+const BULK_CHANGES: usize = 1000;
+/// From how many changes on an entry counts as such: more than a transaction makes.
+const BULK: usize = txn::MOST + 1;
 
 /// The length of a tick.
 const TICK_MS: u64 = 10;
@@ -125,6 +132,8 @@ pub struct Strong {
     /// When sessions end, if this node leads.
     deadlines: Deadlines,
     changes: Vec<Notice>,
+    /// What is left of [`BULK_CHANGES`] in this tick.
+    bulk_left: usize,
     /// Which entries [`Strong::take_changes`] has reported.
     reported: Reported,
     /// The snapshot being written: its slot, and the hash of the chain up to it.
@@ -146,10 +155,10 @@ pub struct Strong {
 struct Reported {
     /// The changes up to here came with a snapshot, and were not reported.
     snapshot: u64,
-    /// Up to here before the last report.
-    before: u64,
     /// Up to here with the last report.
     through: u64,
+    /// Up to here no report has concerned the call that is being checked.
+    quiet: u64,
 }
 
 impl Strong {
@@ -181,6 +190,8 @@ impl Strong {
             expiring: None,
             deadlines: Deadlines::default(),
             changes: Vec::new(),
+            // The entries on disk are applied at once.
+            bulk_left: usize::MAX,
             reported: Reported::default(),
             writing: None,
             due: None,
@@ -220,8 +231,8 @@ impl Strong {
     /// One tick (10 ms) has passed.
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
-        self.clock.tick();
-        self.bully.set_time(self.clock.reading().filter(|_| self.services.can_expire()));
+        self.bulk_left = BULK_CHANGES;
+        self.tick_clock();
         self.tick_backup();
         self.yield_if_full();
         self.bully.on_tick(out);
@@ -418,7 +429,7 @@ impl Strong {
             // This node does not know the answers to entries that the snapshot covers.
             self.drop_slots_through(self.applied, out);
         }
-        while self.applied < committed {
+        while self.applied < committed && self.bulk_left > 0 {
             let slot = self.applied + 1;
             let Some(entry) = self.log.memory().entries.get(slot) else { break };
             let (epoch, command) = (entry.epoch, entry.command.clone());
@@ -439,7 +450,11 @@ impl Strong {
             } else {
                 bytes
             };
+            let before = self.changes.len();
             let reply = self.services.apply(at, bytes, &mut self.changes);
+            if let made @ BULK.. = self.changes.len() - before {
+                self.bulk_left = self.bulk_left.saturating_sub(made);
+            }
             let changes = matches!(command, Command::Members(_));
             let reply = if changes { Reply::Members { at } } else { reply };
             self.applied = slot;
@@ -485,14 +500,23 @@ impl Strong {
 
     /// The changes since the last call that clients may wait for.
     pub fn take_changes(&mut self) -> std::vec::Drain<'_, Notice> {
-        (self.reported.before, self.reported.through) = (self.reported.through, self.applied);
+        self.reported.through = self.applied;
         self.changes.drain(..)
     }
 
-    /// How far a waiting call is up to date that last looked at the slot `seen`, and that no report since has concerned
-    /// but the last one.
+    /// The last slot whose changes [`Strong::take_changes`] has reported.
+    pub(crate) const fn reported_through(&self) -> u64 {
+        self.reported.through
+    }
+
+    /// The driver is about to check a waiting call that no reported change up to this slot has concerned.
+    pub(crate) const fn set_quiet_through(&mut self, slot: u64) {
+        self.reported.quiet = slot;
+    }
+
+    /// How far that call is up to date, if it last looked at the slot `seen`.
     pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
-        if seen < self.reported.snapshot { seen } else { seen.max(self.reported.before) }
+        if seen < self.reported.snapshot { seen } else { seen.max(self.reported.quiet) }
     }
 
     /// The leader and its epoch, as far as this node knows. A learner knows it by the log.

@@ -29,7 +29,8 @@ impl Permit {
     pub(in crate::rpc) fn check(&self, access: &Access) -> Result<(), Fault> {
         let is_allowed = access.refresh(&self.caller).is_some_and(|Known { grant, rules, .. }| {
             let is_covered = |object| rules::allows(&rules, object);
-            grant.includes(self.role) && self.objects.as_ref().map_or(rules.is_none(), |all| all.iter().all(is_covered))
+            grant.includes(self.role)
+                && self.objects.as_ref().map_or_else(|| rules.is_none(), |all| all.iter().all(is_covered))
         });
         match self.role {
             _ if is_allowed => Ok(()),

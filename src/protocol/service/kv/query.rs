@@ -246,7 +246,14 @@ impl Services {
     ) -> Result<Watched<KvSeen>, Refusal> {
         let (kv, applied) = (&self.state.kv, self.state.applied.counter + u64::from(mutant!(ToldTooMuch)));
         let prefixes = if mutant!(FirstPrefixOnly) { prefixes.get(..1).unwrap_or_default() } else { prefixes };
-        let wanted = |key: &str| prefixes.iter().any(|prefix| key.starts_with(prefix.as_str()));
+        // Sorted, and without those that a shorter one covers: then only the last one before a key can match it.
+        let mut prefixes: Vec<&str> = prefixes.iter().map(String::as_str).collect();
+        prefixes.sort_unstable();
+        prefixes.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+        let wanted = |key: &str| {
+            let before = &prefixes[..prefixes.partition_point(|prefix| *prefix <= key)];
+            before.last().is_some_and(|prefix| key.starts_with(prefix))
+        };
         if kv.history.is_kept() {
             return kv.history.since(since, limit, applied, with_values, wanted);
         }

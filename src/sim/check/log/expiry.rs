@@ -14,7 +14,7 @@ use crate::protocol::types::NodeId;
 use crate::sim::check::{Verdict, Who, ensure};
 
 /// What rounding to milliseconds may add to a deadline.
-const ROUNDING_MS: u64 = 3;
+const ROUNDING_MS: u64 = 9;
 
 /// Something with a TTL.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,7 +83,7 @@ impl Expiry {
         }
         let leases = after.deadlines.iter().map(|(lease, &deadline)| {
             let known = self.leases.get(lease).copied().filter(|(before, _)| *before == deadline);
-            (lease.clone(), known.unwrap_or((deadline, sent_ms + deadline.saturating_sub(after.time_ms))))
+            (lease.clone(), known.unwrap_or_else(|| (deadline, sent_ms + deadline.saturating_sub(after.time_ms))))
         });
         self.leases = leases.collect();
         self.slot = slot;
@@ -118,7 +118,8 @@ impl Expiry {
         if strong.log().leads().is_none() || applied < memory.length() {
             return Ok(());
         }
-        let reached = (services.time_ms() + tick_ms - since_ms).saturating_sub(ROUNDING_MS);
+        // A thousandth is the allowance for drift.
+        let reached = (services.time_ms() + (tick_ms - since_ms) * 999 / 1000).saturating_sub(ROUNDING_MS);
         let overdue = services.next_deadline().filter(|deadline| *deadline < reached);
         ensure(overdue.is_none(), rule::LATE, || {
             format!("{} keeps what was due at {overdue:?} until {reached} ms", who.node)
