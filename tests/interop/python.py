@@ -478,7 +478,7 @@ def requests():
     same(refused, {"applied": True, "fault_code": 117})
     assert "no post 2000000000" in text, text
     fault(121, "comes after python/3", "kv.put", "python once", 1, {"request": "python/2"})
-    same(call("synod.outcome", "python/2"), {"applied": False, "last": 3})
+    same(call("synod.outcome", "python/2"), {"applied": True, "last": 3})
     for id in ["", "python", "python/", "/1", "python/-1", "python/x", f"python/{2**64}"]:
         fault(114, "client/sequence", "kv.put", "python once", 3, {"request": id})
     fault(114, "client/sequence", "synod.outcome", "python")
