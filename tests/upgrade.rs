@@ -28,6 +28,12 @@ fn directories_of_fa7ad32_open_whole() {
     directories_open_whole("fa7ad32", false);
 }
 
+/// The first commit with version 6 of the log's commands in its final form.
+#[test]
+fn directories_of_1429ac8_open_whole() {
+    directories_open_whole("1429ac8", false);
+}
+
 fn directories_open_whole(release: &str, is_migrated: bool) {
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
         let fixture = Fixture::unpack(release, name);
