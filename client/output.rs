@@ -34,7 +34,7 @@ impl<W: Write> Escaping<W> {
         if self.is_terminal { escape_controls(text) } else { Cow::Borrowed(text) }
     }
 
-    /// Writes and flushes a text whose ESC characters are all the program's own, and keeps them.
+    /// Writes and flushes text whose ESC characters are all the program's own, and keeps them.
     pub(crate) fn write_styled(&mut self, text: &str) -> io::Result<()> {
         let parts: Vec<_> = text.split('\x1b').map(|part| self.escape(part)).collect();
         self.stream.write_all(parts.join("\x1b").as_bytes())?;

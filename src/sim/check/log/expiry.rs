@@ -100,7 +100,7 @@ impl Expiry {
     }
 
     /// A node has made a step. After a tick, a leader that has nothing in flight must have nothing overdue. It has had
-    /// all the true time since it applied the last entry with a time, whoever has led since.
+    /// all the true time since it applied the last entry with a time, under any leaders.
     pub(super) fn stepped(&mut self, who: Who, strong: &Strong, now_ms: u64) -> Verdict {
         let (memory, services) = (strong.log().memory(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
