@@ -30,11 +30,12 @@ impl LastRequest {
     }
 }
 
-/// The version that all members must know before an encoded command may enter the log.
-pub(crate) fn required_version(command: &[u8]) -> u8 {
+/// The version that all members must know before an encoded command may enter the log of a cluster of this
+/// version. Only a cluster that may still have the first release pays for decoding it.
+pub(crate) fn required_version(command: &[u8], cluster: u8) -> u8 {
     let is_incr = || matches!(Command::decode(command), Ok(Command { action: Action::KvIncr { .. }, .. }));
     let version = version(command);
-    if version < ADDITIONS && is_incr() { ADDITIONS } else { version }
+    if version.max(cluster) < ADDITIONS && is_incr() { ADDITIONS } else { version }
 }
 
 impl Command<'_> {

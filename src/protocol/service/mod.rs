@@ -520,6 +520,11 @@ impl Services {
         self.state.answers.outcome(&self.stored_id(request))
     }
 
+    /// Whether a command with this request ID would be answered from its record, and not applied.
+    pub(super) fn is_retry(&self, request: &RequestKey<'_>) -> bool {
+        !matches!(self.outcome(request), Outcome::NotApplied { .. } | Outcome::Untracked)
+    }
+
     /// The last applied request of a client.
     pub(crate) fn last_request(&self, client: &str) -> Option<LastRequest> {
         self.state.answers.last_request(client, self.version())

@@ -187,10 +187,10 @@ impl Call {
         matches!(self.order, Order::Change(_))
     }
 
-    /// The version that all members must know.
-    fn version(&self) -> u8 {
+    /// The version that all members must know, in a cluster of this version.
+    fn version(&self, cluster: u8) -> u8 {
         match &self.order {
-            Order::Command(command) => required_version(command),
+            Order::Command(command) => required_version(command, cluster),
             Order::Change(change) => change.version(),
         }
     }
@@ -303,7 +303,7 @@ impl Strong {
         if self.refuses(request, out) {
             return;
         }
-        if self.calls.get(&request).is_some_and(|call| !self.is_known_to_all(call.version())) {
+        if self.calls.get(&request).is_some_and(|call| !self.is_known_to_all(call.version(self.services.version()))) {
             return;
         }
         let time_ms = self.time_ms();
@@ -376,7 +376,9 @@ impl Strong {
                 out.ignore(from, "this call was handed over before, or to the leader of an earlier epoch");
             }
             Message::Forward { id, .. } if self.is_full() => self.turn_away(from, id, out),
-            Message::Forward { id, command, .. } if !self.is_known_to_all(required_version(&command)) => {
+            Message::Forward { id, command, .. }
+                if !self.is_known_to_all(required_version(&command, self.services.version())) =>
+            {
                 out.send(from, Message::Answer { id, reply: None });
             }
             Message::Forward { id, command, .. } => {
@@ -568,7 +570,7 @@ impl Strong {
             if self.is_member() || self.is_learner() { Failure::Unavailable { leader } } else { Failure::NoMember };
         let late: Vec<_> = self.calls.extract_if(.., |_, call| call.deadline_ticks <= now).collect();
         for (request, call) in late {
-            let failure = match self.lacking(call.version()) {
+            let failure = match self.lacking(call.version(self.services.version())) {
                 _ if call.exposed => Failure::Unknown,
                 Some(node) => Failure::Older { node },
                 None => refusal.clone(),

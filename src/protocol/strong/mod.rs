@@ -374,6 +374,7 @@ impl Strong {
         match notice {
             LogNotice::Established(epoch) => {
                 debug!("{} leads epoch {epoch}", self.id);
+                // Starts this epoch's clock.
                 self.time_ms();
                 self.expiring = None;
                 if !mutant!(SessionTimeKept) {

@@ -310,7 +310,7 @@ mod tests {
         let sent = keyed(SCOPED, 1, TAKE).encode();
         assert_eq!(strong.for_leader(node(2), &sent), Some(keyed("me", 1, ACQUIRE).encode()));
         assert_eq!(strong.for_leader(node(3), &sent), Some(sent.clone()), "a newer leader decides itself");
-        assert_eq!(strong.lacking(required_version(&encoded(INCR))), Some(node(2)), "it has no legacy form");
+        assert_eq!(strong.lacking(required_version(&encoded(INCR), 0)), Some(node(2)), "it has no legacy form");
         strong = follower(&[encoded(Action::Expire)], None);
         assert_eq!(strong.for_leader(node(2), &sent), None, "its release is not known yet");
     }

@@ -18,7 +18,7 @@ use crate::protocol::rules::{Concerns as _, Object, Space, Use};
 use crate::protocol::service::calls::{AnyWrote, ReadOptions, WriteOptions, failed, log_of};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::queues::methods::ItemRow;
-use crate::protocol::service::reply::{Outcome, Reply, Standing, Wrote};
+use crate::protocol::service::reply::{Reply, Standing, Wrote};
 use crate::protocol::service::request::{caller_key, request_key};
 use crate::protocol::strong::Strong;
 use crate::xmlrpc::Fault;
@@ -190,9 +190,7 @@ impl Method for Renew {
             done.readable().map_err(|failure| failed(&place, &failure, "nothing was written"))?;
             let services = log_of(host)?.services();
             let request = request.as_deref().map(request_key).transpose()?;
-            let is_retry = request.is_some_and(|request| {
-                !matches!(services.outcome(&request), Outcome::NotApplied { .. } | Outcome::Untracked)
-            });
+            let is_retry = request.is_some_and(|request| services.is_retry(&request));
             match services.lock_grants_of(&name, &owner) {
                 grants @ 2.. if !is_retry => Err(BAD_OPTION.fault(format!(
                     "'{owner}' has {grants} grants of lock '{name}'; nothing was changed; pass the token of the one to renew"

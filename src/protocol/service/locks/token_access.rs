@@ -10,7 +10,6 @@ use crate::protocol::host::Host;
 use crate::protocol::method::{Caller, Place, Plan};
 use crate::protocol::rules::{self, Object, Space, Use};
 use crate::protocol::service::calls::{failed, log_of};
-use crate::protocol::service::reply::Outcome;
 use crate::protocol::service::request::request_key;
 use crate::xmlrpc::Fault;
 
@@ -33,9 +32,7 @@ pub(in crate::protocol::service) fn authorize<A: Send + 'static>(
         let services = log_of(host)?.services();
         // A retry gets the recorded outcome, and its token is not looked at again.
         let request = request.as_deref().map(request_key).transpose()?;
-        let is_retry = request.is_some_and(|request| {
-            !matches!(services.outcome(&request), Outcome::NotApplied { .. } | Outcome::Untracked)
-        });
+        let is_retry = request.is_some_and(|request| services.is_retry(&request));
         let lock = services.state.locks.index.tokens.get(&token);
         if is_retry || lock.is_some_and(|name| rules::may_read_lock(&rules, name)) {
             return Ok(());
