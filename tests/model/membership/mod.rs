@@ -1,0 +1,500 @@
+//! Bootstrap, membership changes, readmission and repair of the replicated log.
+//!
+//! [`node`] is the protocol, this file is its environment (network, clients and faults), [`properties`] is what must
+//! hold, and [`scenarios`] has the bounds.
+//!
+//! | action | section of the guide | code, in `src/protocol` |
+//! |---|---|---|
+//! | `New`, `Bootstrap`, `Send` by an empty node | States of a node | `recovery/mod.rs` |
+//! | `Send` by a recovering node, `Readmit` | Readmission | `host/recovering.rs`, `log/repair.rs` |
+//! | `Repair` | States of a node | `log/repair.rs` |
+//! | `Campaign`, `Send` by a candidate, `Lead` | Quorums | `log/campaign.rs` |
+//! | `Write`, `Send` by a leader | Quorums | `log/leader.rs`, `log/follower.rs` |
+//! | `Change`, `Repeat` | Quorums | `log/changing.rs`, `log/leader.rs` |
+//! | every message | Cluster identity; Readmission, rule 1 | `host/identity.rs`, `recovery/mod.rs` |
+//! | `Restart`, `Wipe`, `RollBack`, `Corrupt` | Assumptions and limits | |
+//! | `Heal` | Assumptions and limits: progress | |
+//!
+//! # The network
+//!
+//! `Send` delivers a request and its response in one step, and a lost request is one that is never sent. Acting on
+//! responses (`Bootstrap`, `Readmit`, `Lead`, `Repeat`) is a separate step, so any number of responses can be
+//! arbitrarily old when they are used, and their senders can have been wiped since. A lost response needs no action:
+//! it leaves a promise or an incarnation that only makes its sender refuse more, or an acceptance that the leader need
+//! not act on.
+//!
+//! In addition, a scenario may delay one request or response. That message stays in the network forever, and arrives
+//! any number of times, also after its sender or receiver was wiped.
+//!
+//! # Abstractions
+//!
+//! - There is no time and no leader election: any member may campaign at any moment. [`crate::transfer`] has timeouts.
+//! - A log moves in one step, and is durable before it is sent. There are no snapshots and no learners.
+//! - An epoch has no empty first entry; a quorum that accepts the adopted log stands for it. Followers keep no commit
+//!   index, so a configuration ends being joint only by the repetition.
+//! - A new incarnation is above all earlier ones of its node, and doubles as the nonce of a start. The code needs
+//!   random bits and `Remember` messages for this.
+//! - A node that lost state may ask every node. This includes its contacts, the nodes they name and those that call it.
+//! - A node reports an unused cluster by its present log, and needs such reports only from the initial members. The
+//!   code is stricter: it remembers having heard of data, and asks every node that it knows.
+//! - A node has at most one corrupt entry. Other corrupt state is a wipe, and a rollback is always detected.
+//!
+//! # Assumptions
+//!
+//! The faults exclude what the guide does not tolerate: see [`Scenario::may_lose_state`] and [`Scenario::options`].
+
+mod log;
+mod node;
+mod properties;
+mod scenarios;
+
+use stateright::{Model, Property};
+
+use crate::quorum::{NodeId, PerNode, Set};
+use log::{Entry, Epoch, Log};
+use node::{Identity, Message, Node, Options, Role};
+use properties::Witness;
+
+/// A wrong rule that replaces one of the design.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Defect {
+    /// A recovering node takes its contacts for the initial members.
+    ContactsAreMembers,
+    /// A node with a corrupt entry answers, with the members that it finds before that entry.
+    CorruptNodeAnswers,
+    /// An empty node without contacts bootstraps although peers call it.
+    BootstrapsWithoutListening,
+    /// A leader needs the old members until it knows that the change is committed, which a restart makes it forget.
+    CommitIndexEndsChange,
+    /// The only member goes on with its rolled-back state.
+    SoleMemberTrustsItself,
+    /// A promise counts for the running campaign, whichever epoch it names.
+    PromiseCountsByPosition,
+    /// A response counts for the running bootstrap or readmission, whichever incarnation asked.
+    AnswerCountsByPosition,
+    /// A change takes one entry and majorities of the new members alone, as in Raft's single-server rule.
+    NoJointPhase,
+    /// Votes of a node count although a newer incarnation of it is known.
+    EarlierVotesCount,
+    /// The only initial member believes a non-member that the cluster has never been used.
+    NonMemberReportsUnused,
+}
+
+impl Defect {
+    /// The property that this rule violates.
+    const fn property(self) -> &'static str {
+        match self {
+            Self::CommitIndexEndsChange => properties::PROGRESS,
+            Self::SoleMemberTrustsItself => properties::UNIQUE_EPOCHS,
+            Self::BootstrapsWithoutListening => properties::AGREEMENT,
+            _ => properties::DURABILITY,
+        }
+    }
+}
+
+/// A bounded system to explore.
+#[derive(Clone, Copy)]
+struct Scenario {
+    /// The nodes that are no initial members have been started with `--join`.
+    nodes: Set,
+    initial: Set,
+    start: Start,
+    budget: Budget,
+    /// The memberships that a change may lead to; any if this is empty.
+    memberships: &'static [&'static [NodeId]],
+    /// The nodes that may campaign before `Heal`.
+    candidates: Set,
+    /// The nodes that may be restarted, wiped, rolled back or corrupted.
+    faulty: Set,
+    /// Whether a node may start with any contacts, with or without `--join`. If not, it lists the initial members.
+    any_options: bool,
+    defect: Option<Defect>,
+    /// What some state must show, so that the scenario is not vacuous.
+    witnesses: &'static [Witness],
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Start {
+    /// All disks are empty.
+    Empty,
+    /// Node 1 leads, and every node is admitted and has the cluster ID.
+    Running,
+    /// The same, and every node also has an acknowledged write.
+    Used,
+}
+
+/// How many more times each bounded action may happen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Budget {
+    campaigns: u8,
+    writes: u8,
+    changes: u8,
+    restarts: u8,
+    wipes: u8,
+    rollbacks: u8,
+    corruptions: u8,
+    /// 0 or 1.
+    delays: u8,
+}
+
+impl Budget {
+    const NONE: Self =
+        Self { campaigns: 0, writes: 0, changes: 0, restarts: 0, wipes: 0, rollbacks: 0, corruptions: 0, delays: 0 };
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct State {
+    nodes: PerNode<Node>,
+    delayed: Option<Message>,
+    budget: Budget,
+    /// Set by `Heal`, the last action of a run.
+    is_healed: bool,
+    history: History,
+}
+
+/// What the properties and the assumptions need to know. No node reads it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct History {
+    /// The longest committed log that has a write or a change.
+    acknowledged: Log,
+    /// Whether a leader committed something that contradicts it.
+    has_conflict: bool,
+    /// One bit for each epoch that has had a leader.
+    epochs: u64,
+    has_reused_epoch: bool,
+    /// How many cluster IDs were drawn.
+    ids: u8,
+    /// The nodes that lost state and do not vote yet.
+    lost: Set,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Action {
+    /// The first start of an initial member has `--new`.
+    New(NodeId),
+    Bootstrap(NodeId),
+    Readmit(NodeId),
+    Repair {
+        node: NodeId,
+        source: NodeId,
+    },
+    Campaign {
+        node: NodeId,
+        round: u8,
+    },
+    Lead(NodeId),
+    Write(NodeId),
+    Change {
+        leader: NodeId,
+        members: Set,
+    },
+    Repeat(NodeId),
+    /// Sends the request of the sender's role, and delivers the response.
+    Send {
+        from: NodeId,
+        to: NodeId,
+    },
+    DelayRequest {
+        from: NodeId,
+        to: NodeId,
+    },
+    DelayResponse {
+        from: NodeId,
+        to: NodeId,
+    },
+    DeliverDelayed,
+    Restart(NodeId, Options),
+    Wipe(NodeId, Options),
+    /// The disk returns to its state at the start of the scenario.
+    RollBack(NodeId),
+    Corrupt {
+        node: NodeId,
+        position: u8,
+    },
+    /// Faults end, and every node restarts. [`properties`] checks progress from there.
+    Heal,
+}
+
+impl Model for Scenario {
+    type State = State;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<State> {
+        let mut state = State {
+            nodes: PerNode::default(),
+            delayed: None,
+            budget: self.budget,
+            is_healed: false,
+            history: History::default(),
+        };
+        self.nodes.iter().for_each(|id| state.nodes[id] = self.initial_node(id));
+        if self.start != Start::Empty {
+            let leader = &mut state.nodes[1];
+            let log = leader.log;
+            leader.role = Role::Leader { start: log.len(), accepted: PerNode::default(), is_settled: true };
+            state.history.epochs = epoch_bit(log.accepted);
+            state.history.acknowledge(&log);
+        }
+        vec![state]
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        if state.is_healed {
+            return;
+        }
+        self.nodes.iter().for_each(|id| self.protocol_actions(state, &state.nodes[id], actions));
+        (self.nodes & self.faulty).iter().for_each(|id| self.fault_actions(state, &state.nodes[id], actions));
+        actions.extend(state.delayed.map(|_| Action::DeliverDelayed));
+        actions.push(Action::Heal);
+    }
+
+    fn next_state(&self, state: &State, action: Action) -> Option<State> {
+        let mut next = *state;
+        let budget = &mut next.budget;
+        match action {
+            Action::Campaign { .. } => budget.campaigns -= 1,
+            Action::Write(_) => budget.writes -= 1,
+            Action::Change { .. } => budget.changes -= 1,
+            Action::DelayRequest { .. } | Action::DelayResponse { .. } => budget.delays -= 1,
+            Action::Restart(..) => budget.restarts -= 1,
+            Action::Wipe(..) => budget.wipes -= 1,
+            Action::RollBack(_) => budget.rollbacks -= 1,
+            Action::Corrupt { .. } => budget.corruptions -= 1,
+            _ => {}
+        }
+        self.apply(&mut next, action)?;
+        Some(next)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        properties::all(self)
+    }
+}
+
+impl Scenario {
+    fn initial_node(&self, id: NodeId) -> Node {
+        let mut node = Node { id, defect: self.defect, ..Node::default() };
+        if self.start == Start::Empty {
+            node.role = Role::Empty { agreed: Set::EMPTY };
+            node.start(Options { contacts: self.initial, joins: !self.initial.contains(id) });
+        } else {
+            node.identity = Identity { initial: Some(self.initial), id: Some(0) };
+            node.promised = Epoch { round: 1, node: 1 };
+            node.log.accepted = node.promised;
+            node.log.push(Entry::Id(0));
+            if self.start == Start::Used {
+                node.log.push(Entry::Write(u8::MAX));
+            }
+        }
+        node
+    }
+
+    fn protocol_actions(&self, state: &State, node: &Node, actions: &mut Vec<Action>) {
+        let (id, budget) = (node.id, state.budget);
+        for to in node.targets(self.nodes) {
+            actions.push(Action::Send { from: id, to });
+            if budget.delays > 0 {
+                actions.extend([Action::DelayRequest { from: id, to }, Action::DelayResponse { from: id, to }]);
+            }
+        }
+        let is_first_start = matches!(node.role, Role::Empty { .. }) && !state.history.lost.contains(id);
+        actions.extend((is_first_start && node.options.contacts == self.initial).then_some(Action::New(id)));
+        actions.extend(node.may_bootstrap().then_some(Action::Bootstrap(id)));
+        actions.extend(node.readmission().map(|_| Action::Readmit(id)));
+        let source = self.nodes.iter().find(|&source| node.can_repair_from(&state.nodes[source]));
+        actions.extend(source.map(|source| Action::Repair { node: id, source }));
+        if budget.campaigns > 0 && self.candidates.contains(id) && node.may_campaign() {
+            // A rejection may have told it of any higher round.
+            let rounds = node.promised.round + 1..=state.highest_round() + 1;
+            actions.extend(rounds.map(|round| Action::Campaign { node: id, round }));
+        }
+        actions.extend(node.adoptable().map(|_| Action::Lead(id)));
+        actions.extend((budget.writes > 0 && node.may_write()).then_some(Action::Write(id)));
+        actions.extend(node.may_repeat().then_some(Action::Repeat(id)));
+        if budget.changes > 0 && node.may_change() {
+            let present = node.configuration().new;
+            for other in self.nodes {
+                let members = if present.contains(other) { present.without(other) } else { present.with(other) };
+                let is_planned = self.memberships.is_empty() || self.memberships.iter().any(|m| Set::of(m) == members);
+                let is_ready = present.contains(other) || state.nodes[other].votes();
+                if members != Set::EMPTY && is_planned && is_ready {
+                    actions.push(Action::Change { leader: id, members });
+                }
+            }
+        }
+    }
+
+    fn fault_actions(&self, state: &State, node: &Node, actions: &mut Vec<Action>) {
+        let (id, budget) = (node.id, state.budget);
+        if budget.restarts > 0 {
+            actions.extend(self.options(state, id).map(|options| Action::Restart(id, options)));
+        }
+        if budget.wipes > 0 && self.may_lose_state(state, id) {
+            actions.extend(self.options(state, id).map(|options| Action::Wipe(id, options)));
+        }
+        if budget.rollbacks > 0 && self.may_lose_state(state, id) {
+            actions.push(Action::RollBack(id));
+        }
+        if budget.corruptions > 0 && node.votes() {
+            actions.extend((1..=node.log.len()).map(|position| Action::Corrupt { node: id, position }));
+        }
+    }
+
+    /// Whether no client has requested a write or a change yet.
+    fn is_unused(&self, state: &State) -> bool {
+        self.start != Start::Used
+            && (state.budget.writes, state.budget.changes) == (self.budget.writes, self.budget.changes)
+    }
+
+    /// Initial members of which none has data cannot tell this from a bootstrap. So losses overlap only before the
+    /// first write, or if all have had a write and one of them keeps its disk.
+    fn may_lose_state(&self, state: &State, id: NodeId) -> bool {
+        let losses = u32::from(self.budget.wipes + self.budget.rollbacks);
+        let one_keeps_data =
+            self.start == Start::Used && (losses < self.initial.len() || !self.faulty.includes(self.initial));
+        one_keeps_data || self.is_unused(state) || state.history.lost.without(id) == Set::EMPTY
+    }
+
+    /// The options that a node may start with. Excluded is a request for a second cluster: a list whose nodes all have
+    /// that list and no state, such as a node that names only itself while no peer calls it.
+    fn options(&self, state: &State, id: NodeId) -> impl Iterator<Item = Options> {
+        let is_possible = move |options: &Options| {
+            if self.any_options {
+                options.joins != options.contacts.contains(id) && options.contacts != Set::EMPTY
+            } else {
+                *options == Options { contacts: self.initial, joins: self.start != Start::Empty }
+            }
+        };
+        let is_tolerated = move |options: &Options| {
+            let others = options.contacts.without(id);
+            let is_called = others == Set::EMPTY && state.is_called(id);
+            let is_bootstrap =
+                !options.joins && !is_called && others.iter().all(|other| state.nodes[other].options == *options);
+            !is_bootstrap || (options.contacts == self.initial && self.is_unused(state))
+        };
+        let all = self.nodes.subsets().flat_map(|contacts| [false, true].map(|joins| Options { contacts, joins }));
+        all.filter(is_possible).filter(is_tolerated)
+    }
+
+    /// Returns `None` if the action has no effect.
+    fn apply(&self, state: &mut State, action: Action) -> Option<()> {
+        match action {
+            Action::New(id) | Action::Bootstrap(id) => {
+                state.nodes[id].bootstrap();
+                state.history.lost = state.history.lost.without(id);
+            }
+            Action::Readmit(id) => {
+                state.nodes[id].readmit();
+                state.history.lost = state.history.lost.without(id);
+            }
+            Action::Repair { node, .. } => state.nodes[node].corrupt = None,
+            Action::Campaign { node, round } => state.nodes[node].campaign(round),
+            Action::Lead(id) => state.lead(id)?,
+            Action::Write(id) => state.append(id, Entry::Write(state.budget.writes)),
+            Action::Change { leader, members } => state.append(leader, Entry::Members(members)),
+            Action::Repeat(id) => state.append(id, Entry::Members(state.nodes[id].configuration().new)),
+            Action::Send { from, to } => state.deliver(&state.nodes[from].request(to)?),
+            Action::DelayRequest { from, to } => state.delayed = Some(state.nodes[from].request(to)?),
+            Action::DelayResponse { from, to } => {
+                let request = state.nodes[from].request(to)?;
+                state.delayed = Some(state.nodes[to].receive(&request)?);
+            }
+            Action::DeliverDelayed => state.deliver(&state.delayed?),
+            Action::Restart(id, options) => self.start_node(state, id, options),
+            Action::Wipe(id, options) => {
+                let role = Role::Empty { agreed: Set::EMPTY };
+                self.replace_disk(state, Node { id, defect: self.defect, role, ..Node::default() });
+                self.start_node(state, id, options);
+            }
+            Action::RollBack(id) => {
+                self.replace_disk(state, self.initial_node(id));
+                state.nodes[id].begin_recovery();
+            }
+            Action::Corrupt { node, position } => {
+                state.nodes[node].role = Role::Follower;
+                state.nodes[node].corrupt = Some(position);
+            }
+            Action::Heal => properties::end_faults(self, state),
+        }
+        Some(())
+    }
+
+    fn start_node(&self, state: &mut State, id: NodeId, options: Options) {
+        let is_called = state.is_called(id) && self.defect != Some(Defect::BootstrapsWithoutListening);
+        let node = &mut state.nodes[id];
+        node.start(options);
+        // The second for which a node without contacts listens.
+        if node.may_bootstrap() && is_called {
+            node.begin_recovery();
+        }
+    }
+
+    fn replace_disk(&self, state: &mut State, mut node: Node) {
+        node.incarnations[node.id] = state.nodes[node.id].incarnations[node.id];
+        state.nodes[node.id] = node;
+        state.history.lost = state.history.lost.with(node.id);
+        // A repeated bootstrap may use the epochs of the abandoned one.
+        if self.is_unused(state) {
+            state.history.epochs = 0;
+        }
+    }
+}
+
+impl State {
+    /// Delivers a message and the response to it.
+    fn deliver(&mut self, message: &Message) {
+        match self.nodes[message.to].receive(message) {
+            Some(response) => self.deliver(&response),
+            None => self.commit(message.to),
+        }
+    }
+
+    fn lead(&mut self, id: NodeId) -> Option<()> {
+        let mut log = self.nodes[id].adoptable()?;
+        if log.len() == 0 {
+            self.history.ids += 1;
+            log.push(Entry::Id(self.history.ids));
+        }
+        self.nodes[id].lead(log);
+        let bit = epoch_bit(self.nodes[id].promised);
+        self.history.has_reused_epoch |= self.history.epochs & bit != 0;
+        self.history.epochs |= bit;
+        self.commit(id);
+        Some(())
+    }
+
+    fn append(&mut self, leader: NodeId, entry: Entry) {
+        self.nodes[leader].append(entry);
+        self.commit(leader);
+    }
+
+    fn commit(&mut self, id: NodeId) {
+        if let Some(committed) = self.nodes[id].commit() {
+            self.history.acknowledge(&committed);
+        }
+    }
+
+    fn highest_round(&self) -> u8 {
+        self.nodes.values().map(|node| node.promised.round).max().unwrap_or(0)
+    }
+
+    /// Whether another node takes this one for a member, and therefore sends to it.
+    fn is_called(&self, id: NodeId) -> bool {
+        self.nodes.values().any(|peer| peer.id != id && peer.configuration().nodes().contains(id))
+    }
+}
+
+impl History {
+    fn acknowledge(&mut self, committed: &Log) {
+        if committed.is_unused() || self.acknowledged.extends(committed) {
+            return;
+        }
+        self.has_conflict |= !committed.extends(&self.acknowledged);
+        self.acknowledged = *committed;
+        self.acknowledged.accepted = Epoch::default();
+    }
+}
+
+const fn epoch_bit(epoch: Epoch) -> u64 {
+    1 << ((epoch.round - 1) * 5 + epoch.node - 1)
+}
