@@ -426,12 +426,12 @@ impl Inspection {
         if self.is_committed_bad {
             log_tables::write_committed(connection, self.durable.log.committed)?;
         }
-        let mended = self.log.mended.iter().map(|(key, ..)| key);
-        for key in self.log.bad.iter().chain(mended) {
+        let salvaged = self.log.salvaged.iter().map(|(key, _)| key);
+        for key in self.log.bad.iter().chain(salvaged) {
             connection.execute("DELETE FROM log WHERE first = ?1", [key])?;
         }
-        for (_, place, entries) in &self.log.mended {
-            log_tables::insert(connection, *place, entries, self.batches)?;
+        for (_, run) in &self.log.salvaged {
+            log_tables::insert(connection, run.start, &run.entries, self.batches)?;
         }
         let log = &self.durable.log;
         let mut runs = vec![(log.entries.base(), log.entries.length())];

@@ -4,12 +4,16 @@
 //! next row. So a damaged, missing or stale row leaves a [`Gap`] between two known hashes, and any entries that lead
 //! from one to the other are the right ones. Three sources tell where the log ends: `log_epoch` holds its length when
 //! the epoch began; `log_lost` holds the end of a gap at the end that was found earlier; and the seal holds its length,
-//! if the seal is as new as the database.
+//! if the seal is as new as the database. Within a corrupt row, only the entries that cannot be verified become gaps
+//! ([`salvage`]).
+
+pub(super) mod salvage;
 
 use std::collections::VecDeque;
 
 use rusqlite::Connection;
 
+use self::salvage::Run;
 use super::log_tables::{Epochs, note_of, row_checksum, slots_of};
 use super::schema::{as_bits, as_blob, as_int};
 use crate::protocol::log::entries::{Entries, Entry, decode};
@@ -52,8 +56,8 @@ pub(super) struct Found {
     pub(super) batch: u64,
     /// The keys of rows to be deleted.
     pub(super) bad: Vec<i64>,
-    /// Rows with correct entries but a wrong checksum or wrong fields: key, slot and hash before the row, entries.
-    pub(super) mended: Vec<(i64, Place, Vec<Entry>)>,
+    /// The verified entries of corrupt rows, with the key of their row. The repair writes each run as a new row.
+    pub(super) salvaged: Vec<(i64, Run)>,
     /// The end of the gap at the log's end, if there is one.
     pub(super) lost: Option<Place>,
 }
@@ -146,9 +150,9 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
     let mut statement =
         connection.prepare("SELECT first, last, before, hash, batch, crc, entries FROM log ORDER BY first")?;
     let mut rows = statement.query([])?;
-    while let Some(row) = rows.next()? {
+    while let Some(stored) = rows.next()? {
         found.rows += 1;
-        let Some(row) = Row::read(row)? else {
+        let Some(row) = Row::read(stored)? else {
             is_open = true;
             continue;
         };
@@ -186,7 +190,7 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
         {
             if !row.is_whole || row.before != hash {
                 found.passing.push(format!("the row of entry {}", row.first()));
-                found.mended.push((row.key, (end, hash), entries.to_vec()));
+                found.salvaged.push((row.key, Run { start: (end, hash), entries: entries.to_vec() }));
             }
             found.extend(entries.to_vec());
             is_open = false;
@@ -197,14 +201,15 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
                 found.is_in_doubt = true;
             }
             let start = row.first() - 1;
-            let gap = match row.leading(row.before) {
-                Some(entries) => Gap { through: start, hash: row.before, rest: entries.to_vec() },
+            match row.leading(row.before) {
+                Some(entries) => found.lack(Gap { through: start, hash: row.before, rest: entries.to_vec() }, true),
                 None => {
-                    found.bad.push(row.key);
-                    Gap { through: row.last, hash: row.hash, rest: Vec::new() }
+                    let bytes = as_blob(stored.get_ref(6)?).unwrap_or_default();
+                    let accepted = known.epochs.accepted.filter(|_| known.is_epoch_whole);
+                    let runs = salvage::runs(bytes, (start, row.before), (row.last, row.hash), accepted);
+                    found.replace_row(row.key, runs);
                 }
-            };
-            found.lack(gap, true);
+            }
             is_open = false;
         } else {
             found.bad.push(row.key);
@@ -262,6 +267,24 @@ impl Found {
                     debug_assert!(fits, "it was checked before");
                 }
             }
+        }
+    }
+
+    /// Takes the salvaged runs in place of a corrupt row.
+    fn replace_row(&mut self, key: i64, runs: Vec<Run>) {
+        self.bad.push(key);
+        if runs.iter().any(|run| !run.entries.is_empty()) {
+            // The row must be rewritten even if it leaves no new gap.
+            self.passing.push(format!("the row of entry {key}"));
+        }
+        for run in runs {
+            let ((through, hash), rest) = (run.start, run.entries.clone());
+            if run.start == self.end() {
+                self.extend(rest);
+            } else {
+                self.lack(Gap { through, hash, rest }, true);
+            }
+            self.salvaged.push((key, run));
         }
     }
 

@@ -29,6 +29,7 @@ mod formats;
 mod histories;
 mod matrix;
 mod record;
+mod salvage;
 mod snapshots;
 
 fn id(number: u32) -> NodeId {

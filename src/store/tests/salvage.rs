@@ -1,0 +1,252 @@
+//! Corrupts the entries of one log row: the verifiable entries survive in their slots, and filling the gaps restores the
+//! exact log.
+
+use std::ops::Range;
+
+use super::super::log_reading::salvage::{self, Run};
+use super::*;
+use crate::protocol::log::entries::{Entries, encode};
+use crate::protocol::log::memory::{Memory as Log, Record as LogRecord};
+use crate::protocol::quorum::Members;
+
+/// The fields of an encoded entry.
+const EPOCH: Range<usize> = 0..12;
+const HASH: Range<usize> = 12..20;
+const LENGTH: Range<usize> = 20..24;
+
+/// The row under test holds the slots after this one.
+const BASE: u64 = 2;
+
+fn epoch(round: u64) -> Ballot {
+    Ballot { round, node: id(8000) }
+}
+
+fn service(bytes: &[u8]) -> Command {
+    Command::Service(bytes.into())
+}
+
+/// A log, and the encoded row with its entries after [`BASE`].
+struct Row {
+    log: Entries,
+    bytes: Vec<u8>,
+}
+
+impl Row {
+    fn of(commands: impl IntoIterator<Item = (u64, Command)>) -> Self {
+        let mut log = Entries::default();
+        (0..BASE).for_each(|_| log.append(epoch(1), service(b"earlier")));
+        commands.into_iter().for_each(|(round, command)| log.append(epoch(round), command));
+        let bytes = encode(&log.page(BASE, usize::MAX, usize::MAX));
+        Self { log, bytes }
+    }
+
+    /// Slots 3 to 22, of equal size and one epoch.
+    fn uniform() -> Self {
+        Self::of((0..20).map(|number| (1, service(format!("command {number:02}").as_bytes()))))
+    }
+
+    /// Slots 3 to 10: every kind of command, two epochs, and a command that contains encoded entries.
+    fn mixed() -> Self {
+        let members = Command::Members(Arc::new(Members::new([id(1), id(2)]).unwrap().into()));
+        let nested = Self::of([(1, service(b"a")), (1, service(b"b"))]).bytes;
+        let first = [service(b"first"), members, service(b""), service(&nested)];
+        let second = [Command::Noop, service(&[0; 30]), service(&[0xff; 30]), service(b"last")];
+        Self::of(first.map(|command| (1, command)).into_iter().chain(second.map(|command| (2, command))))
+    }
+
+    fn slots(&self) -> Range<u64> {
+        BASE + 1..self.log.length() + 1
+    }
+
+    /// The offset of a slot's entry in the row.
+    fn offset(&self, slot: u64) -> usize {
+        encode(&self.log.page(BASE, usize::try_from(slot - BASE - 1).unwrap(), usize::MAX)).len()
+    }
+
+    /// The row with one bit flipped in each of these slots, at this offset in the entry.
+    fn flipped(&self, flips: &[(u64, usize)]) -> Vec<u8> {
+        let mut bytes = self.bytes.clone();
+        flips.iter().for_each(|&(slot, offset)| bytes[self.offset(slot) + offset] ^= 1);
+        bytes
+    }
+
+    /// The slots that are lost from these bytes. Every surviving entry must be the original of its slot.
+    #[track_caller]
+    fn lost(&self, bytes: &[u8], accepted: Option<Ballot>) -> Vec<u64> {
+        let link = |slot| (slot, self.log.hash_at(slot).unwrap());
+        let (mut lost, mut end) = (Vec::new(), BASE);
+        for Run { start, entries } in salvage::runs(bytes, link(BASE), link(self.log.length()), accepted) {
+            assert!(start.0 >= end && start == link(start.0), "a run after slot {}", start.0);
+            assert_eq!(entries, self.log.page(start.0, entries.len(), usize::MAX));
+            lost.extend(end + 1..=start.0);
+            end = start.0 + entries.len() as u64;
+        }
+        assert_eq!(end, self.log.length());
+        lost
+    }
+}
+
+#[test]
+fn a_flipped_bit_loses_only_a_corrupt_command() {
+    let row = Row::mixed();
+    for slot in row.slots() {
+        for offset in 0..row.offset(slot + 1) - row.offset(slot) {
+            for bit in 0..8 {
+                let mut bytes = row.bytes.clone();
+                bytes[row.offset(slot) + offset] ^= 1 << bit;
+                let expected = if offset < LENGTH.end { vec![] } else { vec![slot] };
+                assert_eq!(row.lost(&bytes, None), expected, "slot {slot}, byte {offset}, bit {bit}");
+            }
+        }
+    }
+}
+
+#[test]
+fn several_corrupt_entries_lose_only_themselves() {
+    let row = Row::uniform();
+    let (command, hash, length) = (LENGTH.end, HASH.start, LENGTH.start);
+    let lost = |flips: &[(u64, usize)]| row.lost(&row.flipped(flips), None);
+    assert_eq!(
+        lost(&[(3, command), (5, EPOCH.start), (5, EPOCH.end - 1), (12, command), (22, command)]),
+        [3, 5, 12, 22]
+    );
+    assert_eq!(lost(&[(5, command), (6, hash), (7, hash), (9, length), (15, command), (15, length)]), [5, 15]);
+    assert_eq!(lost(&[(8, command), (9, command)]), [8, 9]);
+    // Without the hash of slot 8, nothing verifies slot 9.
+    assert_eq!(lost(&[(8, command), (8, hash)]), [8, 9]);
+}
+
+#[test]
+fn a_zeroed_range_keeps_the_prefix_and_the_suffix() {
+    let row = Row::uniform();
+    let zeroed = |range: Range<usize>| {
+        let mut bytes = row.bytes.clone();
+        bytes[range].fill(0);
+        row.lost(&bytes, Some(epoch(1)))
+    };
+    assert_eq!(zeroed(row.offset(7) + 30..row.offset(10) + EPOCH.end), [7, 8, 9, 10]);
+    assert_eq!(zeroed(row.offset(7)..row.offset(10) + 30), [7, 8, 9, 10, 11]);
+    assert_eq!(zeroed(0..row.offset(5)), [3, 4, 5]);
+    assert_eq!(zeroed(row.offset(21)..row.bytes.len()), [21, 22]);
+    assert_eq!(zeroed(0..row.bytes.len()), Vec::from_iter(row.slots()));
+}
+
+#[test]
+fn removed_repeated_and_foreign_entries_shift_no_slot() {
+    let row = Row::uniform();
+    let part = |slots: Range<u64>| &row.bytes[row.offset(slots.start)..row.offset(slots.end)];
+    assert_eq!(row.lost(&[part(3..8), part(11..23)].concat(), None), [8, 9, 10, 11]);
+    assert!(row.lost(&[part(3..12), part(6..23)].concat(), None).is_empty());
+    // A misdirected page from a row of the same shape.
+    let other = Row::of((0..20).map(|number| (1, service(format!("foreign {number:02}").as_bytes()))));
+    let (mut bytes, page) = (row.bytes.clone(), row.offset(8) + 5..row.offset(14) + 28);
+    bytes[page.clone()].copy_from_slice(&other.bytes[page]);
+    assert_eq!(row.lost(&bytes, None), Vec::from_iter(8..=15));
+}
+
+#[test]
+fn a_stale_page_does_not_revive_replaced_entries() {
+    let branch = |round| Row::of((0..20).map(move |number| (if number < 5 { 1 } else { round }, service(b"command"))));
+    let (stale, row) = (branch(1), branch(2));
+    for end in [row.offset(15) + 28, row.bytes.len()] {
+        let bytes = [&stale.bytes[..end], &row.bytes[end..]].concat();
+        assert!(row.lost(&bytes, Some(epoch(2))).contains(&8));
+    }
+}
+
+#[test]
+fn a_command_full_of_plausible_headers_exhausts_only_the_budget() {
+    // At every fourth offset, a header with a length of 256 KiB: 16 GiB to hash without a budget.
+    let headers = (1_u32 << 18).to_le_bytes().repeat(1 << 17);
+    let row =
+        Row::of([service(b"a"), service(&headers), service(b"b"), service(b"c"), service(b"d")].map(|it| (1, it)));
+    let lost = row.lost(&row.flipped(&[(4, LENGTH.start)]), None);
+    assert!(lost.iter().all(|slot| (4..=5).contains(slot)), "{lost:?}");
+}
+
+proptest! {
+    #[test]
+    fn arbitrary_corruption_keeps_no_wrong_entry(
+        writes in prop::collection::vec((any::<prop::sample::Index>(), prop::collection::vec(any::<u8>(), 1..40)), 1..5),
+        cut in any::<Option<prop::sample::Index>>(),
+    ) {
+        for row in [Row::uniform(), Row::mixed()] {
+            let mut bytes = row.bytes.clone();
+            for (offset, garbage) in &writes {
+                let offset = offset.index(bytes.len());
+                bytes[offset..].iter_mut().zip(garbage).for_each(|(byte, garbage)| *byte = *garbage);
+            }
+            bytes.truncate(cut.map_or(usize::MAX, |cut| cut.index(bytes.len())));
+            row.lost(&bytes, Some(epoch(2)));
+        }
+    }
+}
+
+fn open(dir: &Path) -> (Sqlite, Durable) {
+    let mut store = Sqlite::open(dir, id(8000)).unwrap();
+    let durable = store.load().unwrap();
+    (store, durable)
+}
+
+fn missing_slots(log: &Log) -> Vec<u64> {
+    let (mut missing, mut end) = (Vec::new(), log.length());
+    for gap in &log.gaps {
+        missing.extend(end + 1..=gap.through);
+        end = gap.through + gap.rest.len() as u64;
+    }
+    missing
+}
+
+/// Stores the row, with `later` entries in a row after it, and replaces its entries by `bytes`. Then repairs the store.
+#[track_caller]
+fn check_repair(row: &Row, bytes: &[u8], later: usize, lost: &[u64]) {
+    let dir = TempDir::new().unwrap();
+    let mut log = row.log.clone();
+    (0..later).for_each(|_| log.append(epoch(1), service(b"later")));
+    let records = [
+        LogRecord::Prove,
+        LogRecord::Sync { epoch: epoch(1), after: 0, entries: log.page(0, usize::try_from(BASE).unwrap(), usize::MAX) },
+        LogRecord::Append { after: BASE, entries: row.log.page(BASE, usize::MAX, usize::MAX) },
+        LogRecord::Append { after: row.log.length(), entries: log.page(row.log.length(), usize::MAX, usize::MAX) },
+    ];
+    let (mut store, _) = open(dir.path());
+    records.into_iter().for_each(|record| store.write(&[Record::Log(record)], "now", true).unwrap());
+    drop(store);
+    let connect = |name: &str| Connection::open(dir.path().join(name)).unwrap();
+    let first = (BASE + 1).cast_signed();
+    assert_eq!(connect("node.db").execute("UPDATE log SET entries = ?1 WHERE first = ?2", (bytes, first)), Ok(1));
+
+    let (_, mut expected) = open(dir.path());
+    assert_eq!(missing_slots(&expected.log), lost);
+    assert!(expected.log.proven && expected.recovery.forgotten.is_empty(), "{:?}", expected.recovery);
+    assert!(!expected.recovery.damages.is_empty());
+    let query = "SELECT entries FROM log WHERE first = ?1";
+    let quarantined: Vec<u8> = connect("quarantine-1.db").query_row(query, [first], |row| row.get(0)).unwrap();
+    assert_eq!(quarantined, bytes);
+
+    // One entry at a time, with a restart before each.
+    for &slot in lost {
+        let (mut store, loaded) = open(dir.path());
+        assert_eq!(loaded.log, expected.log, "before slot {slot} is filled");
+        let fill = Record::Log(LogRecord::Fill { after: slot - 1, entries: log.page(slot - 1, 1, usize::MAX) });
+        expected.apply(&fill);
+        store.write(&[fill], "now", true).unwrap();
+    }
+    let (_, repaired) = open(dir.path());
+    assert_eq!((&repaired.log.entries, &expected.log.entries), (&log, &log));
+    assert!(repaired.log.votes() && repaired.recovery.damages.is_empty(), "{:?}", repaired.recovery);
+    assert!(!dir.path().join("quarantine-2.db").exists(), "a later start repaired again");
+}
+
+#[test]
+fn salvaged_runs_survive_restarts_and_their_gaps_can_be_filled() {
+    let row = Row::uniform();
+    let command = LENGTH.end;
+    let mut zeroed = row.bytes.clone();
+    zeroed[row.offset(7)..row.offset(9)].fill(0);
+    for later in [0, 2] {
+        check_repair(&row, &row.flipped(&[(3, command), (12, command), (22, command)]), later, &[3, 12, 22]);
+        check_repair(&row, &row.flipped(&[(5, HASH.start), (9, LENGTH.start)]), later, &[]);
+        check_repair(&row, &zeroed, later, &[7, 8, 9]);
+    }
+}
