@@ -17,6 +17,9 @@ it again. After an `IndefiniteError` it may have had one: `Cluster.outcome` tell
 **Timeouts** are in seconds, and each is for the whole call, however many nodes are asked. Only the look-up of a host's
 name is not bounded by them.
 
+**Another cluster** at the same addresses, such as one restored from a backup, is reported with `OtherCluster`, and ends
+all locks, sessions and watches.
+
 A `Cluster` may be used by many threads at once, and after a fork.
 """
 
@@ -24,6 +27,7 @@ from __future__ import annotations
 
 import builtins
 import io
+import logging
 import os
 import re
 import select
@@ -50,7 +54,7 @@ __version__ = "0.2.0"
 __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", "Post", "Decision", "Transaction", "Options"]
 __all__ += ["Barrier", "Queue", "Item", "Service"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]
-__all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost", "ResultEvicted"]
+__all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost", "ResultEvicted", "OtherCluster"]
 
 # How long one node is given: a few times what an election takes. Then another one is asked.
 _ATTEMPT = 3.0
@@ -127,17 +131,22 @@ class ResultEvicted(IndefiniteError):
     """An earlier attempt of the transaction was applied, and its result is no longer cached. Read the keys instead."""
 
 
+class OtherCluster(DefiniteError):
+    """Only nodes of another cluster answer. If it has replaced the former one, later calls use the new cluster."""
+
+
 _CLASSES = {
     **{100: Unavailable, 101: Unavailable, 115: Forbidden, 116: Conflict, 117: NotFound, 118: Exists},
     **{119: Fenced, 120: Fenced, 123: HistoryLost, 132: HistoryLost, 133: SessionLost},
 }
 # All faults that mean that nothing was done. One that this file does not know may mean anything.
-_DEFINITE = {100, 101, *range(110, 121), *range(122, 130), 131, 132, 133, 140, 141, 143, 144, 145, 150, 160}
+_DEFINITE = {100, 101, *range(110, 121), *range(122, 130), 131, 132, 133, 140, 141, 143, 144, 145, 150, 160, 170}
 _DEFINITE |= {-32700, -32701, -32702, -32600, -32601, -32602}
 # What the log itself says to a request: it settles what earlier attempts left in doubt.
 _SETTLED = {112, 113, 114, 116, 117, 118, 119, 120, 122, 133}
 _RESTARTED = 103
 _RESULT_EVICTED = 134
+_OTHER_CLUSTER = 170
 # The node could not; another one may.
 _ELSEWHERE = {100, 101, 125}
 
@@ -298,6 +307,8 @@ class _Connection:
     def __init__(self, address: _Address, tls: ssl.SSLContext | None, until: float) -> None:
         self._until = until
         self.kept = True
+        # The cluster ID in the last response.
+        self.cluster_id: str | None = None
         try:
             found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
             for at, (family, kind, protocol, _, place) in enumerate(found):
@@ -343,6 +354,7 @@ class _Connection:
             raise
         answer = response.read()
         self.kept = not response.will_close
+        self.cluster_id = response.getheader("Synod-Cluster")
         if response.status != 200:
             raise _Status(response.status, response.reason)
         return answer
@@ -463,6 +475,27 @@ class _Call:
         return self.doubt or self.nothing or Unavailable("the time was over before a node was asked; nothing was done")
 
 
+class _Identity:
+    """The cluster that calls are for: the first one that sends an ID. Locks, sessions and watches stay with theirs."""
+
+    def __init__(self) -> None:
+        self.id: str | None = None
+        # Why it has ended, once another cluster has replaced it.
+        self.replaced: str | None = None
+        self._reported: set[_Address] = set()
+
+    def observe(self, address: _Address, id: str | None) -> None:
+        """Records the ID in a response. Logs a warning the first time that an address responds with another one."""
+        if id is None or id == self.id or not re.fullmatch(r"[!-~]+", id):
+            return
+        if self.id is None:
+            self.id = id
+        elif address not in self._reported:
+            self._reported.add(address)
+            text = "the node at %s belongs to cluster %s, not to cluster %s; skipping it"
+            logging.getLogger("synod").warning(text, address, id, self.id)
+
+
 class _Client:
     """A name under which writes are numbered, one after the other: the cluster keeps the answer of the last one."""
 
@@ -506,6 +539,8 @@ class Cluster:
             self._head = f"Authorization: Basic {b64encode(f'{user}:{secret}'.encode()).decode()}\r\n"
         self._tls = _context(ca) if ca is not None or any(node.tls for node in self._given) else None
         self.timeout = timeout
+        self._identity = _Identity()
+        self._members: list[_Address] = []
         self._begin()
         #: Keys and their values.
         self.kv = Keys(self)
@@ -521,7 +556,6 @@ class Cluster:
         self._names = 0
         self._clients: list[_Client] = []
         self._idle: dict[_Address, list[_Connection]] = {}
-        self._members: list[_Address] = []
         self._is_known = False
         self._good = self._given[0]
         self._process = os.getpid()
@@ -659,9 +693,16 @@ class Cluster:
         node: _Address | None = None,
         client: _Client | None = None,
         options: dict[str, Any] | None = None,
+        identity: _Identity | None = None,
     ) -> dict[str, Any]:
         options = dict(options or {})
+        # Tokens and session IDs mean something else in another cluster.
+        if isinstance(session, Session):
+            identity = session._identity
         if isinstance(fence, Lock):
+            identity = fence._identity
+            if identity.replaced:
+                raise Fenced(f"lock {fence.name!r} is lost: {identity.replaced}; nothing was done", _OTHER_CLUSTER)
             options.update(token=fence.token, lock=fence.name)
         elif fence is not None:
             options.update(token=fence)
@@ -670,7 +711,7 @@ class Cluster:
         options["request"] = request or own.next()
         is_free = client is None and method not in _TAKING
         try:
-            answer: dict[str, Any] = self._ask(method, args, options, timeout=timeout, node=node).answer
+            answer: dict[str, Any] = self._ask(method, args, options, timeout=timeout, node=node, identity=identity).answer
         except DefiniteError:
             if is_free:
                 self._give_back(own)
@@ -709,37 +750,78 @@ class Cluster:
         node: _Address | None = None,
         poll: float = 0.0,
         shun: _Address | None = None,
+        identity: _Identity | None = None,
     ) -> _Call:
-        """Asks one node after the other; first the one behind `shun`. It may take `poll` seconds to answer."""
+        """Asks one node after the other; first the one behind `shun`. It may take `poll` seconds to answer.
+
+        Only nodes of the cluster `identity` execute the call; by default that is the present one.
+        """
         self._mind_fork()
+        identity = identity or self._identity
         call = _Call(method, args, options or {})
         until = time.monotonic() + (self.timeout if timeout is None else timeout)
         while True:
+            # In this round: the refusals of nodes of other clusters, and whether a node of this one may be up.
+            foreign: dict[_Address, str] = {}
+            is_up = False
             for address in [node] if node else self._order(shun):
+                if identity.replaced:
+                    raise self._other_cluster(call, identity, identity.replaced)
                 now = time.monotonic()
                 if now >= until:
                     raise call.ended()
                 span = min(until - now, _ATTEMPT + poll)
                 try:
-                    call.answer = self._exchange(address, call.message(span), now + span, not call.may_repeat)
+                    call.answer = self._exchange(address, call.message(span), now + span, not call.may_repeat, identity)
                 except (_Unreached, _Status, OSError, HTTPException, ExpatError, XmlRpcError) as error:
                     self._is_known = False
+                    if isinstance(error, Fault) and error.faultCode == _OTHER_CLUSTER:
+                        foreign[address] = error.faultString
+                        continue
+                    is_up = is_up or not isinstance(error, _Unreached)
                     call.failed(address, error)
                     continue
                 call.node = address
                 if not node:
-                    self._answered(address, until, bool(poll))
+                    self._answered(address, until, bool(poll), identity)
                 return call
+            if foreign and not is_up:
+                raise self._other_cluster(call, identity, self._judge(identity, foreign))
             if not call.was_heard:
                 raise call.ended()
             time.sleep(max(0.0, min(_PAUSE, until - time.monotonic())))
+
+    def _judge(self, identity: _Identity, foreign: dict[_Address, str]) -> str:
+        """Describes these refusals, and ends the cluster if they come from a majority of its members' addresses."""
+        address, refusal = next(iter(foreign.items()))
+        why = f"only another cluster answers ({address}: {refusal.partition('; ')[0]})"
+        members = set(self._members or self._given)
+        # A minority may be a wiped member that has started a second cluster while the others are down.
+        if 2 * len(members & foreign.keys()) > len(members):
+            identity.replaced = why
+        return why
+
+    def _other_cluster(self, call: _Call, identity: _Identity, why: str) -> SynodError:
+        """The error of a call that only another cluster answers. Later calls use a new cluster once the program knows of it."""
+        if call.doubt:
+            text = f"outcome unknown: the former cluster may have done {call.method}, and now {why}"
+            return IndefiniteError(text, call.doubt.code, call.request)
+        if not identity.replaced:
+            return OtherCluster(f"{why}; nothing was done; start the members, or make a new Cluster", _OTHER_CLUSTER)
+        # The errors of renewals do not reach the program.
+        if call.method not in ("lock.renew", "session.renew"):
+            with self._guard:
+                if self._identity is identity:
+                    self._identity, self._is_known = _Identity(), False
+        ended = "the locks, sessions and watches of the former cluster have ended"
+        return OtherCluster(f"{why}; nothing was done; {ended}", _OTHER_CLUSTER)
 
     def _order(self, shun: _Address | None) -> list[_Address]:
         """The one that answered last comes first."""
         nodes = list(dict.fromkeys([self._good, *self._members, *self._given]))
         return nodes if shun not in nodes else nodes[nodes.index(shun) + 1 :] + nodes[: nodes.index(shun) + 1]
 
-    def _answered(self, address: _Address, until: float, is_poll: bool) -> None:
+    def _answered(self, address: _Address, until: float, is_poll: bool, identity: _Identity) -> None:
         """Asks it who the members are, if that is not known."""
         # A node that is cut off still answers a watch.
         self._good = self._good if is_poll else address
@@ -748,12 +830,12 @@ class Cluster:
         self._is_known = True
         try:
             message = _encode("cluster.members", [{"read": "local"}])
-            answer = self._exchange(address, message, min(until, time.monotonic() + _MARGIN), False)
+            answer = self._exchange(address, message, min(until, time.monotonic() + _MARGIN), False, identity)
             self._members = [_Address.of(member["address"], address.tls) for member in answer["members"]]
         except (_Unreached, _Status, OSError, HTTPException, ExpatError, XmlRpcError, ValueError):
             pass  # The call has its answer. Those that are known will do.
 
-    def _exchange(self, address: _Address, body: bytes, until: float, is_new: bool) -> Any:
+    def _exchange(self, address: _Address, body: bytes, until: float, is_new: bool, identity: _Identity) -> Any:
         connection = None
         with self._guard:
             kept = self._idle.setdefault(address, [])
@@ -764,12 +846,15 @@ class Cluster:
                     connection = None
         connection = connection or _Connection(address, self._tls if address.tls else None, until)
         head = f"POST /RPC2 HTTP/1.1\r\nHost: {address}\r\n{self._head}Content-Type: text/xml\r\n"
+        if identity.id:
+            head += f"Synod-Cluster: {identity.id}\r\n"
         head += f"Content-Length: {len(body)}\r\n\r\n"
         try:
             answer = connection.post(head.encode() + body, until)
         except BaseException:
             connection.sock.close()
             raise
+        identity.observe(address, connection.cluster_id)
         if connection.kept:
             with self._guard:
                 self._idle.setdefault(address, []).append(connection)
@@ -1021,6 +1106,7 @@ class _Renewed:
 
     def __init__(self, cluster: Cluster, ttl: float) -> None:
         self.ttl, self._cluster = ttl, cluster
+        self._identity = cluster._identity
         self._until = 0.0
         self._why: str | None = None
         self._over = threading.Event()
@@ -1028,10 +1114,10 @@ class _Renewed:
     @property
     def is_lost(self) -> bool:
         """Whether it is no longer certain that it lasts."""
-        return self._why is not None or time.monotonic() >= self._until
+        return self._why is not None or self._identity.replaced is not None or time.monotonic() >= self._until
 
     def _lost(self) -> str:
-        return self._why or f"it could not be renewed within {self.ttl} s"
+        return self._why or self._identity.replaced or f"it could not be renewed within {self.ttl} s"
 
     def _renew(self, number: int) -> None:
         raise NotImplementedError
@@ -1089,7 +1175,8 @@ class Session(_Renewed):
         if self._id is not None:
             raise ValueError(f"session {self.name!r} is open already; make another Session")
         begun, self._why = time.monotonic(), None
-        self._id = int(self._cluster._write("session.open", (_ms(self.ttl), self.name))["id"])
+        self._identity = self._cluster._identity
+        self._id = int(self._cluster._write("session.open", (_ms(self.ttl), self.name), identity=self._identity)["id"])
         self._until = begun + self.ttl
         self._begin(self._id)
         return self
@@ -1101,7 +1188,9 @@ class Session(_Renewed):
         self.check()
         self._why = "it was closed"
         try:
-            self._cluster._write("session.close", (id,))
+            self._cluster._write("session.close", (id,), identity=self._identity)
+        except OtherCluster as error:
+            raise SessionLost(f"session {self.name!r} was lost: {error}", error.code) from error
         except (Unavailable, IndefiniteError):
             pass  # It ends by itself when its time is over.
 
@@ -1118,7 +1207,7 @@ class Session(_Renewed):
 
     def _renew(self, number: int) -> None:
         begun = time.monotonic()
-        self._cluster._ask("session.renew", (number,), timeout=min(self._cluster.timeout, self.ttl))
+        self._cluster._ask("session.renew", (number,), timeout=min(self._cluster.timeout, self.ttl), identity=self._identity)
         self._until = begun + self.ttl
 
 
@@ -1178,6 +1267,7 @@ class Lock(_Renewed):
         if self._token is not None:
             raise ValueError(f"lock {self.name!r} is taken already; make another Lock for another holder")
         self._why = None
+        self._identity = self._cluster._identity
         # The queue knows a client by the name of its requests.
         client = self._client = self._cluster._client()
         ends = None if self.wait is None else time.monotonic() + self.wait
@@ -1188,7 +1278,9 @@ class Lock(_Renewed):
             place = _PLACE if left == 1.0 else max(0.0, left)
             args = (self.name, self.owner, _ms(min(self.ttl, _PLACE)), _ms(place))
             options = {**self._share, "deadline_ms": _ms(left)} if left > 0 else self._share
-            answer = self._cluster._write(self._method, args, session=self._session, client=client, options=options)
+            answer = self._cluster._write(
+                self._method, args, session=self._session, client=client, options=options, identity=self._identity
+            )
             # An answer without a holder is from a moment when there was none, or none was known.
             holder = repr(answer["holder"]) if "holder" in answer else holder
             if answer["granted"]:
@@ -1224,10 +1316,12 @@ class Lock(_Renewed):
             # It is not released as long as others hold the lock for whom it shall wait.
             released = False
             while not released:
-                answer = self._cluster._write(method, (*args, token), request=request, client=self._client, options=options)
+                answer = self._cluster._write(
+                    method, (*args, token), request=request, client=self._client, options=options, identity=self._identity
+                )
                 released = answer["released"]
             self._cluster._give_back(self._client)
-        except Fenced as error:
+        except (Fenced, OtherCluster) as error:
             raise LockLost(f"lock {self.name!r} was lost: {error}", error.code) from error
         except (Unavailable, IndefiniteError):
             pass  # It was held until now, and ends by itself when its time is over.
@@ -1246,7 +1340,7 @@ class Lock(_Renewed):
     def _renew(self, number: int) -> None:
         begun = time.monotonic()
         timeout = min(self._cluster.timeout, self.ttl)
-        self._cluster._ask("lock.renew", (self.name, self.owner, number, _ms(self.ttl)), timeout=timeout)
+        self._cluster._ask("lock.renew", (self.name, self.owner, number, _ms(self.ttl)), timeout=timeout, identity=self._identity)
         self._until = begun + self.ttl
 
 
@@ -1344,6 +1438,7 @@ class Election:
 
     def observe(self) -> Iterator[str | None]:
         """The candidate that leads now, and each that leads later; None as long as none does."""
+        identity = self._cluster._identity
         answer: dict[str, Any] = self._cluster.call("election.leader", self.name)
         while True:
             yield answer.get("leader")
@@ -1351,7 +1446,7 @@ class Election:
             while answer.get("token", 0) == token:
                 timeout = self._cluster.timeout + _POLL
                 args = (self.name, int(token), _ms(_POLL))
-                answer = self._cluster._ask("election.observe", args, timeout=timeout, poll=_POLL).answer
+                answer = self._cluster._ask("election.observe", args, timeout=timeout, poll=_POLL, identity=identity).answer
 
 
 class Service:
@@ -1414,7 +1509,7 @@ class Watch:
 
     The cluster keeps changes for a while, so neither the death of a node nor a pause of the reader loses one. If the
     reader was away for too long, the loop ends with `HistoryLost`. If no node answers, it ends with `Unavailable`, and
-    a new loop over the same watch goes on from there.
+    a new loop over the same watch goes on from there. If only another cluster answers, it ends with `OtherCluster`.
     """
 
     def __init__(
@@ -1427,6 +1522,7 @@ class Watch:
         idle: float | None,
     ) -> None:
         self._cluster, self._prefix, self._options, self._idle = cluster, prefix, options, idle
+        self._identity = cluster._identity
         self._events: deque[tuple[int, Event]] = deque()
         self._shun: _Address | None = None
         self._listed: dict[str, int] = {}
@@ -1484,7 +1580,8 @@ class Watch:
         args: tuple[Any, ...] = (self._prefix, self._since, _ms(wait))
         if self._options:
             args = (*args, self._options)
-        call = self._cluster._ask("kv.watch", args, timeout=self._cluster.timeout + wait, poll=wait, shun=self._shun)
+        timeout = self._cluster.timeout + wait
+        call = self._cluster._ask("kv.watch", args, timeout=timeout, poll=wait, shun=self._shun, identity=self._identity)
         last = place = 0
         for row in call.answer["events"]:
             event = _event(row)
@@ -1506,6 +1603,8 @@ def _own_name() -> str:
 
 def _with_life(*, session: Session | int | None = None, ttl: float | None = None, **members: Any) -> dict[str, Any]:
     """The members of a struct, with those that say how long a key lives."""
+    if isinstance(session, Session) and session._identity.replaced:
+        session.check()
     if session is not None:
         members.update(session=session.id if isinstance(session, Session) else session)
     if ttl is not None:

@@ -2,6 +2,7 @@
 
 import os
 import random
+import shutil
 import signal
 import socket
 import subprocess
@@ -65,11 +66,11 @@ class Nodes:
         self._stop()
         self._directory.cleanup()
 
-    def start(self, port):
+    def start(self, port, *arguments, members=None):
         """Starts a node, on what it has on disk if it ran before."""
         command = [self.program, "serve", "--id", str(port), "--listen", f"127.0.0.1:{port}", "--until-stdin-closes"]
-        command += ["--data", str(Path(self._directory.name, str(port))), *self._arguments]
-        for member in self.ports:
+        command += ["--data", str(Path(self._directory.name, str(port))), *self._arguments, *arguments]
+        for member in members or self.ports:
             command += ["--member", f"{member}=127.0.0.1:{member}"]
         with open(Path(self._directory.name, "log"), "a") as log:
             self._processes[port] = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, stderr=log)
@@ -80,6 +81,10 @@ class Nodes:
         process.kill()
         process.wait()
         process.stdin.close()
+
+    def wipe(self, port):
+        """Deletes the directory of a node that is down."""
+        shutil.rmtree(Path(self._directory.name, str(port)))
 
     def pause(self, port):
         """Stops a node without its noticing, until `resume`."""
