@@ -3,6 +3,8 @@
 //! Any node takes any call and forwards it to the leader. So a node that is down, or that knows no leader, is no reason
 //! to give up while there is another one. A write carries a request id: after an answer that was lost it is sent again,
 //! with the same id, and the log applies it once.
+//!
+//! A node of another cluster is skipped like one that is down. If only such nodes answer, the call fails at once.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -14,14 +16,15 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::api::{ReadOptions, WriteOptions};
 use synod::protocol::faults::{
-    BAD_OPTION, COMPARE, EXISTS, FENCED, FULL, FaultKind, NOT_FOUND, NOT_HOLDER, RESTARTED, RESULT_EVICTED, REUSED,
-    STOPPED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
+    BAD_OPTION, COMPARE, EXISTS, FENCED, FULL, FaultKind, NOT_FOUND, NOT_HOLDER, OTHER_CLUSTER, RESTARTED,
+    RESULT_EVICTED, REUSED, STOPPED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
 };
 use synod::rpc::client::{CallError, Client};
 use ureq::Error;
 
 use crate::cluster::Cluster;
 use crate::command::Port;
+use crate::connection::is_absent;
 use crate::failed::{Failed, listed};
 use crate::shell::Status;
 use crate::waiting::Wait;
@@ -79,6 +82,8 @@ enum Verdict {
     Nothing,
     /// It may have happened.
     Doubt,
+    /// Nothing happened, because the node belongs to another cluster.
+    OtherCluster,
 }
 
 impl Caller {
@@ -107,6 +112,17 @@ impl Caller {
     /// From now on these are the nodes.
     pub(crate) fn meet(&self, cluster: &Cluster) {
         *self.nodes.write() = cluster.members().map(|(port, member)| (port, member.service.clone())).collect();
+    }
+
+    /// Continues with another cluster. Existing forks stay with the former one, so the new one refuses their calls.
+    pub(crate) fn switch_to(&mut self, cluster: &Cluster) {
+        self.nodes = Arc::default();
+        self.meet(cluster);
+    }
+
+    /// Whether this process runs under a lock.
+    pub(crate) const fn is_fenced(&self) -> bool {
+        self.fence.is_some()
     }
 
     /// Another one for the same nodes, to be used at the same time. Its writes carry no token: it keeps locks itself.
@@ -191,15 +207,19 @@ impl Caller {
             self.at = 0;
         }
         let mut wait = self.interrupted.as_ref().map(Wait::until);
+        let mut foreign = None;
         for _ in 0..self.count() {
             let Some((port, client)) = self.node() else { break };
             match attempt(wait.as_mut(), (port, &client), method, params) {
                 Ok(answer) => return Ok(Answered { node: port, answer }),
-                Err(CallError::Unreachable(_)) if on.is_none() => self.at += 1,
+                Err(error) if on.is_none() && is_absent(&error) => {
+                    foreign = error.is_other_cluster().then(|| Failed::of(port, &error)).or(foreign);
+                    self.at += 1;
+                }
                 Err(error) => return Err(Failed::of(port, &error)),
             }
         }
-        Err(self.unanswered(false))
+        Err(foreign.unwrap_or_else(|| self.unanswered(false)))
     }
 
     fn call<P: Serialize, T: DeserializeOwned>(
@@ -213,6 +233,8 @@ impl Caller {
             self.at = 0;
         }
         let (mut doubt, mut nothing): (Option<Failed>, Option<Failed>) = (None, None);
+        // In this round: the refusal of a node of another cluster, and whether a node of this one may be up.
+        let (mut foreign, mut is_up): (Option<Failed>, bool) = (None, false);
         let mut wait = self.interrupted.as_ref().map(Wait::until);
         for tried in 1.. {
             let Some((port, client)) = self.node() else { break };
@@ -223,10 +245,12 @@ impl Caller {
             };
             log::debug!("{method} at {port}: {error}");
             let failed = Failed::of(port, &error);
+            is_up |= !is_absent(&error);
             match judge(&error, request.is_some(), doubt.is_some()) {
+                Verdict::OtherCluster => foreign = Some(failed),
                 // A node that does not know the caller says less than the one behind the socket did.
                 Verdict::Final if self.begins_with_first && matches!(error, CallError::Status(401)) => {
-                    return Err(nothing.unwrap_or(failed));
+                    return Err(nothing.or(foreign).unwrap_or(failed));
                 }
                 Verdict::Final => return Err(failed),
                 Verdict::Doubt => _ = doubt.get_or_insert(failed),
@@ -239,7 +263,11 @@ impl Caller {
             }
             self.at += 1;
             let round_over = tried % self.count().max(1) == 0;
-            let all_down = doubt.is_none() && nothing.as_ref().is_some_and(|failed| failed.code.is_none());
+            let all_down =
+                doubt.is_none() && foreign.is_none() && nothing.as_ref().is_some_and(|failed| failed.code.is_none());
+            if round_over && let (Some(foreign), false) = (foreign.take(), std::mem::take(&mut is_up)) {
+                return Err(replaced(foreign, doubt));
+            }
             if round_over && all_down || started.elapsed() >= PATIENCE {
                 break;
             }
@@ -315,6 +343,7 @@ fn judge(error: &CallError, write: bool, doubted: bool) -> Verdict {
     };
     match FaultKind::of_code(fault.code) {
         Some(UNAVAILABLE) => Verdict::Nothing,
+        Some(OTHER_CLUSTER) => Verdict::OtherCluster,
         Some(UNKNOWN | STOPPED) => in_doubt,
         // A restart has forgotten the request id too: sent again, the write would be done in the new life.
         Some(RESTARTED) if write => Verdict::Final,
@@ -323,6 +352,19 @@ fn judge(error: &CallError, write: bool, doubted: bool) -> Verdict {
         Some(RESULT_EVICTED) => Verdict::Final,
         kind if doubted && !kind.is_some_and(|kind| SETTLED.contains(&kind)) => Verdict::Doubt,
         _ => Verdict::Final,
+    }
+}
+
+/// Only nodes of another cluster answer. Their refusal says nothing about an earlier attempt that is in `doubt`.
+fn replaced(foreign: Failed, doubt: Option<Failed>) -> Failed {
+    let cause = foreign.text.split("; ").next().unwrap_or_default();
+    let what = format!("only another cluster answers ({cause})");
+    match doubt {
+        None => Failed { text: format!("{what}; nothing was done"), ..foreign },
+        Some(doubt) => {
+            let text = format!("outcome unknown: the former cluster may have done the write, and now {what}");
+            Failed { status: Status::Unknown, text, ..doubt }
+        }
     }
 }
 
@@ -345,6 +387,15 @@ fn millis(duration: Duration) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_write_in_doubt_stays_in_doubt_when_another_cluster_answers() {
+        let failed = |kind: FaultKind| Failed::of(Port::new(1).unwrap(), &CallError::Fault(kind.fault("why")));
+        let definite = replaced(failed(OTHER_CLUSTER), None);
+        assert_eq!((definite.status, definite.code), (Status::Refused, Some(OTHER_CLUSTER.code)));
+        let indefinite = replaced(failed(OTHER_CLUSTER), Some(failed(UNKNOWN)));
+        assert_eq!((indefinite.status, indefinite.code), (Status::Unknown, Some(UNKNOWN.code)));
+    }
 
     #[test]
     fn evicted_result_is_not_retried() {

@@ -23,10 +23,12 @@ use synod::control::Nodes;
 use synod::protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod::protocol::types::NodeId;
 use synod::rpc::client::{CallError, Calling, Client, UNIX};
+use synod::rpc::cluster_id::ExpectedCluster;
 
 use crate::command::Port;
 use crate::connection::why;
 use crate::waiting::Wait;
+pub(crate) use members::Refreshed;
 use processes::Process;
 pub(crate) use processes::Processes;
 
@@ -74,18 +76,6 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    fn at(address: &str, calling: &Calling) -> Self {
-        Self::behind(None, address, calling)
-    }
-
-    /// The same for a node that is called through this socket, if there is one.
-    fn behind(socket: Option<&str>, address: &str, calling: &Calling) -> Self {
-        let called = socket.unwrap_or(address);
-        let within = |timeout| Client::calling(called, &Calling { timeout, ..calling.clone() });
-        let (client, quick, service) = (within(TIMEOUT), within(QUICK_TIMEOUT), within(SERVICE_TIMEOUT));
-        Self { address: address.to_owned(), client, quick, service, process: None }
-    }
-
     /// Whether it was told to stand still, so that it cannot answer.
     pub(crate) fn is_paused(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.is_paused())
@@ -96,12 +86,18 @@ impl Member {
 pub(crate) struct Cluster {
     /// Set by Ctrl-C, if a user waits for the calls of races and restarts.
     pub(crate) interrupted: Arc<AtomicBool>,
-    /// The members, and founders that are members no more.
+    /// The members, and former members that are still needed.
     nodes: BTreeMap<Port, Member>,
     /// The members, by the log.
     present: BTreeSet<Port>,
-    /// Who founded the cluster, and decides single values.
-    founders: BTreeSet<Port>,
+    /// The initial members, which the shell's own nodes get as `--member`.
+    initial: BTreeSet<Port>,
+    /// The acceptors of single values and registers.
+    acceptors: BTreeSet<Port>,
+    /// Whether the acceptors are still catching up with a membership change.
+    is_in_handoff: bool,
+    /// The cluster that all calls are for.
+    expected: Arc<ExpectedCluster>,
     /// Nodes of this shell's that may yet become members.
     joining: BTreeSet<Port>,
     /// As of which generation and entry of the log this is so, and who said so.
@@ -135,15 +131,15 @@ impl Cluster {
     /// A running cluster, of which some addresses are known. The first node that answers names the members.
     pub(crate) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, ClusterError> {
         let quick = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
+        let mut cluster = Self::local(&[], calling.clone(), Mode::Lab);
         let mut whys = Vec::new();
         let status = addresses.iter().find_map(|address| {
-            let answer = Client::calling(address, &quick).call::<_, NodeStatus>("status", &());
+            let answer = Client::expecting(address, &quick, &cluster.expected).call::<_, NodeStatus>("status", &());
             let why = |error| why(address, &error, calling);
             answer.map(|status| (address.clone(), status)).map_err(|error| whys.push(why(error))).ok()
         });
         let Some((address, status)) = status else { return Err(ClusterError::NoNode(whys)) };
         whys.iter().for_each(|why| info!("{why}"));
-        let mut cluster = Self::of(BTreeMap::new(), calling.clone(), Mode::Lab);
         cluster.socket =
             Port::new(status.node.number()).filter(|_| address.starts_with(UNIX)).map(|port| (port, address));
         for member in status.members {
@@ -152,21 +148,22 @@ impl Cluster {
             })?;
             cluster.nodes.insert(port, cluster.member_at(port, &member.address));
         }
-        cluster.founders = cluster.nodes.keys().copied().collect();
-        cluster.present = cluster.founders.clone();
+        cluster.assume_all_are_members();
         cluster.look_again();
         Ok(cluster)
     }
 
-    fn of(nodes: BTreeMap<Port, Member>, calling: Calling, mode: Mode) -> Self {
-        let founders: BTreeSet<Port> = nodes.keys().copied().collect();
-        let (present, joining) = (founders.clone(), BTreeSet::new());
-        Self {
+    /// A cluster of nodes on these ports of this machine. None is started or called.
+    fn local(ports: &[Port], calling: Calling, mode: Mode) -> Self {
+        let mut cluster = Self {
             interrupted: Arc::default(),
-            nodes,
-            present,
-            founders,
-            joining,
+            nodes: BTreeMap::new(),
+            present: BTreeSet::new(),
+            initial: BTreeSet::new(),
+            acceptors: BTreeSet::new(),
+            is_in_handoff: false,
+            expected: Arc::default(),
+            joining: BTreeSet::new(),
             known: (0, 0),
             told_by: None,
             calling,
@@ -175,7 +172,16 @@ impl Cluster {
             processes: Processes::default(),
             mode,
             is_new: false,
-        }
+        };
+        cluster.nodes = ports.iter().map(|&port| (port, cluster.member_at(port, &address_of(port)))).collect();
+        cluster.assume_all_are_members();
+        cluster
+    }
+
+    /// Holds until a node's status says otherwise.
+    fn assume_all_are_members(&mut self) {
+        self.present = self.nodes.keys().copied().collect();
+        (self.initial, self.acceptors) = (self.present.clone(), self.present.clone());
     }
 
     /// Starts the nodes as child processes, and waits until all answer. They are called with this `Authorization`.
@@ -186,8 +192,7 @@ impl Cluster {
         authorization: Option<String>,
     ) -> Result<Self, ClusterError> {
         let calling = Calling { authorization, ..Calling::plain(TIMEOUT) };
-        let nodes = ports.iter().map(|&port| (port, Member::at(&address_of(port), &calling))).collect();
-        let mut cluster = Self::of(nodes, calling, mode);
+        let mut cluster = Self::local(ports, calling, mode);
         cluster.data = Some(data.to_owned());
         // The shell makes the directories, so it knows when they are new.
         cluster.is_new = !ports.iter().any(|port| data.join(port.to_string()).join("node.db").exists());
@@ -218,12 +223,22 @@ impl Cluster {
         self.present.iter().copied().collect()
     }
 
-    /// Who founded the cluster: they decide single values and keep the registers, members still or not.
-    pub(crate) fn founders(&self) -> Vec<Port> {
-        self.founders.iter().copied().collect()
+    /// The acceptors of single values and registers. They follow the members shortly after each change.
+    pub(crate) fn acceptors(&self) -> Vec<Port> {
+        self.acceptors.iter().copied().collect()
     }
 
-    /// The members, and founders that are members no more.
+    /// The initial members.
+    pub(crate) fn initial_members(&self) -> Vec<Port> {
+        self.initial.iter().copied().collect()
+    }
+
+    /// The cluster's ID, once a node has sent it.
+    pub(crate) fn id(&self) -> Option<&str> {
+        self.expected.id()
+    }
+
+    /// The members, and former members that are still needed.
     pub(crate) fn all_ports(&self) -> Vec<Port> {
         self.nodes.keys().copied().collect()
     }
@@ -247,7 +262,10 @@ impl Cluster {
 
     fn member_at(&self, port: Port, address: &str) -> Member {
         let socket = self.socket.as_ref().filter(|(behind, _)| *behind == port);
-        Member::behind(socket.map(|(_, socket)| socket.as_str()), address, &self.calling)
+        let called = socket.map_or(address, |(_, socket)| socket.as_str());
+        let within = |timeout| Client::expecting(called, &Calling { timeout, ..self.calling.clone() }, &self.expected);
+        let (client, quick, service) = (within(TIMEOUT), within(QUICK_TIMEOUT), within(SERVICE_TIMEOUT));
+        Member { address: address.to_owned(), client, quick, service, process: None }
     }
 
     /// Why a node cannot be used, and what to do.
@@ -314,8 +332,8 @@ impl Cluster {
                 options.extend(["--cluster-secret".into(), data.join(CLUSTER_SECRET).into()]);
             }
         }
-        let others = if self.founders.contains(&port) {
-            &self.founders
+        let others = if self.initial.contains(&port) {
+            &self.initial
         } else {
             options.push("--join".into());
             &self.present
@@ -324,7 +342,9 @@ impl Cluster {
             options.extend(["--member".into(), format!("{other}={}", member.address).into()]);
         }
         let Some(member) = self.nodes.get_mut(&port) else { return Ok(()) };
-        let process = member.process.get_or_insert_with(|| self.processes.add(port, dir, member.quick.clone()));
+        // A process has started whichever cluster its directory belongs to.
+        let client = || Client::calling(&member.address, &Calling { timeout: QUICK_TIMEOUT, ..self.calling.clone() });
+        let process = member.process.get_or_insert_with(|| self.processes.add(port, dir, client()));
         process.set_options(options);
         process.spawn(self.is_new)
     }
@@ -336,7 +356,7 @@ impl Cluster {
 
 impl Nodes for Cluster {
     fn all(&self) -> Vec<NodeId> {
-        self.present.union(&self.founders).map(|port| port.node()).collect()
+        self.nodes.keys().filter(|port| !self.joining.contains(port)).map(|port| port.node()).collect()
     }
 
     fn call<P: Serialize, T: DeserializeOwned>(&self, node: NodeId, method: &str, params: &P) -> Result<T, CallError> {

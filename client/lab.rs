@@ -10,16 +10,18 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use synod::api::Status as NodeStatus;
+use synod::protocol::faults::OTHER_CLUSTER;
 use synod::protocol::types::Instance;
 use synod::rpc::client::CallError;
 
 use crate::caller::{Answered, Caller};
-use crate::cluster::{Cluster, Member};
+use crate::cluster::{Cluster, Member, Refreshed};
 use crate::command::seeing::Seeing;
 use crate::command::services::lock::Guard;
 use crate::command::services::watch::Watches;
 use crate::command::usage::Place;
 use crate::command::{Command, Port, UsageError, Work};
+use crate::connection::is_absent;
 use crate::console::Console;
 use crate::failed::{Failed, listed};
 use crate::names::Names;
@@ -55,8 +57,11 @@ impl Executor for Lab {
             self.note_death(port, Instant::now());
             self.console.error(&format!("node {port} has ended by itself; 'start {port}' starts it again"));
         }
-        if command.needs_nodes {
-            self.follow_members();
+        if command.needs_nodes
+            && let Err(failed) = self.follow_members()
+        {
+            let status = self.fail(&failed);
+            return self.console.end(&command.to_string(), status);
         }
         if command.begins_a_run {
             self.note_run();
@@ -128,17 +133,47 @@ impl Lab {
         self.ask_all(|member| member.quick.call("status", &(&Instance::default(),)))
     }
 
-    /// The same of those who decide single values.
-    pub(crate) fn statuses_of_founders(&self) -> Vec<(Port, Result<NodeStatus, CallError>)> {
-        self.ask_each(&self.cluster.founders(), |member| member.quick.call("status", &(&Instance::default(),)))
+    /// The same of the acceptors.
+    pub(crate) fn statuses_of_acceptors(&self) -> Vec<(Port, Result<NodeStatus, CallError>)> {
+        self.ask_each(&self.cluster.acceptors(), |member| member.quick.call("status", &(&Instance::default(),)))
     }
 
     /// Goes by who the members are now.
-    pub(crate) fn follow_members(&mut self) {
-        for port in self.cluster.look_again() {
+    ///
+    /// # Errors
+    /// Another cluster has replaced the one that the command was meant for.
+    pub(crate) fn follow_members(&mut self) -> Result<(), Failed> {
+        let stopped = match self.cluster.look_again() {
+            Refreshed::Same { stopped } => stopped,
+            Refreshed::Replaced { at } => return self.switch_cluster(at),
+        };
+        for port in stopped {
             self.console.say(format!("Node {port} is no member any more, and is stopped. What it had is on its disk."));
         }
         self.caller.meet(&self.cluster);
+        Ok(())
+    }
+
+    /// Ends all that belongs to the former cluster, and continues with the one at this node's address.
+    fn switch_cluster(&mut self, at: Port) -> Result<(), Failed> {
+        let former = self.cluster.id().unwrap_or_default().to_owned();
+        let what = format!("another cluster has replaced cluster {former} at these addresses");
+        let refusal = |text| Failed { code: Some(OTHER_CLUSTER.code), ..Failed::refused(text) };
+        self.watches.stop(None);
+        self.tokens.clear();
+        // The token could equal that of an unrelated grant in the new cluster.
+        if self.caller.is_fenced() {
+            return Err(refusal(format!("{what}, so the lock that this shell runs under is lost; nothing was done")));
+        }
+        self.cluster.switch_to(at);
+        self.caller.switch_to(&self.cluster);
+        let what = format!("{what}; its locks, sessions, elections and watches have ended");
+        if self.cluster.is_own() {
+            // The user has emptied the nodes' directories, and started them with this shell.
+            self.console.say_bad(format!("Note: {what}."));
+            return Ok(());
+        }
+        Err(refusal(format!("{what}; nothing was done; later commands use the new cluster")))
     }
 
     /// Asks all members at once; the answers come in the order of the ports.
@@ -163,7 +198,7 @@ impl Lab {
         for (port, member) in self.cluster.members().filter(|(port, _)| on.is_none_or(|on| on == *port)) {
             match self.wait().call((port, &member.service), method, params) {
                 Ok(answer) => return Ok(Answered { node: port, answer }),
-                Err(error @ CallError::Unreachable(_)) => last = Some(Failed::of(port, &error)),
+                Err(error) if is_absent(&error) => last = Some(Failed::of(port, &error)),
                 Err(error) => return Err(Failed::of(port, &error)),
             }
         }

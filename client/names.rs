@@ -4,7 +4,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use synod::api::{Consistency, FileRow, KeyOptions, ListedQueues, ListedSessions, LockRow, ReadOptions};
 use synod::protocol::text::is_control;
-use synod::rpc::client::{CallError, Client};
+use synod::rpc::client::Client;
+
+use crate::connection::is_absent;
 
 /// What a name is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +76,7 @@ impl Names {
         for node in &self.0 {
             match node.call(method, params) {
                 Ok(answer) => return Some(answer),
-                Err(CallError::Unreachable(_)) => {}
+                Err(error) if is_absent(&error) => {}
                 Err(error) => {
                     log::debug!("{method} for a completion: {error}");
                     return None;

@@ -115,7 +115,7 @@ pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
 }
 
 /// How the names of a node's files begin. A user may have others in the same directory.
-const OWN_FILES: [&str; 7] = ["node.", "state-", "decided", "seal", "reserve", "lock", "founders"];
+const OWN_FILES: [&str; 8] = ["node.", "state-", "decided", "seal", "reserve", "lock", "founders", "cluster"];
 /// What users have of a directory in which each may delete only their own files. It is no node's.
 const STICKY: u32 = 0o1000;
 const OTHERS: u32 = 0o077;
@@ -125,7 +125,7 @@ const OTHERS: u32 = 0o077;
 fn tighten(dir: &Path) {
     let is_own = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        OWN_FILES.iter().any(|own| name.starts_with(own))
+        OWN_FILES.iter().any(|own| name.starts_with(own)) && !name.ends_with(".toml")
     };
     let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_own);
     let (mut is_changed, mut failures) = (false, Vec::new());
@@ -168,7 +168,7 @@ mod tests {
         let path = |name: &str| dir.path().join(name);
         let set = |name: &str, mode: u32| fs::set_permissions(path(name), Permissions::from_mode(mode)).unwrap();
         let mode = |name: &str| fs::metadata(path(name)).unwrap().permissions().mode() & 0o7777;
-        let names = ["node.db", "node.db-wal", "node.log", "state-7", "notes"];
+        let names = ["node.db", "node.db-wal", "node.log", "state-7", "cluster", "cluster.toml", "notes"];
         fs::create_dir(path("decided")).unwrap();
         names.iter().for_each(|name| {
             fs::write(path(name), "").unwrap();
@@ -182,7 +182,8 @@ mod tests {
         set("node.db", 0o644);
         make(dir.path(), "--data").unwrap();
         assert_eq!((mode(""), mode("decided"), mode("notes")), (0o2700, 0o700, 0o644));
-        names[..4].iter().for_each(|name| assert_eq!(mode(name), 0o600, "{name}"));
+        assert_eq!(mode("cluster.toml"), 0o644, "the user's own");
+        names[..5].iter().for_each(|name| assert_eq!(mode(name), 0o600, "{name}"));
         // What no node has used yet is as its owner made it.
         fs::remove_file(path("node.db")).unwrap();
         set("", 0o755);

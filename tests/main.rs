@@ -15,6 +15,8 @@
 //! - [`recipes`]: locks that several hold, queues and elections: who is too late, and is an item ever lost or done twice?
 //! - [`expiry`]: does what a silent client leaves end on all nodes, and does a session outlive the leader?
 //! - [`members`]: nodes join and leave under load: is anything lost that was answered, and who belongs to the cluster?
+//! - [`identity`]: does a client notice another cluster at the same address, and end its locks and watches?
+//! - [`recovery`]: bootstrap, contacts, readmission, repair, slow links and disks, and the replacement of every member.
 //! - [`names`]: by which host names may a node be called, before and after it joins?
 //! - [`output`]: output that cannot be written: who hears of it, and is a secret that was never shown in a file?
 //! - [`positions`]: is a position of another history refused, be it before a restart or of another cluster?
@@ -83,6 +85,7 @@ mod grade_class;
 mod grade_paxos;
 mod guarantees;
 mod histories;
+mod identity;
 mod json;
 mod limits;
 mod links;
@@ -99,6 +102,7 @@ mod python;
 mod races;
 mod readback;
 mod recipes;
+mod recovery;
 mod reports;
 mod restarts;
 mod seeing;

@@ -23,18 +23,19 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "MODE", value_parser = to_mode)]
     pub(crate) unix_mode: Option<u32>,
 
-    /// A member of the cluster; given once for each, this node included.
+    /// A node to contact; may be given several times. At the first start of a new cluster, list all its initial members,
+    /// this node included. Later any of the initial or present members will do: the list does not change the membership.
     #[arg(long = "member", value_name = "ID=HOST:PORT", required_unless_present = "cluster")]
     pub(crate) members: Vec<MemberArg>,
 
-    /// Join a cluster that runs already: the node takes part once a member has been told 'members add'. Give it members
-    /// that it can reach.
+    /// With an empty directory, never bootstrap a cluster: wait for 'members add' in the cluster that --member leads to.
+    /// Once the node is a member, it may start with or without this.
     #[arg(long)]
     pub(crate) join: bool,
 
-    /// The cluster is new: an empty directory is as it should be. Without this, a node with an empty directory takes
-    /// part only when all other members say that theirs are empty, too, or have told it what it may have forgotten.
-    /// Give it at the first start only; it changes nothing where there is a directory already.
+    /// With an empty directory, bootstrap a new cluster at once, with the --member list as its initial members. Without
+    /// this, an empty node votes only when all its contacts report that they are empty, too, or when the members have
+    /// readmitted it. Give it at the first start only: on a member that lost its disk it starts a second cluster.
     #[arg(long, conflicts_with = "join")]
     pub(crate) new: bool,
 
@@ -48,7 +49,7 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) seal: Option<PathBuf>,
 
-    /// A file that lists the members, instead of --listen and --member.
+    /// A file that lists the nodes to contact, instead of --listen and --member.
     #[arg(long, value_name = "FILE.toml")]
     pub(crate) cluster: Option<PathBuf>,
 

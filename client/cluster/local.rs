@@ -6,7 +6,7 @@ use log::debug;
 use synod::api::Version;
 use synod::rpc::client::{Calling, Client};
 
-use super::{Cluster, ClusterError, Member, Mode, QUICK_TIMEOUT, TIMEOUT, address_of, is_listening};
+use super::{Cluster, ClusterError, Mode, QUICK_TIMEOUT, TIMEOUT, address_of, is_listening};
 use crate::args::LocalArgs;
 use crate::command::Port;
 use crate::failed::listed;
@@ -31,15 +31,13 @@ impl Cluster {
         Err(ClusterError::Settings(format!(
             "the nodes {} run already, and were not started with {option}; leave that out to use them, or choose other \
              ports with --base-port",
-            listed(&cluster.founders())
+            listed(&cluster.initial_members())
         )))
     }
 
     /// The same nodes by name only, for commands that call none.
     pub(crate) fn unstarted(local: &LocalArgs) -> Self {
-        let calling = Calling::plain(TIMEOUT);
-        let nodes = local.ports().into_iter().map(|port| (port, Member::at(&address_of(port), &calling))).collect();
-        Self::of(nodes, calling, Mode::Lab)
+        Self::local(&local.ports(), Calling::plain(TIMEOUT), Mode::Lab)
     }
 
     /// An option that the user gave and that is not true of these nodes, of which `up` runs.
@@ -48,8 +46,8 @@ impl Cluster {
         let lock = File::open(local.data.join(up.to_string()).join("lock"));
         let is_its_data = lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)));
         local.given.iter().find_map(|option| match *option {
-            "nodes" if self.founders.len() != local.ports().len() => Some(format!("--nodes {}", local.nodes)),
-            "base_port" if self.founders.first() != local.ports().first() => {
+            "nodes" if self.initial.len() != local.ports().len() => Some(format!("--nodes {}", local.nodes)),
+            "base_port" if self.initial.first() != local.ports().first() => {
                 Some(format!("--base-port {}", local.base_port))
             }
             "data" if !is_its_data => Some(format!("--data {}", local.data.display())),

@@ -1,35 +1,74 @@
 //! Who belongs to the cluster: the shell follows the members of the log, and runs those that it has started.
 //!
-//! Those who founded the cluster stay known when they are members no more, for they decide single values.
+//! A removed member stays known until the handoff of its acceptor state has ended. The initial members of a lab always
+//! stay known, because `restart --all` makes them members again.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use log::debug;
 use synod::api::Status as NodeStatus;
 use synod::protocol::types::{Instance, NodeId};
+use synod::rpc::client::CallError;
 
 use super::{Cluster, ClusterError, Member, address_of, is_listening, processes};
 use crate::command::Port;
 
+/// The result of [`Cluster::look_again`].
+pub(crate) enum Refreshed {
+    /// The cluster is the same as far as known. These nodes of the shell's own were no longer needed, and are stopped.
+    Same { stopped: Vec<Port> },
+    /// No member is left at its address, and a majority of the addresses belong to another cluster, such as this one.
+    Replaced { at: Port },
+}
+
 impl Cluster {
-    /// Asks a node who the members are, first the one that could tell the last time, and goes by that. Gives the nodes of
-    /// this shell's that it has stopped since, as nothing rests on them any more.
-    pub(crate) fn look_again(&mut self) -> Vec<Port> {
+    /// Asks a node who the members are, first the one that could tell the last time, and goes by that.
+    pub(crate) fn look_again(&mut self) -> Refreshed {
         let mut ports: Vec<Port> = self.present.iter().copied().collect();
         let first = ports.iter().position(|port| Some(*port) == self.told_by).unwrap_or(0);
         ports.rotate_left(first);
-        for port in ports {
+        let (mut foreign, mut unreachable) = (Vec::new(), 0);
+        for &port in &ports {
             let Some(member) = self.nodes.get(&port).filter(|member| !member.is_paused()) else { continue };
-            match member.quick.call::<_, NodeStatus>("status", &(Instance::default(),)) {
+            match status_of(member) {
                 Ok(status) if self.is_news(&status) => {
                     self.told_by = Some(port);
-                    return self.follow(&status);
+                    return Refreshed::Same { stopped: self.follow(&status) };
                 }
                 Ok(_) => debug!("{port} does not know of the last change of the members yet"),
-                Err(error) => debug!("{port} does not tell who the members are: {error}"),
+                Err(error) if error.is_other_cluster() => foreign.push(port),
+                Err(error) => {
+                    unreachable += usize::from(matches!(error, CallError::Unreachable(_)));
+                    debug!("{port} does not tell who the members are: {error}");
+                }
             }
         }
-        Vec::new()
+        // A minority may be a wiped member that has started a second cluster while the others are down.
+        match foreign.first() {
+            Some(&at) if foreign.len() > unreachable && foreign.len() + unreachable == ports.len() => {
+                Refreshed::Replaced { at }
+            }
+            _ => Refreshed::Same { stopped: Vec::new() },
+        }
+    }
+
+    /// Makes the cluster of the node at this member's address the one that later calls are for. Clients that were cloned
+    /// before stay with the former cluster.
+    pub(crate) fn switch_to(&mut self, at: Port) {
+        self.expected = Arc::default();
+        (self.known, self.told_by) = ((0, 0), Some(at));
+        let nodes = std::mem::take(&mut self.nodes);
+        let renew = |(port, old): (Port, Member)| {
+            let new = self.member_at(port, &old.address);
+            (port, Member { process: old.process, ..new })
+        };
+        self.nodes = nodes.into_iter().map(renew).collect();
+        self.look_again();
+    }
+
+    /// Whether the acceptors are still catching up with a membership change.
+    pub(crate) const fn is_in_handoff(&self) -> bool {
+        self.is_in_handoff
     }
 
     /// From now on no node is believed that does not know this entry of the log: it changed the members.
@@ -47,9 +86,12 @@ impl Cluster {
         if status.log.is_none() {
             return Vec::new();
         }
-        let founders: BTreeSet<Port> = ports(status.founders.iter().copied()).collect();
-        if !founders.is_empty() {
-            self.founders = founders;
+        // Earlier releases report only `founders`, which are their initial members, and none on a node that joined.
+        let initial = if status.initial_members.is_empty() { &status.founders } else { &status.initial_members };
+        for (known, reported) in [(&mut self.initial, initial), (&mut self.acceptors, &status.founders)] {
+            if !reported.is_empty() {
+                *known = ports(reported.iter().copied()).collect();
+            }
         }
         for member in &status.members {
             let Some(port) = Port::new(member.node.number()) else { continue };
@@ -59,7 +101,16 @@ impl Cluster {
         }
         self.present = ports(status.members.iter().map(|member| member.node)).collect();
         self.joining.retain(|port| !self.present.contains(port));
-        let stays = |port: &Port| [&self.present, &self.founders, &self.joining].iter().any(|set| set.contains(port));
+        // Without an ID the cluster has members of an earlier release, and its acceptors do not change.
+        self.is_in_handoff = status.cluster_id.is_some() && (status.handoff || self.acceptors != self.present);
+        if self.is_in_handoff {
+            return Vec::new();
+        }
+        let keeps_initial = self.is_own() || status.mode == "lab";
+        let stays = |port: &Port| {
+            [&self.present, &self.acceptors, &self.joining].iter().any(|set| set.contains(port))
+                || (keeps_initial && self.initial.contains(port))
+        };
         let gone: Vec<Port> = self.nodes.keys().copied().filter(|port| !stays(port)).collect();
         let gone: Vec<(Port, Member)> =
             gone.into_iter().filter_map(|port| Some((port, self.nodes.remove(&port)?))).collect();
@@ -74,7 +125,7 @@ impl Cluster {
         if !self.is_own() || address != address_of(port) || self.nodes.contains_key(&port) || is_listening(port) {
             return Ok(false);
         }
-        self.nodes.insert(port, Member::at(address, &self.calling));
+        self.nodes.insert(port, self.member_at(port, address));
         self.joining.insert(port);
         let up = self.spawn(port).and_then(|()| self.wait_until_up(port));
         if up.is_err() {
@@ -109,6 +160,10 @@ impl Cluster {
     pub(super) fn runs(&self, port: Port) -> bool {
         self.is_own() && self.nodes.get(&port).is_some_and(|member| member.address == address_of(port))
     }
+}
+
+fn status_of(member: &Member) -> Result<NodeStatus, CallError> {
+    member.quick.call("status", &(Instance::default(),))
 }
 
 fn ports(nodes: impl Iterator<Item = NodeId>) -> impl Iterator<Item = Port> {

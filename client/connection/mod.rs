@@ -22,7 +22,7 @@ use crate::serve;
 use file::ContextFile;
 
 pub(crate) use show::{absolute, print as print_settings, run as show};
-pub(crate) use why::{is_closed, state_of, why};
+pub(crate) use why::{is_absent, is_closed, state_of, why};
 
 /// Where a node of the shell on this machine listens, unless it was told another port.
 const LOCAL: &str = "127.0.0.1:8000";

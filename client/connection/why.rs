@@ -13,6 +13,11 @@ pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String
         CallError::Unreachable(error) | CallError::NoAnswer(error) => without_answer(error, calling),
         CallError::Status(status) => refused(*status, calling),
         CallError::Garbled(_) => ("answers, but is no Synod node".to_owned(), OTHER_ADDRESS),
+        CallError::Fault(fault) if error.is_other_cluster() => {
+            // The fault names both clusters.
+            let what = fault.string.trim_start_matches("this node ").split("; ").next().unwrap_or_default();
+            (what.to_owned(), "check that node's --data and --member")
+        }
         // Nodes have faults of their own, and every node tells its status.
         CallError::Fault(fault) if FaultKind::of_code(fault.code).is_none() => {
             ("speaks XML-RPC, but is no Synod node".to_owned(), OTHER_ADDRESS)
@@ -36,9 +41,18 @@ pub(crate) fn is_closed(error: &CallError) -> bool {
     }
 }
 
+/// Whether no node of this cluster is at the address, so that the call had no effect and another node may be asked.
+pub(crate) fn is_absent(error: &CallError) -> bool {
+    matches!(error, CallError::Unreachable(_)) || error.is_other_cluster()
+}
+
 /// How a table calls the state of a node whose call failed so.
 pub(crate) fn state_of(error: &CallError) -> &'static str {
-    if is_closed(error) { "closed" } else { "down" }
+    match error {
+        _ if error.is_other_cluster() => "other cluster",
+        _ if is_closed(error) => "closed",
+        _ => "down",
+    }
 }
 
 /// What the TLS library found, if it is behind the error.

@@ -35,6 +35,8 @@ pub(crate) struct Node {
     pub(crate) said: Result<Said, String>,
     /// Whether it said nothing only because it does not serve this caller.
     pub(crate) is_closed: bool,
+    /// Whether a node of another cluster answers at its address.
+    pub(crate) is_foreign: bool,
 }
 
 /// What a node says of itself.
@@ -78,9 +80,10 @@ pub(crate) fn look(lab: &Lab) -> Seen {
         let member = lab.cluster.member(id)?;
         // What to do about it is for the doctor to say.
         let is_closed = said.as_ref().is_err_and(is_closed);
+        let is_foreign = said.as_ref().is_err_and(CallError::is_other_cluster);
         let why = |error| lab.cluster.why(member, &error).split(": ").next().unwrap_or_default().to_owned();
         let said = said.map(|said| Said { before, ..said }).map_err(why);
-        Some(Node { id, address: member.address.clone(), said, is_closed })
+        Some(Node { id, address: member.address.clone(), said, is_closed, is_foreign })
     };
     Seen { nodes: before.into_iter().zip(now).filter_map(node).collect() }
 }

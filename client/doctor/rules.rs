@@ -79,7 +79,7 @@ const SLOW_PART: f64 = 0.01;
 const REFUSED_A_SECOND: f64 = 0.1;
 
 /// All that can be wrong.
-pub(crate) const RULES: [Rule; 19] = [
+pub(crate) const RULES: [Rule; 21] = [
     Rule {
         name: "no_leader",
         severity: Severity::Error,
@@ -106,6 +106,14 @@ pub(crate) const RULES: [Rule; 19] = [
         meaning: "nodes that have applied the same entries have different states",
         check: states_differ,
         advice: "keep the node that leads, and replace the others in turn: 'synod help operating', Limits of keys and values",
+    },
+    Rule {
+        name: "other_cluster",
+        severity: Severity::Error,
+        meaning: "the nodes at the members' addresses have different cluster IDs",
+        check: other_cluster,
+        advice: "stop the node that is in the wrong cluster, and start it without --new, with its own or an empty \
+                 directory, and with --member for another member",
     },
     Rule {
         name: "disk_full",
@@ -146,6 +154,13 @@ pub(crate) const RULES: [Rule; 19] = [
         meaning: "a member runs, but was not examined, because it does not serve this caller",
         check: closed,
         advice: "call it as it wants to be called: with --tls-ca if it speaks TLS, and with --user if it asks who calls",
+    },
+    Rule {
+        name: "no_contacts",
+        severity: Severity::Warning,
+        meaning: "a member's start options name only itself, so it could start a second cluster after a disk loss",
+        check: no_contacts,
+        advice: "add --member ID=HOST:PORT for another member to its options, and restart it",
     },
     Rule {
         name: "cut_off",
@@ -267,7 +282,7 @@ fn cut_off(seen: &Seen) -> Vec<String> {
 
 /// The members that say nothing, and why. Those that are closed run.
 fn silent(seen: &Seen, is_closed: bool) -> impl Iterator<Item = (&Node, &String)> {
-    let silent = seen.nodes.iter().filter(move |node| node.is_closed == is_closed);
+    let silent = seen.nodes.iter().filter(move |node| node.is_closed == is_closed && !node.is_foreign);
     silent.filter_map(|node| Some((node, node.said.as_ref().err()?)))
 }
 
@@ -277,6 +292,17 @@ fn unreachable(seen: &Seen) -> Vec<String> {
 
 fn closed(seen: &Seen) -> Vec<String> {
     silent(seen, true).map(|(node, why)| format!("member {} was not examined: {why}", node.id)).collect()
+}
+
+fn other_cluster(seen: &Seen) -> Vec<String> {
+    let foreign = seen.nodes.iter().filter(|node| node.is_foreign);
+    foreign.filter_map(|node| Some(format!("member {} at {}", node.id, node.said.as_ref().err()?))).collect()
+}
+
+fn no_contacts(seen: &Seen) -> Vec<String> {
+    let nodes: BTreeSet<_> = answering(seen).flat_map(|(_, said)| &said.status.members_without_contacts).collect();
+    let risk = "so it could start a second cluster after a disk loss";
+    nodes.into_iter().map(|node| format!("the start options of member {node} name only itself, {risk}")).collect()
 }
 
 fn even_members(seen: &Seen) -> Vec<String> {

@@ -54,6 +54,10 @@ fn node(number: u32) -> Node {
         address: format!("10.0.0.{number}:7001"),
         members: Vec::new(),
         founders: Vec::new(),
+        cluster_id: Some("00c0ffee00c0ffee".to_owned()),
+        initial_members: Vec::new(),
+        members_without_contacts: Vec::new(),
+        handoff: false,
         mode: "service".to_owned(),
         generation: 1,
         restarts: 0,
@@ -72,7 +76,7 @@ fn node(number: u32) -> Node {
     let (address, metrics) = (status.address.clone(), Metrics(METRICS.to_owned()));
     let clock = Some(Clock { ahead: 7.0 + f64::from(number) / 10.0, within: 0.001 });
     let said = Said { status, version: "1.0.0".to_owned(), before: metrics.clone(), metrics, clock };
-    Node { id: Port::new(number).unwrap(), address, said: Ok(said), is_closed: false }
+    Node { id: Port::new(number).unwrap(), address, said: Ok(said), is_closed: false, is_foreign: false }
 }
 
 /// Changes what a node said.
@@ -114,6 +118,16 @@ const CASES: &[Case] = &[
         |seen| log(seen, 0).state_hash = "xyz".to_owned(),
         &["states_differ"],
         "after entry 10 differ between the nodes 2, 3 and 1",
+    ),
+    (
+        |seen| (seen.nodes[2].said, seen.nodes[2].is_foreign) = (Err("c:1 belongs to cluster b".to_owned()), true),
+        &["other_cluster"],
+        "member 3 at c:1 belongs to cluster b: stop",
+    ),
+    (
+        |seen| (1..3).for_each(|node| said(seen, node).status.members_without_contacts = vec![id(1)]),
+        &["no_contacts"],
+        "member 1 name only itself, so it could start a second cluster after a disk loss: add --member",
     ),
     (|seen| said(seen, 0).status.disk = Some("reserve".to_owned()), &["disk_full"], "node 1 refuses writes"),
     (

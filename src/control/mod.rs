@@ -15,6 +15,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use crate::api::{ProcessState, RestartOptions, Restarted, Status};
 use crate::protocol::types::{Instance, NodeId};
 use crate::rpc::client::CallError;
+use crate::rpc::xray::acceptors;
 
 /// How long the nodes may take for a step.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -25,7 +26,7 @@ const POLL: [Duration; 2] = [Duration::from_micros(300), Duration::from_millis(4
 
 /// A way to call the nodes of a lab.
 pub trait Nodes: Sync {
-    /// The members and the founders, in ascending order.
+    /// The members and the other nodes that a restart must reach, in ascending order.
     fn all(&self) -> Vec<NodeId>;
 
     /// Calls a method. None takes longer than the start of a node.
@@ -165,7 +166,7 @@ fn statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
     call_all(nodes, "status", &(Instance::default(),))
 }
 
-/// The same, once the founders have heard of each other's restarts and resets.
+/// The same, once the acceptors have heard of each other's restarts and resets.
 fn settled(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
     let text = "the nodes have not all heard of the last restart or reset in time; type restart";
     poll(PATIENCE, || Ok(Some(statuses(nodes)?).filter(have_same_restart)))?
@@ -173,9 +174,9 @@ fn settled(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
 }
 
 fn have_same_restart(statuses: &BTreeMap<NodeId, Status>) -> bool {
-    // After a wipe, a node that had joined is no member, and hears nothing.
-    let founders = statuses.values().filter(|status| status.founders.contains(&status.node));
-    let counts = founders.map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)));
+    // Other nodes, such as removed members, receive no messages.
+    let acceptors = acceptors(statuses.values()).iter().filter_map(|node| statuses.get(node));
+    let counts = acceptors.map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)));
     counts.collect::<BTreeSet<_>>().len() <= 1
 }
 

@@ -22,9 +22,11 @@ use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
 use ureq::{Agent, Body, Error};
 
+use super::cluster_id::{self, ExpectedCluster};
 use super::http::{check_identity, not_a_certificate};
 use super::transport::{PlainConnector, SocketConnector};
 use crate::node::measure::Histogram;
+use crate::protocol::faults::OTHER_CLUSTER;
 use crate::xmlrpc::{EncodeError, Fault, Limits, from_response, to_call};
 
 pub use super::transport::open_socket;
@@ -49,6 +51,8 @@ pub struct Client {
     url: String,
     authorization: Option<String>,
     traffic: Arc<Traffic>,
+    /// The node's address and the cluster that it must belong to; `None` for a client that calls any cluster.
+    expected: Option<(Arc<str>, Arc<ExpectedCluster>)>,
 }
 
 /// Counters of clients that share them.
@@ -178,6 +182,12 @@ impl CallError {
         matches!(self, Self::NoAnswer(Error::Io(error)) if error.kind() == io::ErrorKind::Interrupted)
     }
 
+    /// Whether the node refused the call because it belongs to another cluster: see [`Client::expecting`].
+    #[must_use]
+    pub fn is_other_cluster(&self) -> bool {
+        matches!(self, Self::Fault(fault) if fault.code == OTHER_CLUSTER.code)
+    }
+
     /// Whether the address refused the connection, because no process listens there.
     #[must_use]
     pub fn is_refused(&self) -> bool {
@@ -226,7 +236,13 @@ impl Client {
                 (Agent::with_parts(config.build(), PlainConnector, address_known), format!("http://{address}"))
             }
         };
-        Self { agent, url: format!("{origin}{RPC2}"), authorization, traffic: Arc::default() }
+        Self { agent, url: format!("{origin}{RPC2}"), authorization, traffic: Arc::default(), expected: None }
+    }
+
+    /// Like [`Client::calling`], but a node executes the calls only if it belongs to this cluster.
+    #[must_use]
+    pub fn expecting(address: &str, calling: &Calling, cluster: &Arc<ExpectedCluster>) -> Self {
+        Self { expected: Some((address.into(), Arc::clone(cluster))), ..Self::calling(address, calling) }
     }
 
     /// A client of the same node over the same connections, with another `Authorization` header or none.
@@ -331,7 +347,15 @@ impl Client {
         if let Some(authorization) = &self.authorization {
             request = request.header("Authorization", authorization);
         }
-        read(request.send(body)?)
+        let Some((address, cluster)) = &self.expected else { return read(request.send(body)?) };
+        if let Some(id) = cluster.id() {
+            request = request.header(cluster_id::HEADER, id);
+        }
+        let response = request.send(body)?;
+        if let Some(id) = response.headers().get(cluster_id::HEADER).and_then(|id| id.to_str().ok()) {
+            cluster.observe(address, id);
+        }
+        read(response)
     }
 }
 

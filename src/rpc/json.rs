@@ -7,6 +7,7 @@ use std::mem;
 
 use tiny_http::StatusCode;
 
+use super::cluster_id;
 use super::http::{DeferredReply, Reply, Request};
 use super::methods::Method;
 use super::problem::{problem, with_status};
@@ -97,9 +98,10 @@ fn rewritten(reply: Reply, preserved: &[&str]) -> Reply {
     }
     // The node wrote it itself.
     let limits = Limits { body_bytes: usize::MAX, ..Limits::RESPONSE };
-    match xmlrpc::from_response::<Value>(&reply.body, &limits) {
+    let json = match xmlrpc::from_response::<Value>(&reply.body, &limits) {
         Ok(Ok(value)) => Reply::new(200_u16, "application/json", xmlrpc::to_json_preserving(&value, preserved)),
         Ok(Err(fault)) => problem(&fault),
         Err(error) => problem(&Fault { code: -32603, string: format!("the result cannot be sent: {error}") }),
-    }
+    };
+    cluster_id::with_id(json, reply.header(cluster_id::HEADER))
 }

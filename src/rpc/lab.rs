@@ -8,6 +8,7 @@ use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 
 use super::handle::Handle;
+use super::run::stopped;
 use crate::lab::explain::list;
 use crate::lab::gates;
 use crate::lab::links::{MAX_DELAY, Standing};
@@ -425,16 +426,18 @@ impl Method for StartProposal {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<bool>, Fault> {
-        if handle.place.joined {
-            return Err(
-                NO_MEMBER.fault(format!("{} joined later, and is no proposer; nothing was done", handle.place.id))
-            );
-        }
         check_size(&self.value, "it was not written")?;
         let (instance, value) = (Instance::default(), self.value);
-        let proposal = Proposal { instance, value, impatient: u32::MAX, ballot_ticks: Some(u64::MAX) };
-        handle.ask(Ask::Propose(proposal), u64::MAX, Box::new(|_, _| {}));
-        Ok(Plan::Answer(Ok(true)))
+        let (handle, snapshot) = (Arc::clone(handle), handle.status(Some(instance.clone()), 1));
+        Ok(Plan::Wait(Box::new(move || {
+            let me = handle.place.id;
+            if !snapshot.recv().map_err(|_| stopped())?.founders.contains(&me) {
+                return Err(NO_MEMBER.fault(format!("{me} is not an acceptor, so it cannot propose; nothing was done")));
+            }
+            let proposal = Proposal { instance, value, impatient: u32::MAX, ballot_ticks: Some(u64::MAX) };
+            handle.ask(Ask::Propose(proposal), u64::MAX, Box::new(|_, _| {}));
+            Ok(true)
+        })))
     }
 }
 

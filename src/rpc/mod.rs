@@ -5,6 +5,7 @@ pub mod access;
 pub(crate) mod audit;
 mod budget;
 pub mod client;
+pub mod cluster_id;
 mod connection;
 mod encoders;
 #[cfg(test)]

@@ -18,7 +18,7 @@ use super::access::Permit;
 use super::audit::Act;
 use super::budget::{Budget, not_started};
 use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
-use super::{encoders, size};
+use super::{cluster_id, encoders, size};
 use crate::protocol::ask::Ask;
 use crate::protocol::faults::{NOT_NOW, NOT_REACHED, STOPPED, UNAVAILABLE, UNKNOWN};
 use crate::protocol::host::Host;
@@ -184,12 +184,15 @@ impl Recipient {
         match self.caller.take() {
             Some(To::Connection(deferred, i8)) => {
                 // Only peers get `<i8>` everywhere. Their answers must not queue behind those of clients.
-                let is_large = i8 != I8::Everywhere
-                    && answer.as_ref().is_ok_and(|answer| answer.size_within(INLINE_BYTES).is_none());
+                let is_client = i8 != I8::Everywhere;
+                let is_large =
+                    is_client && answer.as_ref().is_ok_and(|answer| answer.size_within(INLINE_BYTES).is_none());
+                let cluster = if is_client { handle.cluster_id() } else { None };
+                let reply = move || cluster_id::with_id(encode(i8, answer), cluster.as_deref());
                 if is_large {
-                    encoders::spawn(move || contain(|| deferred.send_from_worker(encode(i8, answer))));
+                    encoders::spawn(move || contain(|| deferred.send_from_worker(reply())));
                 } else {
-                    contain(|| deferred.send(encode(i8, answer)));
+                    contain(|| deferred.send(reply()));
                 }
             }
             // The waiting thread may have given up.

@@ -11,6 +11,7 @@ use log::error;
 use super::access::{Known, Permit};
 use super::audit::Act;
 use super::budget::{Budget, not_started};
+use super::cluster_id;
 use super::http::{self, Reply, caller_is_a_node};
 use super::json;
 use super::methods::{Method, Request};
@@ -60,14 +61,14 @@ impl Service {
 
     /// Answers the body of a POST with the body of the response. Errors are XML-RPC faults, too.
     pub(crate) fn call(&self, body: &[u8], known: &Known) -> Vec<u8> {
-        self.answer(body, known, &|| None).body
+        self.answer(body, known, None, &|| None).body
     }
 
     /// The same, for a caller whose reply can be deferred. Then this returns the placeholder, and the driver sends the
-    /// reply.
-    pub(crate) fn answer(&self, body: &[u8], known: &Known, defer: Defer<'_>) -> Reply {
+    /// reply. `cluster` is the ID of the cluster that the caller expects.
+    pub(crate) fn answer(&self, body: &[u8], known: &Known, cluster: Option<&str>, defer: Defer<'_>) -> Reply {
         let mut out = Vec::with_capacity(512);
-        match guarded(&self.panics, || self.answer_into(body, known, defer, &mut out)) {
+        match guarded(&self.panics, || self.answer_into(body, known, cluster, defer, &mut out)) {
             Ok(Some(deferred)) => return deferred,
             Ok(None) => {}
             Err(fault) => {
@@ -75,7 +76,7 @@ impl Service {
                 xmlrpc::to_fault(&fault, &mut out);
             }
         }
-        Reply::xml(out)
+        self.with_cluster_id(Reply::xml(out))
     }
 
     /// Answers a call with JSON.
@@ -86,6 +87,7 @@ impl Service {
         let (mut out, mut i8) = (Vec::new(), I8::InFragments);
         let answered = guarded(&self.panics, || {
             let method = Method::known(method)?;
+            cluster_id::check(&self.handle, method.name, request.headers.value(cluster_id::HEADER))?;
             let params = json::parameters(method, request.body, &self.limits)?;
             if method.is_multicall() {
                 let calls = multicall::from_values(params, self.multicall.calls)?;
@@ -100,15 +102,20 @@ impl Service {
         });
         match answered {
             Ok(Some(deferred)) => deferred,
-            Ok(None) => json::rewriter(i8)(Reply::xml(out)),
-            Err(fault) => problem(&fault),
+            Ok(None) => self.with_cluster_id(json::rewriter(i8)(Reply::xml(out))),
+            Err(fault) => self.with_cluster_id(problem(&fault)),
         }
+    }
+
+    fn with_cluster_id(&self, reply: Reply) -> Reply {
+        cluster_id::with_id(reply, self.handle.cluster_id().as_deref())
     }
 
     fn answer_into(
         &self,
         body: &[u8],
         known: &Known,
+        cluster: Option<&str>,
         defer: Defer<'_>,
         out: &mut Vec<u8>,
     ) -> Result<Option<Reply>, Fault> {
@@ -121,6 +128,7 @@ impl Service {
                 return Err(fault);
             }
         };
+        cluster_id::check(&self.handle, method.name, cluster)?;
         if method.is_multicall() {
             let calls = multicall::read(call, &text, &self.limits, self.multicall.calls)?;
             return multicall::write(self.many(calls, known), self.multicall.output_bytes, out).map(|()| None);
@@ -262,13 +270,13 @@ impl Service {
         if let Message::Paxos(message) = &message {
             message.value().map_or(Ok(()), |value| check_size(value, "nothing was done"))?;
         }
-        let is_peer = envelope.is_some();
-        let sender = match &envelope {
+        let (is_peer, clock) = (envelope.is_some(), envelope.as_ref().and_then(|envelope| envelope.clock.clone()));
+        let sender = match envelope {
             Some(envelope) if envelope.to != self.handle.place.id => {
                 let text = format!("the message is for {}, and this is {}", envelope.to, self.handle.place.id);
                 return Err(IGNORED.fault(text));
             }
-            Some(envelope) => envelope.sender(),
+            Some(envelope) => envelope.into_sender(),
             None if self.handle.place.lab => Sender::GUEST,
             None => {
                 let text =
@@ -276,7 +284,7 @@ impl Service {
                 return Err(NOT_A_LAB.fault(text));
             }
         };
-        let (clock, refusal) = (envelope.and_then(|envelope| envelope.clock), answer::refusal(&message));
+        let refusal = answer::refusal(&message);
         Ok(Heard { said: Arrival { sender, message, clock }, refusal, is_peer })
     }
 }
@@ -291,9 +299,11 @@ pub(super) fn reacted(refusal: Refusal, is_peer: bool, reaction: Reaction) -> Re
     if reaction.ignored.is_none() {
         refusal(&mut answer);
     }
+    answer.instance.take_if(|_| !is_peer);
     if is_peer {
         answer.generation = Some(reaction.generation);
         answer.clock = Some(reaction.clock);
+        (answer.from, answer.cluster) = (Some(reaction.from), wire::cluster_of(&reaction.identity));
         answer.life = Some(reaction.identity);
         answer.ignored = reaction.ignored.map(str::to_owned);
         match reaction.fate {

@@ -4,7 +4,7 @@ use super::lab::LinkRow;
 use super::node::Status;
 use crate::lab::xray::{Acceptor, Cluster, Node, Protocol};
 use crate::protocol::recovery::memory::Part;
-use crate::protocol::types::Instance;
+use crate::protocol::types::{Instance, NodeId};
 
 /// What one node has answered.
 #[derive(Debug, Clone, Copy)]
@@ -21,7 +21,7 @@ pub fn observe(reports: &[Report<'_>], instance: &Instance) -> Cluster {
     let statuses = || reports.iter().map(|report| report.status);
     let newest = statuses().max_by_key(|status| status.log.as_ref().map(|log| log.committed));
     let mut cluster = Cluster {
-        founders: statuses().flat_map(|status| &status.founders).map(|node| node.number()).collect(),
+        founders: acceptors(statuses()).iter().map(|node| node.number()).collect(),
         members: newest.iter().flat_map(|status| &status.members).map(|member| member.node.number()).collect(),
         up: reports.iter().map(|report| (report.status.node.number(), node(report.status, instance))).collect(),
         ..Cluster::default()
@@ -37,6 +37,14 @@ pub fn observe(reports: &[Report<'_>], instance: &Instance) -> Cluster {
         }
     }
     cluster
+}
+
+/// The acceptors of single values and registers, according to the node with the newest log that knows them. A node that
+/// was removed or is behind may still report earlier ones.
+pub(crate) fn acceptors<'a>(statuses: impl Iterator<Item = &'a Status>) -> &'a [NodeId] {
+    let knowing = statuses.filter(|status| !status.founders.is_empty());
+    let newest = knowing.max_by_key(|status| (status.generation, status.log.as_ref().map(|log| log.committed)));
+    newest.map_or(&[], |status| &status.founders)
 }
 
 fn node(status: &Status, instance: &Instance) -> Node {

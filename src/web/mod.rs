@@ -86,6 +86,7 @@ use crate::protocol::text::{escape_controls, shell_word};
 use crate::protocol::types::Instance;
 use crate::rpc::access::{Denied, Known};
 use crate::rpc::client::Calling;
+use crate::rpc::cluster_id;
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, RefusalForm, Reply, Request, is_for_calls, is_rpc2};
 use crate::rpc::json::{OPENAPI, method_of, unread};
@@ -166,7 +167,8 @@ impl Web {
     /// Answers a client that the node knows.
     fn answer_known(&self, request: &Request<'_>, known: Known) -> Reply {
         if request.method == Method::Post && is_for_calls(request.path) {
-            return self.service.answer(request.body, &known, &|| Some(request.defer()));
+            let cluster = request.headers.value(cluster_id::HEADER);
+            return self.service.answer(request.body, &known, cluster, &|| Some(request.defer()));
         }
         if request.method == Method::Post
             && let Some(method) = method_of(request.path)

@@ -7,7 +7,7 @@
 //! Each call looks up the current members, so that the page follows their changes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -38,20 +38,19 @@ pub(super) struct Caller {
     pub(super) authorization: Option<String>,
 }
 
-/// All nodes that this node has connections to: the members, and the founders, because they decide single values.
+/// All nodes that this node has connections to.
 pub(super) struct Nodes {
     pub(super) handle: Arc<Handle>,
     service: Arc<Service>,
     calling: Calling,
     /// One client for each address and timeout, so that its connections are reused.
     clients: Mutex<BTreeMap<(String, Duration), Client>>,
-    founders: OnceLock<Vec<u32>>,
 }
 
 impl Nodes {
     pub(super) fn new(handle: Arc<Handle>, service: Arc<Service>, calling: &Calling) -> Self {
         let calling = Calling { authorization: None, ..calling.clone() };
-        Self { handle, service, calling, clients: Mutex::default(), founders: OnceLock::new() }
+        Self { handle, service, calling, clients: Mutex::default() }
     }
 
     /// The client for another node; `None` if this node has no connection to it, or if it is this node.
@@ -148,14 +147,10 @@ impl Nodes {
         answers.into_iter().filter_map(|(node, answer)| Some((node, answer?))).collect()
     }
 
-    /// The founders, which never change; none until one of them has answered.
-    pub(super) fn founders(&self, caller: &Caller) -> &[u32] {
-        let ask = |node| {
-            let Status { founders, .. } = self.at(node, caller, "status", &(Instance::default(),)).ok()?;
-            (!founders.is_empty())
-                .then(|| self.founders.get_or_init(|| founders.iter().map(|node| node.number()).collect()))
-        };
-        self.founders.get().or_else(|| self.all().into_iter().find_map(ask)).map_or(&[], Vec::as_slice)
+    /// The present acceptors of single values, as this node knows them.
+    pub(super) fn acceptors(&self, caller: &Caller) -> Vec<u32> {
+        let status = self.here::<_, Status>(caller, "status", &(Instance::default(),));
+        status.iter().flat_map(|status| &status.founders).map(|node| node.number()).collect()
     }
 
     /// All nodes, including this one.

@@ -14,7 +14,7 @@ use crate::api::{ListedQueues, Member, MembersAnswer, QueueRow, RingAnswer};
 use crate::lab::xray::Cluster;
 use crate::protocol::strong::status::StrongStatus;
 use crate::protocol::types::{Instance, NodeId};
-use crate::rpc::xray::{Report, observe};
+use crate::rpc::xray::{Report, acceptors, observe};
 use crate::xmlrpc::Fault;
 
 /// The most rows in a table, and the most posts on a board.
@@ -26,7 +26,7 @@ pub(super) const SERVICES: &str = "service/";
 #[derive(Debug, Clone)]
 pub(super) struct View {
     pub(super) here: Status,
-    /// The other nodes, including founders that are no longer members; `None` for a node that does not answer.
+    /// The other nodes, including some that are not members; `None` for a node that does not answer.
     pub(super) others: BTreeMap<NodeId, Option<Status>>,
     pub(super) services: Arc<Services>,
     /// `None` if the node has no eventual board.
@@ -175,20 +175,19 @@ impl View {
         self.here.members.iter().map(|member| (member.node, self.status(member.node)))
     }
 
-    /// The acceptors of single-decree Paxos in the same form: the founders, without the nodes that joined.
+    /// The acceptors of single-decree Paxos in the same form.
     pub(super) fn acceptors(&self) -> impl Iterator<Item = (NodeId, Option<&Status>)> {
-        self.founders().iter().map(|&node| (node, self.status(node)))
+        self.acceptor_ids().iter().map(|&node| (node, self.status(node)))
     }
 
-    /// The members that are not acceptors.
-    pub(super) fn joined(&self) -> impl Iterator<Item = NodeId> {
-        self.here.members.iter().map(|member| member.node).filter(|node| !self.founders().contains(node))
+    /// The new members that are not acceptors yet.
+    pub(super) fn pending_acceptors(&self) -> impl Iterator<Item = NodeId> {
+        self.here.members.iter().map(|member| member.node).filter(|node| !self.acceptor_ids().contains(node))
     }
 
-    /// The founders of the cluster. A node that joined does not know them, and uses the answers of other nodes.
-    pub(super) fn founders(&self) -> &[NodeId] {
-        let all = [&self.here].into_iter().chain(self.others.values().flatten());
-        all.map(|status| &*status.founders).find(|founders| !founders.is_empty()).unwrap_or_default()
+    /// The present acceptors. They follow the members shortly after each change.
+    pub(super) fn acceptor_ids(&self) -> &[NodeId] {
+        acceptors(self.others.values().flatten().chain([&self.here]))
     }
 
     pub(super) fn is_lab(&self) -> bool {

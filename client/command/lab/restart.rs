@@ -54,7 +54,7 @@ fn restart(lab: &mut Lab, &scope: &Scope) -> Ended {
     }
     if let Some((sum, nodes)) = lines?.split_last() {
         nodes.iter().for_each(|line| lab.console.say(line));
-        lab.follow_members();
+        lab.follow_members()?;
         lab.console.say_good(sum);
     }
     Ok(Status::Done)

@@ -27,7 +27,7 @@ decided. A ballot such as 3.8000 is round 3 of the node 8000.
 Watch for: a node may have accepted a value without knowing that it is
 decided, and a node that was down shows nothing until it has learned what it
 missed. A node that is 'closed' is up, but does not serve you: why, and how to
-call it, is said below.
+call it, is said below. For nodes that are no lab, the cluster's ID is shown.
 
 A second table is about the replicated log: whom each node takes for the
 leader and in which epoch, how far the log is committed (chosen, as the node
@@ -68,6 +68,13 @@ fn status(lab: &mut Lab, (): &()) -> Ended {
     lab.console.table(["node", "state", "promised", "accepted", "decided", "generation"], &[2, 5], rows, "");
     show_logs(&mut lab.console, &statuses);
     tell_of_nodes(lab, &statuses);
+    if let Some(id) = lab.cluster.id() {
+        lab.console.put("cluster_id", json!(id));
+        // A lab's output is the same in every run.
+        if statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(|status| status.mode != "lab")) {
+            lab.console.tell(format!("Cluster ID: {id}"));
+        }
+    }
     if more > 1 {
         lab.console.tell(format!("This is the instance 'default', one of {more}."));
     }

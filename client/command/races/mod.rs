@@ -185,7 +185,8 @@ fn say_answers(console: &mut Console, played: &Played) {
 
 /// Reads the decided files of the nodes, if they are in a directory that this shell knows. Returns what was checked.
 fn check_files(lab: &Lab, played: &Played) -> Result<String, Failed> {
-    let up: Vec<Port> = lab.cluster.founders().into_iter().filter(|port| !played.down.contains(&port.node())).collect();
+    let up: Vec<Port> =
+        lab.cluster.acceptors().into_iter().filter(|port| !played.down.contains(&port.node())).collect();
     let which = if played.down.is_empty() { "" } else { " that are up" };
     let checked = format!("Checked: all {} nodes{which} have decided '{}'", up.len(), played.value);
     let Some(data) = lab.cluster.data() else { return Ok(format!("{checked}.")) };

@@ -1,11 +1,18 @@
 //! `members`: who belongs to the cluster; `members add`, `learn`, `promote` and `remove`.
 
+use std::thread;
+use std::time::{Duration, Instant};
+
 use serde::Serialize;
 use serde_json::json;
 use synod::api::{AddOptions, MembersAnswer, Wrote};
-use synod::rpc::client::CallError;
 
 use crate::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and, word_of};
+use crate::connection::is_absent;
+
+/// How long a change waits for the handoff of single values and registers to the new members.
+const HANDOFF_WAIT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(20);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "members [add|learn|remove|... <node>]",
@@ -25,8 +32,9 @@ this machine, and stops it when it is removed. Otherwise it is started first:
       --member 8000=127.0.0.1:8000
 The leader brings it up to date, and only then it counts. Without an address
 127.0.0.1 and the node's id as port are meant. A leader that is removed steps
-down when its removal is committed. Single values ('set') and registers stay
-with the nodes that founded the cluster, which run on if they are removed.
+down when its removal is committed. Single values ('set') and registers follow
+the members; the command waits up to 10 seconds for that handoff. An initial
+member runs on when it is removed, because 'restart --all' brings it back.
 
 A learner gets the log and answers reads like a member, but has no vote: no
 write waits for it, and the cluster can lose it without harm.
@@ -115,8 +123,8 @@ fn remove(lab: &mut Lab, node: &Port) -> Ended {
         lab.cluster.dismiss(*node);
         lab.console.say(format!("Node {node} is stopped. What it had is on its disk."));
     }
-    if status == Status::Done && lab.cluster.is_own() && lab.cluster.founders().contains(node) {
-        lab.console.tell("It runs on, if it is up: it founded the cluster, and decides single values.");
+    if status == Status::Done && lab.cluster.is_own() && lab.cluster.initial_members().contains(node) {
+        lab.console.tell("It runs on, if it is up: it is an initial member, and 'restart --all' brings it back.");
     }
     Ok(status)
 }
@@ -129,15 +137,35 @@ fn change(lab: &mut Lab, method: &str, params: &impl Serialize) -> Ended {
         match lab.wait().call::<_, Wrote>((port, &member.client), method, params) {
             Ok(wrote) => {
                 lab.console.put_all(json!({ "epoch": wrote.epoch, "counter": wrote.counter }));
+                if let Some(warning) = &wrote.warning {
+                    lab.console.put("warning", json!(warning));
+                }
+                // The message ends with the warning.
                 lab.console.say_good(wrote.message.unwrap_or_default());
                 lab.cluster.expect(wrote.counter);
-                lab.follow_members();
+                wait_for_handoff(lab)?;
                 return Ok(Status::Done);
             }
-            Err(error @ CallError::Unreachable(_)) => _ = unreachable.get_or_insert((port, error)),
+            Err(error) if is_absent(&error) => _ = unreachable.get_or_insert((port, error)),
             Err(error) => return Err(Failed::of(port, &error)),
         }
     }
     // If all stand still, there is no node to name.
     unreachable.map_or(Ok(Status::Unavailable), |(port, error)| Err(Failed::of(port, &error)))
+}
+
+/// Follows the members until the acceptors have caught up with them: only then may a removed node be stopped.
+fn wait_for_handoff(lab: &mut Lab) -> Result<(), Failed> {
+    let deadline = Instant::now() + HANDOFF_WAIT;
+    lab.follow_members()?;
+    while lab.cluster.is_in_handoff() {
+        if Instant::now() >= deadline || lab.is_interrupted() {
+            lab.console
+                .say_bad("The handoff of single values and registers has not ended; keep removed nodes running.");
+            break;
+        }
+        thread::sleep(POLL);
+        lab.follow_members()?;
+    }
+    Ok(())
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde_json::json;
 use synod::api::{Consistency, EventRow, Listed, ReadOptions, Watched};
-use synod::protocol::faults::{FORGOTTEN, OTHER_HISTORY};
+use synod::protocol::faults::{FORGOTTEN, OTHER_CLUSTER, OTHER_HISTORY};
 use synod::protocol::values::shown;
 
 use super::value_line;
@@ -83,13 +83,16 @@ impl Watches {
     }
 
     /// Ends the watch of this prefix, or all; the prefixes of those that there were.
-    pub(super) fn stop(&mut self, prefix: Option<&str>) -> Vec<String> {
+    pub(crate) fn stop(&mut self, prefix: Option<&str>) -> Vec<String> {
         let stopped: Vec<_> = match prefix {
             None => std::mem::take(&mut self.running).into_iter().collect(),
             Some(prefix) => self.running.remove_entry(prefix).into_iter().collect(),
         };
-        stopped.iter().for_each(|(_, running)| running.over.store(true, Ordering::Relaxed));
-        stopped.into_iter().map(|(prefix, _)| prefix).collect()
+        let end = |(prefix, running): (String, Arc<Running>)| {
+            let had_ended = running.over.swap(true, Ordering::Relaxed);
+            (!had_ended).then_some(prefix)
+        };
+        stopped.into_iter().filter_map(end).collect()
     }
 }
 
@@ -234,7 +237,8 @@ impl Lab {
     }
 }
 
-/// Prints changes until the user ends the watch. Nodes that are down are waited for: changes are not lost by that.
+/// Prints changes until the user ends the watch, or only another cluster answers. Nodes that are down are waited for:
+/// changes are not lost by that.
 fn print_above(mut follow: Follow, deadline: Option<Instant>, running: &Running, printer: &Mutex<Printer>, json: bool) {
     let mut troubled = false;
     loop {
@@ -259,6 +263,10 @@ fn print_above(mut follow: Follow, deadline: Option<Instant>, running: &Running,
             }
             Ok(Seen::Gap) => (printer.lock())(&follow.gap()),
             Ok(Seen::Anew) => (printer.lock())(&follow.anew()),
+            Err(failed) if failed.is(OTHER_CLUSTER) => {
+                running.over.store(true, Ordering::Relaxed);
+                (printer.lock())(&format!("watch '{}' has ended: {}", one_line(&follow.prefix), failed.text));
+            }
             Err(failed) => {
                 if !std::mem::replace(&mut troubled, true) {
                     (printer.lock())(&format!("watch '{}': {}; still trying", one_line(&follow.prefix), failed.text));

@@ -28,6 +28,7 @@ use crate::lab::names::Names;
 use crate::lab::trace::Trace;
 use crate::protocol::types::{Instance, NodeId, Value};
 use crate::protocol::values::shown;
+use crate::rpc::xray;
 pub use order::trace_in;
 use schedule::Schedule;
 
@@ -211,7 +212,7 @@ impl Race {
             return Err(Error::Usage(format!("the number of rounds must be from 1 to {MAX_ROUNDS}")));
         }
         let statuses = statuses(nodes)?;
-        let mut founders = Vec::new();
+        let all = xray::acceptors(statuses.values()).to_vec();
         for node in self.running() {
             if !nodes.all().contains(node) {
                 return Err(Error::Usage(format!("there is no node {node}; the nodes are {}", list(&nodes.all()))));
@@ -224,14 +225,12 @@ impl Race {
                     "node {node} was started for service, and races are for lab nodes"
                 )));
             }
-            if !status.founders.contains(node) {
-                let text = "joined later, and is no acceptor: a race takes nodes that founded the cluster";
-                return Err(Error::Refused(format!("{node} {text}")));
+            if !all.contains(node) {
+                return Err(Error::Refused(format!("{node} is not an acceptor; the acceptors are {}", list(&all))));
             }
-            founders.clone_from(&status.founders);
         }
-        let (up, down) = founders.iter().partition(|node| statuses.contains_key(node));
-        let acceptors = Acceptors { all: founders, up, down };
+        let (up, down) = all.iter().partition(|node| statuses.contains_key(node));
+        let acceptors = Acceptors { all, up, down };
         let (all, majority) = (acceptors.all.len(), acceptors.majority());
         if all < 3 && self.case != Case::Single {
             return Err(Error::Refused(format!("a race takes at least 3 nodes, and there are {all}")));

@@ -24,11 +24,11 @@ use super::explain::list;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
-    /// Single-decree Paxos: a majority of the founders.
+    /// Single-decree Paxos: a majority of the acceptors.
     Paxos,
     /// The replicated log: a majority of the members. The nodes that can decide are those that can lead.
     Log,
-    /// The registers: a read quorum and a write quorum of the founders.
+    /// The registers: a read quorum and a write quorum of the acceptors.
     Registers,
 }
 
@@ -50,7 +50,7 @@ impl Protocol {
 /// What an observer sees of a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Cluster {
-    /// The voters of Paxos and of the registers.
+    /// The present acceptors: the voters of Paxos and of the registers.
     pub founders: BTreeSet<u32>,
     /// The voters of the log.
     pub members: BTreeSet<u32>,
@@ -117,7 +117,7 @@ impl Cluster {
         }
     }
 
-    /// The founders and the members, ascending.
+    /// The acceptors and the members, ascending.
     pub fn nodes(&self) -> impl Iterator<Item = u32> {
         self.founders.union(&self.members).copied()
     }

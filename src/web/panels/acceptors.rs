@@ -39,12 +39,12 @@ pub(super) fn draw(view: &View, token: &str) -> Html {
         };
         html.raw("</tr>");
     }
-    for node in view.joined() {
+    for node in view.pending_acceptors() {
         html.fill("<tr data-key=\"{}\"><th scope=\"row\">{}</th>", &[&node, &node]);
-        html.raw("<td colspan=\"4\" class=\"empty\">no acceptor: it joined later</td></tr>");
+        html.raw("<td colspan=\"4\" class=\"empty\">not an acceptor yet</td></tr>");
     }
     html.raw("</tbody></table></div>");
-    if view.founders().contains(&view.here.node) {
+    if view.acceptor_ids().contains(&view.here.node) {
         propose(&mut html, view, token);
     }
     html
@@ -70,7 +70,7 @@ fn cells<'a>(html: &'a mut Html, row: &InstanceRow, chosen: Option<&str>) -> &'a
 /// The ballot and the value that a majority of the acceptors has accepted, according to their answers.
 fn chosen(view: &View) -> Option<(String, String)> {
     let mut counts: BTreeMap<String, (usize, String)> = BTreeMap::new();
-    let majority = view.founders().len() / 2 + 1;
+    let majority = view.acceptor_ids().len() / 2 + 1;
     let rows = view.acceptors().filter_map(|(_, status)| view.row(status?));
     for (ballot, value) in rows.filter_map(|row| row.accepted_ballot.zip(row.accepted_value.as_ref())) {
         counts.entry(ballot.to_string()).or_insert_with(|| (0, shown(value))).0 += 1;

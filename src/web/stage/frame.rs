@@ -57,7 +57,7 @@ pub(in crate::web) fn now(view: &View) -> Html {
             Some(size) if size < view.majority() => "minority",
             _ => "",
         };
-        let (cells, is_acceptor) = (cells_now(view, node), view.founders().contains(&node));
+        let (cells, is_acceptor) = (cells_now(view, node), view.acceptor_ids().contains(&node));
         Card { cells: &cells, before: &cells, class, note, wants: None, is_acceptor }.draw(&mut html);
     }
     html.raw("</ol></div>");

@@ -64,7 +64,7 @@ fn races(html: &mut Html, view: &View, token: &str) {
             "<span class=\"proposer\"><b>{}</b><select name=\"p{}\" aria-label=\"Proposer {}\">",
             &[&name, &(at + 1), &name],
         );
-        for (place, node) in view.founders().iter().enumerate() {
+        for (place, node) in view.acceptor_ids().iter().enumerate() {
             html.raw(if place == at { "<option selected>" } else { "<option>" }).fill("{}</option>", &[node]);
         }
         html.fill(

@@ -25,6 +25,8 @@ const SILENCE_US: u64 = 1_500_000;
 /// The nodes' events, and the run that was last drawn of each topic.
 pub(in crate::web) struct Runs {
     tracer: Tracer,
+    /// The acceptors at the last renewal.
+    acceptors: Vec<u32>,
     renewed: Option<Instant>,
     drawn: BTreeMap<Topic, Arc<Run>>,
 }
@@ -45,7 +47,7 @@ pub(in crate::web) struct Run {
 
 impl Runs {
     pub(in crate::web) fn new() -> Self {
-        Self { tracer: Tracer::new(), renewed: None, drawn: BTreeMap::new() }
+        Self { tracer: Tracer::new(), acceptors: Vec::new(), renewed: None, drawn: BTreeMap::new() }
     }
 
     /// Makes the next request ask the nodes, so that it sees what a form has just done.
@@ -63,13 +65,14 @@ impl Runs {
     ) -> Arc<Run> {
         if self.renewed.is_none_or(|at| at.elapsed() >= AGE) {
             self.tracer.renew(nodes, caller);
+            self.acceptors = nodes.acceptors(caller);
             self.renewed = Some(Instant::now());
         }
         let mut trace = self.tracer.trace(topic);
         let start = match topic {
             Topic::Paxos => {
                 keep_instance(&mut trace.events, instance);
-                keep_acceptors(&mut trace, nodes.founders(caller));
+                keep_acceptors(&mut trace, &self.acceptors);
                 trace.events.iter().position(|event| is_proposal(event) || is_race_mark(event))
             }
             Topic::Replication => last_burst(&trace.events),
@@ -205,11 +208,11 @@ fn end_before_faults(events: &mut Vec<Event>) {
     events.truncate(end.unwrap_or(events.len()));
 }
 
-/// Removes the nodes that joined later. They are no acceptors, and must not count for the size of a majority.
-fn keep_acceptors(trace: &mut Trace, founders: &[u32]) {
-    let is_kept: Vec<bool> = trace.header.nodes.iter().map(|node| founders.contains(node)).collect();
-    trace.header.nodes.retain(|node| founders.contains(node));
-    trace.events.retain(|event| event.node.is_some_and(|node| founders.contains(&node)));
+/// Removes the nodes that are not acceptors, such as learners. They must not count for the size of a majority.
+fn keep_acceptors(trace: &mut Trace, acceptors: &[u32]) {
+    let is_kept: Vec<bool> = trace.header.nodes.iter().map(|node| acceptors.contains(node)).collect();
+    trace.header.nodes.retain(|node| acceptors.contains(node));
+    trace.events.retain(|event| event.node.is_some_and(|node| acceptors.contains(&node)));
     for event in &mut trace.events {
         event.clock =
             event.clock.iter().zip(&is_kept).filter_map(|(count, is_kept)| is_kept.then_some(*count)).collect();

@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use rustix::process::Signal;
 use serde_json::json;
 use synod::api::{LockAnswer, Wrote};
-use synod::protocol::faults::NOT_HOLDER;
+use synod::protocol::faults::{NOT_HOLDER, OTHER_CLUSTER};
 
 use super::family::{Family, Guard, others};
 use super::manner::{Manner, name_of};
@@ -322,7 +322,7 @@ impl Lab {
         let params = |options| (held.name, held.owner, held.token, options);
         let Err(failed) = caller.write::<_, Wrote>("lock.release", params) else { return true };
         let name = one_line(held.name);
-        if failed.is(NOT_HOLDER) {
+        if failed.is(NOT_HOLDER) || failed.is(OTHER_CLUSTER) {
             self.console.error(&format!("lock '{name}' was lost before the program ended: {}", failed.text));
             return false;
         }

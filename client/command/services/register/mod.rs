@@ -85,7 +85,7 @@ fn read(lab: &mut Lab, (name, on): &(String, Option<Port>)) -> Ended {
 
 /// Shows the sizes of the quorums, of a read and of a write, or sets them first.
 fn quorums(lab: &mut Lab, sizes: &Option<(u64, u64)>) -> Ended {
-    let answers = lab.ask_each(&lab.cluster.founders(), |member| match sizes {
+    let answers = lab.ask_each(&lab.cluster.acceptors(), |member| match sizes {
         Some(sizes) => member.quick.call::<_, Quorum>("register.quorum", sizes),
         None => member.quick.call::<_, Quorum>("register.quorum", &()),
     });

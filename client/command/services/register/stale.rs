@@ -23,11 +23,11 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(5);
 
 pub(super) fn stale(lab: &mut Lab, (): &()) -> Ended {
-    let ports = lab.cluster.founders();
+    let ports = lab.cluster.acceptors();
     let [writer, reader, ..] = ports[..] else {
         return Err(Failed::refused("a stale read takes at least two nodes".to_owned()));
     };
-    for (port, status) in lab.statuses_of_founders() {
+    for (port, status) in lab.statuses_of_acceptors() {
         match status {
             Ok(status) if status.mode == "lab" => {}
             Ok(_) => {
