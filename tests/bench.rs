@@ -167,6 +167,20 @@ fn no_write_is_lost_or_doubled_with_the_leader() {
 }
 
 #[test]
+fn failover_reports_the_gap_at_each_round_trip() {
+    let ports = Ports::take(3);
+    let port = ports.first().to_string();
+    let words =
+        ["failover", "--rounds", "1", "--clients", "2", "--round-trips", "0,100", "--base-port", &port, "--json"];
+    let printed: Json = serde_json::from_str(Ran::of(&mut synod(&words), "").ended_with(0)[0]).unwrap();
+    let [direct, delayed] = &printed["round_trips"].as_array().unwrap()[..] else { panic!("{printed}") };
+    assert_eq!((&direct["round_trip_ms"], &delayed["round_trip_ms"]), (&0.into(), &100.into()), "{printed}");
+    assert_eq!(printed["gaps_ms"], serde_json::json!([direct["gaps_ms"][0], delayed["gaps_ms"][0]]), "{printed}");
+    // An election and a commit take a round trip each, however fast the machine is.
+    assert!(delayed["median_gap_ms"].as_f64().unwrap() >= 100.0, "{printed}");
+}
+
+#[test]
 fn what_traces_cost_is_measured_in_turns() {
     let nodes = Nodes::service(3);
     let address = format!("127.0.0.1:{}", nodes.ports.first());

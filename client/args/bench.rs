@@ -125,6 +125,19 @@ pub(crate) struct FailoverArgs {
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) rounds: u32,
 
+    /// Round trips between the nodes, comma-separated; each gets a new cluster and all rounds. Without a value:
+    /// 0,20,100,300.
+    #[arg(
+        long,
+        value_name = "MS",
+        num_args = 0..=1,
+        value_delimiter = ',',
+        default_value = "0",
+        default_missing_value = "0,20,100,300",
+        value_parser = clap::value_parser!(u32).range(0..=1000)
+    )]
+    pub(crate) round_trips: Vec<u32>,
+
     /// How the leader is taken away.
     #[arg(long, value_enum, default_value_t = How::Kill)]
     pub(crate) how: How,
@@ -141,7 +154,7 @@ pub(crate) struct FailoverArgs {
     #[arg(long, value_enum, default_value_t = At::Any)]
     pub(crate) at: At,
 
-    /// How long a client waits for an answer before it calls the next node.
+    /// How long a client waits for an answer before it calls the next node; three round trips are added.
     #[arg(long, value_name = "MS", default_value_t = 400, value_parser = clap::value_parser!(u32).range(10..=60_000))]
     pub(crate) timeout_ms: u32,
 
@@ -253,6 +266,7 @@ Examples:
   synod bench --connect 127.0.0.1:8000 --at any      load on a cluster that runs; what it writes stays there
   synod bench --clients 64 --trace-cost              the same load with and without the nodes' traces, and the ratio
   synod bench failover --rounds 5 --how stop         stop the leader five times
+  synod bench failover --rounds 5 --round-trips      the gap at round trips of 0, 20, 100 and 300 ms
   synod bench flood --polling 0 --json               idle, slow and guessing strangers at the leader
 
 Own nodes are processes of this program, in service mode, each syncing to disk; they are gone at the end. Results go to

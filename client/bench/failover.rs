@@ -3,6 +3,8 @@
 //! Every client writes to a key of its own, numbers its writes, and repeats a write under the same request id until it is
 //! acknowledged, at one node after the other. So, once a client has had its n-th acknowledgement, its key must have
 //! version n: a lower one is a lost write, a higher one a doubled one. And its value must be that of the n-th write.
+//!
+//! Each round trip of `--round-trips` is measured on a new cluster. The delay applies between the nodes, not to the clients.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,7 +23,7 @@ use super::site::{Caller, Nodes, Site};
 use super::template::{BLANK, Template};
 use super::workload::letters;
 use super::{Failure, Interrupted, POLL, report};
-use crate::args::{FailoverArgs, How};
+use crate::args::{At, FailoverArgs, How};
 use crate::command::Port;
 use crate::shell::Status;
 
@@ -31,6 +33,8 @@ const SETTLED: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Before a client that got no answer calls the next node.
 const PAUSE: Duration = Duration::from_millis(5);
+/// The most round trips that a write takes: forwarding, waiting for the previous batch, and replication.
+const WRITE_ROUND_TRIPS: u32 = 3;
 
 /// What one loss of the leader led to.
 #[derive(Debug)]
@@ -45,9 +49,10 @@ pub(super) struct Round {
     pub(super) back_gap_ms: f64,
 }
 
-/// What all rounds led to.
+/// What all rounds at one round trip led to.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
+    pub(super) round_trip_ms: u32,
     pub(super) rounds: Vec<Round>,
     pub(super) acknowledged: u64,
     pub(super) lost: u64,
@@ -63,6 +68,10 @@ impl Outcome {
     const fn has_kept_writes(&self) -> bool {
         self.lost == 0 && self.doubled == 0 && self.wrong == 0
     }
+
+    const fn is_correct(&self) -> bool {
+        self.has_kept_writes() && self.states_equal
+    }
 }
 
 /// Loses the leader as often as it was asked to.
@@ -70,12 +79,27 @@ pub(super) fn run(args: &FailoverArgs, interrupted: &AtomicBool) -> Result<Statu
     if args.own.nodes < 3 {
         return Err(Failure::Usage("with less than 3 nodes, none may fail; choose --nodes 3 or more".to_owned()));
     }
-    let mut site = Site::start(&args.own)?;
+    let mut outcomes = Vec::new();
+    for &round_trip_ms in &args.round_trips {
+        report::round_trip(args, round_trip_ms);
+        outcomes.push(measure(args, round_trip_ms, interrupted)?);
+        if !outcomes.iter().all(Outcome::is_correct) {
+            break;
+        }
+    }
+    report::failover(args, &outcomes);
+    Ok(if outcomes.iter().all(Outcome::is_correct) { Status::Done } else { Status::Refused })
+}
+
+/// Runs all rounds on a new cluster with this round trip.
+fn measure(args: &FailoverArgs, round_trip_ms: u32, interrupted: &AtomicBool) -> Result<Outcome, Failure> {
+    let mut site = Site::with_round_trip(&args.own, Duration::from_millis(round_trip_ms.into()))?;
     site.nodes.wait_for_leader(None, None, interrupted)?;
     let mut writers: Vec<Writer> =
         (0..args.clients).map(|client| Writer::new(args, client)).collect::<Result<_, _>>()?;
-    let mut outcome = Outcome::default();
+    let mut outcome = Outcome { round_trip_ms, ..Outcome::default() };
     for number in 1..=args.rounds {
+        (0..site.nodes.count()).try_for_each(|node| site.delay_links(node))?;
         let round = one_round(args, &mut site, &mut writers, interrupted)?;
         report::round(args, number as usize, &round);
         outcome.rounds.push(round);
@@ -86,8 +110,7 @@ pub(super) fn run(args: &FailoverArgs, interrupted: &AtomicBool) -> Result<Statu
         }
     }
     outcome.states_equal = states_become_equal(&site.nodes, interrupted)?;
-    report::failover(args, &outcome);
-    Ok(if outcome.has_kept_writes() && outcome.states_equal { Status::Done } else { Status::Refused })
+    Ok(outcome)
 }
 
 /// Loses the leader once, under load, and has it come back, still under load.
@@ -100,11 +123,12 @@ fn one_round(
     let (meter, over) = (Meter::new(), AtomicBool::new(false));
     // The clients look at addresses only; what kills and starts nodes is the main thread's.
     let nodes = Arc::clone(&site.nodes);
+    let timeout = Duration::from_millis(args.timeout_ms.into()) + WRITE_ROUND_TRIPS * site.round_trip;
     thread::scope(|scope| {
         let mut threads = Vec::new();
         for writer in writers {
             let (nodes, meter, over) = (&*nodes, &meter, &over);
-            threads.push(scope.spawn(move || writer.write(nodes, args, meter, over)));
+            threads.push(scope.spawn(move || writer.write(nodes, args.at, timeout, meter, over)));
         }
         let ended = lose_leader(args, site, &meter, interrupted);
         over.store(true, Ordering::Relaxed);
@@ -123,7 +147,7 @@ fn lose_leader(
     meter: &Meter,
     interrupted: &AtomicBool,
 ) -> Result<Round, Failure> {
-    meter.run_for(SETTLED, interrupted)?;
+    meter.run_for(SETTLED + WRITE_ROUND_TRIPS * site.round_trip, interrupted)?;
     let leader = site.nodes.wait_for_leader(None, None, interrupted)?;
     let epoch = site.nodes.epoch();
     meter.restart();
@@ -179,7 +203,7 @@ fn gap_after_loss(
     interrupted: &AtomicBool,
 ) -> Result<(usize, Duration), Failure> {
     let successor = site.nodes.wait_for_leader(epoch, Some(lost), interrupted)?;
-    meter.run_for(SETTLED, interrupted)?;
+    meter.run_for(SETTLED + WRITE_ROUND_TRIPS * site.round_trip, interrupted)?;
     Ok((successor, meter.longest()))
 }
 
@@ -229,7 +253,7 @@ fn read_key(nodes: &Nodes, first: usize, key: &str, interrupted: &AtomicBool) ->
     let deadline = Instant::now() + PATIENCE;
     let mut turn = first;
     loop {
-        match nodes.client(turn % nodes.count()).call("kv.get", &(key,)) {
+        match nodes.patient_client(turn % nodes.count()).call("kv.get", &(key,)) {
             Ok(got) => return Ok(got),
             Err(error) if Instant::now() > deadline => {
                 return Err(Failure::Unavailable(format!("reading '{key}': {error}")));
@@ -285,9 +309,15 @@ impl Writer {
     }
 
     /// Writes until it is over; the last write, too, is repeated until it is acknowledged.
-    fn write(&mut self, nodes: &Nodes, args: &FailoverArgs, meter: &Meter, over: &AtomicBool) -> Result<(), Failure> {
-        let timeout = Duration::from_millis(args.timeout_ms.into());
-        let mut caller = Caller::new(nodes, args.at, self.client, timeout);
+    fn write(
+        &mut self,
+        nodes: &Nodes,
+        at: At,
+        timeout: Duration,
+        meter: &Meter,
+        over: &AtomicBool,
+    ) -> Result<(), Failure> {
+        let mut caller = Caller::new(nodes, at, self.client, timeout);
         while !over.load(Ordering::Relaxed) {
             let number = self.acknowledged + 1;
             let begun = Instant::now();

@@ -117,6 +117,13 @@ fn spread_out(ratio: f64, [low, high]: [f64; 2]) -> String {
     format!("{ratio:.3} (half of them {low:.3} to {high:.3})")
 }
 
+/// The heading of the rounds at one round trip.
+pub(super) fn round_trip(args: &FailoverArgs, round_trip_ms: u32) {
+    if !args.json && has_delays(args) {
+        line(format_args!("round trip of {round_trip_ms} ms:"));
+    }
+}
+
 /// How a round of losing the leader went.
 pub(super) fn round(args: &FailoverArgs, number: usize, round: &Round) {
     if args.json {
@@ -141,24 +148,40 @@ pub(super) fn round(args: &FailoverArgs, number: usize, round: &Round) {
 }
 
 /// How all rounds went.
-pub(super) fn failover(args: &FailoverArgs, outcome: &Outcome) {
-    let gaps: Vec<f64> = outcome.rounds.iter().map(|round| round.gap_ms).collect();
-    let (median, worst) = (median(&gaps), gaps.iter().copied().fold(0.0, f64::max));
+pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
+    let rounds = || outcomes.iter().flat_map(|outcome| &outcome.rounds);
+    let total = |count: fn(&Outcome) -> u64| outcomes.iter().map(count).sum::<u64>();
+    let acknowledged = total(|outcome| outcome.acknowledged);
+    let lost = total(|outcome| outcome.lost);
+    let doubled = total(|outcome| outcome.doubled);
+    let wrong = total(|outcome| outcome.wrong);
+    let states_equal = outcomes.iter().all(|outcome| outcome.states_equal);
     if args.json {
-        let of = |part: fn(&Round) -> f64| outcome.rounds.iter().map(part).collect::<Vec<_>>();
+        let of = |part: fn(&Round) -> f64| rounds().map(part).collect::<Vec<_>>();
+        let row = |outcome: &Outcome| {
+            let Gaps { all, median, worst } = Gaps::of(&outcome.rounds);
+            json!({
+                "round_trip_ms": outcome.round_trip_ms,
+                "median_gap_ms": median,
+                "worst_gap_ms": worst,
+                "gaps_ms": all,
+            })
+        };
+        let Gaps { all, median, worst } = Gaps::of(rounds());
         return line(json!({
             "median_gap_ms": median,
             "worst_gap_ms": worst,
-            "gaps_ms": gaps,
+            "gaps_ms": all,
+            "round_trips": outcomes.iter().map(row).collect::<Vec<_>>(),
             "back_ms": of(|round| round.back_ms),
             "back_gaps_ms": of(|round| round.back_gap_ms),
-            "acknowledged": outcome.acknowledged,
-            "lost": outcome.lost,
-            "doubled": outcome.doubled,
-            "wrong": outcome.wrong,
-            "states_equal": outcome.states_equal,
-            "errors": outcome.errors,
-            "rounds": outcome.rounds.len(),
+            "acknowledged": acknowledged,
+            "lost": lost,
+            "doubled": doubled,
+            "wrong": wrong,
+            "states_equal": states_equal,
+            "errors": total(|outcome| outcome.errors),
+            "rounds": all.len(),
             "how": name_of(args.how),
             "clients": args.clients,
             "nodes": args.own.nodes,
@@ -166,18 +189,38 @@ pub(super) fn failover(args: &FailoverArgs, outcome: &Outcome) {
             "at": name_of(args.at),
         }));
     }
+    for outcome in outcomes {
+        let Gaps { all, median, worst } = Gaps::of(&outcome.rounds);
+        let at =
+            if has_delays(args) { format!(" at a round trip of {} ms", outcome.round_trip_ms) } else { String::new() };
+        line(format_args!(
+            "longest gap without an acknowledged write{at}: median {median:.0} ms, worst {worst:.0} ms, {} rounds",
+            all.len()
+        ));
+    }
     line(format_args!(
-        "longest gap without an acknowledged write: median {median:.0} ms, worst {worst:.0} ms, {} rounds",
-        gaps.len()
+        "{acknowledged} writes acknowledged: {lost} lost, {doubled} doubled, {wrong} with a wrong value; the nodes' states \
+         are {}",
+        if states_equal { "equal" } else { "NOT EQUAL" }
     ));
-    line(format_args!(
-        "{} writes acknowledged: {} lost, {} doubled, {} with a wrong value; the nodes' states are {}",
-        outcome.acknowledged,
-        outcome.lost,
-        outcome.doubled,
-        outcome.wrong,
-        if outcome.states_equal { "equal" } else { "NOT EQUAL" }
-    ));
+}
+
+fn has_delays(args: &FailoverArgs) -> bool {
+    args.round_trips != [0]
+}
+
+/// The gaps of some rounds, in milliseconds.
+struct Gaps {
+    all: Vec<f64>,
+    median: f64,
+    worst: f64,
+}
+
+impl Gaps {
+    fn of<'a>(rounds: impl IntoIterator<Item = &'a Round>) -> Self {
+        let all: Vec<f64> = rounds.into_iter().map(|round| round.gap_ms).collect();
+        Self { median: median(&all), worst: all.iter().copied().fold(0.0, f64::max), all }
+    }
 }
 
 /// Between which two of them the middle half is; 0 if there are none.

@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 use log::debug;
 use parking_lot::Mutex;
 use rustix::process::Signal;
+use serde::de::IgnoredAny;
 use synod::api::{KvLimits, StrongStatus};
+use synod::node::driver::TICK;
 use synod::protocol::types::Ballot;
 use synod::rpc::client::{Calling, Client, UNIX};
 use tempfile::TempDir;
@@ -25,6 +27,8 @@ use crate::command::Port;
 
 /// How long a node may take to say who leads; one that hangs must not hold up the others' word for long.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
+/// The timeout of calls that may take several round trips between the nodes.
+const PATIENT_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long the cluster may take to have a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 const NOBODY: usize = usize::MAX;
@@ -32,6 +36,8 @@ const NOBODY: usize = usize::MAX;
 /// The cluster, and what is to be removed after it.
 pub(super) struct Site {
     pub(super) nodes: Arc<Nodes>,
+    /// The simulated round trip between any two nodes.
+    pub(super) round_trip: Duration,
     // Before the directory, so that the nodes have stopped when that is removed.
     cluster: Cluster,
     _data: Option<TempDir>,
@@ -52,6 +58,7 @@ struct Node {
     port: Port,
     address: SocketAddr,
     client: Client,
+    patient_client: Client,
 }
 
 /// Makes a directory for nodes.
@@ -68,6 +75,12 @@ impl Site {
         Self::start_in(directory(own)?, own, Mode::Service, None)
     }
 
+    /// Starts a cluster for this round trip, which [`Self::delay_links`] applies. Only lab nodes can delay messages.
+    pub(super) fn with_round_trip(own: &OwnArgs, round_trip: Duration) -> Result<Self, Failure> {
+        let mode = if round_trip.is_zero() { Mode::Service } else { Mode::Lab };
+        Ok(Self { round_trip, ..Self::start_in(directory(own)?, own, mode, None)? })
+    }
+
     /// Starts a cluster that serves only those who are known by the files in this directory, as [`Mode::Guarded`] says.
     /// The directory will be removed.
     pub(super) fn guarded(own: &OwnArgs, data: TempDir, authorization: String) -> Result<Self, Failure> {
@@ -78,7 +91,7 @@ impl Site {
         let ports: Vec<Port> = (own.base_port..own.base_port + own.nodes).filter_map(Port::new).collect();
         let cluster = Cluster::start(&ports, data.path(), mode, authorization.clone())?;
         let nodes = Arc::new(Nodes::of(&cluster, &Calling { authorization, ..Calling::plain(STATUS_TIMEOUT) })?);
-        Ok(Self { nodes, cluster, _data: Some(data) })
+        Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: Some(data) })
     }
 
     /// Finds the nodes of a cluster that runs already.
@@ -91,7 +104,22 @@ impl Site {
         let calling = Calling { timeout: STATUS_TIMEOUT, ..calling.clone() };
         let cluster = Cluster::connect(addresses, &calling)?;
         let nodes = Arc::new(Nodes::of(&cluster, &calling)?);
-        Ok(Self { nodes, cluster, _data: None })
+        Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: None })
+    }
+
+    /// Delays the messages from a node to its peers by half the round trip, until it restarts or five minutes have passed.
+    pub(super) fn delay_links(&self, node: usize) -> Result<(), Failure> {
+        if self.round_trip.is_zero() {
+            return Ok(());
+        }
+        // A node releases delayed messages at its next tick, which adds half a tick on average.
+        let delay_ms = u32::try_from(self.round_trip.saturating_sub(TICK).as_millis() / 2).unwrap_or(u32::MAX);
+        let (client, port) = (self.nodes.patient_client(node), self.nodes.port(node));
+        for peer in (0..self.nodes.count()).filter(|&peer| peer != node) {
+            let delayed = client.call::<_, IgnoredAny>("lab.link.delay", &(self.nodes.port(peer).number(), delay_ms));
+            delayed.map_err(|error| Failure::Unavailable(format!("delaying the links of node {port}: {error}")))?;
+        }
+        Ok(())
     }
 
     /// SIGKILL.
@@ -101,7 +129,8 @@ impl Site {
 
     /// Starts a node that was killed.
     pub(super) fn start_again(&mut self, node: usize) -> Result<(), Failure> {
-        Ok(self.cluster.start_again(self.nodes.port(node))?)
+        self.cluster.start_again(self.nodes.port(node))?;
+        self.delay_links(node)
     }
 
     /// SIGSTOP or SIGCONT.
@@ -116,7 +145,9 @@ impl Nodes {
             let mut found = member.address.to_socket_addrs().map_err(|error| (member.address.clone(), error))?;
             let none = || (member.address.clone(), io::Error::other("it has no address"));
             let called = cluster.socket().unwrap_or(&member.address);
-            Ok(Node { port, address: found.next().ok_or_else(none)?, client: Client::calling(called, calling) })
+            let client = Client::calling(called, calling);
+            let patient_client = Client::calling(called, &Calling { timeout: PATIENT_TIMEOUT, ..calling.clone() });
+            Ok(Node { port, address: found.next().ok_or_else(none)?, client, patient_client })
         };
         let count = if cluster.socket().is_some() { 1 } else { usize::MAX };
         let nodes: Result<_, (String, io::Error)> = cluster.members().take(count).map(node).collect();
@@ -151,6 +182,11 @@ impl Nodes {
     /// A client of a node for questions outside the measurement.
     pub(super) fn client(&self, node: usize) -> &Client {
         &self.nodes[node].client
+    }
+
+    /// A client for calls that may take several round trips between the nodes.
+    pub(super) fn patient_client(&self, node: usize) -> &Client {
+        &self.nodes[node].patient_client
     }
 
     /// How a node sees election and log, if it answers.
