@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::Value as Json;
-use synod::api::{Got, Wrote};
+use synod::api::{Got, Status, WriteOptions, Wrote};
+use synod::protocol::faults::UNAVAILABLE;
+use synod::protocol::values::shown;
 use tempfile::TempDir;
 
-use crate::support::nodes::{Nodes, SYNOD, address_of};
+use crate::support::nodes::{Nodes, SYNOD, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran, Running};
 use crate::support::shell::Shell;
-use crate::support::until_so;
+use crate::support::{until, until_so};
 
 /// The program in this directory, of a user whose home is this one.
 fn synod(dir: &Path, home: &Path) -> Command {
@@ -55,7 +57,7 @@ fn the_state_is_in_the_home_of_its_user_who_alone_can_read_it() {
     let script = format!("set value 5 on {first}\nput k v\ncreate notes\n");
     Ran::of(shell.args(["--nodes", "3", "--base-port", &first]), &script).good();
     let found = below(&home.path().join(".local"));
-    for name in ["node.db", "seal", "reserve", "lock", "node.log", "default.txt"] {
+    for name in ["node.db", "seal", "reserve", "lock", "cluster", "node.log", "default.txt"] {
         assert!(found.iter().any(|(path, _)| path.ends_with(name)), "no {name} in {found:?}");
     }
     for (path, mode) in &found {
@@ -203,20 +205,23 @@ fn who_cannot_keep_state_learns_which_option_helps() {
     }
 }
 
-/// A node that is started with fewer members than the cluster has could lead alone.
+/// The directory holds the membership, so a node whose options name only itself cannot lead alone.
 #[test]
-fn a_node_keeps_to_the_founders_of_its_cluster() {
+fn the_directory_and_not_the_options_determines_the_members() {
     let mut nodes = Nodes::service(3);
     until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("color", "blue")).is_ok());
-    nodes.kill(0);
+    nodes.kill_all();
     let (port, dir) = (nodes.ports.at(0), nodes.data_of(0));
     let (id, address) = (port.to_string(), address_of(port));
     let mut alone = Command::new(SYNOD);
     alone.args(["serve", "--until-stdin-closes", "--id", &id, "--listen", &address]);
     alone.args(["--member", &format!("{id}={address}"), "--data"]).arg(dir).env_remove("RUST_LOG");
-    let refused = alone.output().unwrap();
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(refused.status.code() == Some(2) && said.contains("was founded by the nodes"), "{refused:?}");
-    nodes.start(0);
-    until_so("the cluster's key", || nodes.client(0).call::<_, Got>("kv.get", &("color",)).is_ok_and(|got| got.found));
+    let _alone = Process(alone.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap());
+    let status: Status = until("the node to start", || nodes.client(0).call("status", &()).ok());
+    assert_eq!(status.members.len(), 3, "{status:?}");
+    let options = WriteOptions { deadline_ms: Some(500), ..WriteOptions::default() };
+    assert_eq!(fault(nodes.client(0).call::<_, Wrote>("kv.put", &("color", "red", options))).code, UNAVAILABLE.code);
+    nodes.start(1);
+    let got: Got = until("the cluster's key", || nodes.client(0).call("kv.get", &("color",)).ok());
+    assert_eq!(got.value.map(|value| shown(&value)).as_deref(), Some("blue"));
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use synod::api::StrongStatus;
 use synod::api::{Consistency, ReadOptions, WriteOptions};
 use synod::api::{Decided, Status, Version};
-use synod::api::{Got, MembersAnswer, Wrote};
+use synod::api::{Got, MembersAnswer, ReadAnswer, Wrote};
 use synod::protocol::faults::{BAD_OPTION, CHANGING, MEMBER, MEMBER_COUNT, NEWCOMER_SILENT, NO_MEMBER, UNAVAILABLE};
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
@@ -372,13 +372,13 @@ fn the_page_shows_who_belongs_to_the_cluster_now() {
     let early = fault(cluster.call::<_, Written>(5, "board.eventual.post", &("early",)));
     assert!(early.code == NO_MEMBER.code && early.string.contains("cluster.add"), "{early}");
     assert_eq!(fault(cluster.call::<_, Vec<Entry>>(5, "board.eventual.list", &())).code, NO_MEMBER.code);
+    assert_eq!(fault(cluster.call::<_, ReadAnswer>(5, "register.read", &("x",))).code, NO_MEMBER.code);
     assert_eq!(post(first, "/eventual", "entry=before", &[]).status, 201);
     cluster.add(0, 5);
-    // Its row, its fault button, and why it is no acceptor: on the page of another node, and on its own.
-    for at in [0, 5] {
-        let page = until_page(cluster.ports.at(at), &["6 of 6 up, can lose 2 more", &row, &side]);
-        assert!(page.contains("no acceptor: it joined later"), "{page}");
-        assert_eq!(page.contains("Propose here"), at == 0, "{page}");
+    // Its row and its fault button, on the page of another node and on its own. It becomes an acceptor like the others.
+    for port in [first, sixth] {
+        until_page(port, &["6 of 6 up, can lose 2 more", &row, &side, "Propose here"]);
+        until_so("the handoff to end", || !page(port).contains("not an acceptor"));
     }
     // The forms reach it.
     let cut = format!("do=cut&from={sixth}&to={first}");
@@ -403,8 +403,8 @@ fn the_page_shows_who_belongs_to_the_cluster_now() {
     };
     everywhere(first, 2);
     everywhere(sixth, 2);
-    let register = fault(cluster.call::<_, Entry>(5, "register.read", &("x",)));
-    assert!(register.code == NO_MEMBER.code && register.string.contains("founded"), "{register}");
+    let register: ReadAnswer = until("a register read", || cluster.call(5, "register.read", &("x",)).ok());
+    assert!(!register.found, "{register:?}");
 
     // Down, it is missed; removed, it is not.
     cluster.kill(5);
@@ -413,8 +413,11 @@ fn the_page_shows_who_belongs_to_the_cluster_now() {
     let status = || -> BoardStatus { cluster.call(0, "board.eventual.status", &()).unwrap() };
     until_so("an entry that waits", || status().pending > 0);
     cluster.remove(0, 5);
-    let five = until_page(first, &["5 of 5 up, can lose 2 more"]);
-    assert!(!five.contains(&row) && !five.contains(&side) && !five.contains("no acceptor"), "{five}");
+    until_page(first, &["5 of 5 up, can lose 2 more"]);
+    until_so("the page to drop the node", || {
+        let five = page(first);
+        !five.contains(&row) && !five.contains(&side) && !five.contains("not an acceptor")
+    });
     until_so("nothing that waits", || status().pending == 0);
     everywhere(first, 3);
 }
@@ -458,10 +461,10 @@ fn the_shell_follows_the_members_and_runs_those_who_join() {
     session.tell("status", "5 of 6 nodes are up; 1 more may fail.");
     session.leave();
 
-    // Another day: it is started with the others. What single values are about is the founders', still.
+    // Another day: it is started with the others. It is an acceptor of single values, too.
     let mut session = shell();
     session.tell("status", "6 of 6 nodes are up; 2 more may fail.");
-    session.tell(&format!("A_wins {first} {second} red blue"), "Checked: all 5 nodes have decided 'red', and so say");
+    session.tell(&format!("A_wins {first} {second} red blue"), "Checked: all 6 nodes have decided 'red', and so say");
     session.tell("put a 2", "Key 'a'");
     let gone = format!("Node {sixth} is no member any more, and is stopped. What it had is on its disk.");
     session.tell(&format!("members remove {sixth}"), &gone);
@@ -470,7 +473,7 @@ fn the_shell_follows_the_members_and_runs_those_who_join() {
     assert!(!is_in(&lines, sixth), "{lines:?}");
     assert!(!is_in(&session.tell("members", "└"), sixth));
 
-    // A founder that is removed decides on.
+    // A removed initial member runs on, and keeps its decisions.
     session.tell("put a 3", "Key 'a'");
     session.tell(&format!("members remove {fifth}"), "It runs on");
     let lines = session.tell("status", "4 of 4 nodes are up; 1 more may fail.");

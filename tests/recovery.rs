@@ -1,0 +1,21 @@
+//! Bootstrap, membership and recovery on real processes.
+//!
+//! - [`bootstrap`]: a new cluster forms whatever is emptied before its first write, and keeps apart from other clusters.
+//! - [`contacts`]: start options are addresses to contact, never the membership.
+//! - [`readmission`]: a node that lost state votes again only when no acknowledged write can be lost by that.
+//! - [`repair`]: state transfer and the repair of corrupt entries complete whenever a majority holds the data.
+//! - [`latency`]: slow links and slow disks.
+//! - [`replay`]: a repeated HTTP response does not count as a promise.
+//! - [`replacement`]: all members are replaced, under load on every kind of state.
+//!
+//! [`cluster`] starts nodes with any options, and [`proxy`] stands between them.
+
+mod bootstrap;
+mod cluster;
+mod contacts;
+mod latency;
+mod proxy;
+mod readmission;
+mod repair;
+mod replacement;
+mod replay;

@@ -1,0 +1,295 @@
+//! Node processes with ids from 1, whose contacts and flags are chosen at each start.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rusqlite::Connection;
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value as Json, json};
+use synod::api::{Got, Proposed, ReadAnswer, StrongStatus, Version, Wrote};
+use synod::protocol::faults::{MEMBER, NO_MEMBER};
+use synod::protocol::log::entries::{decode, encode};
+use synod::protocol::values::shown;
+use synod::rpc::client::{CallError, Client};
+use tempfile::TempDir;
+
+use crate::support::nodes::{SYNOD, TIMEOUT, address_of};
+use crate::support::ports::Ports;
+use crate::support::process::Process;
+use crate::support::{until, until_so};
+
+pub(super) const THREE: [u32; 3] = [1, 2, 3];
+
+/// How many lines of each node's log a failed test prints.
+const LOG_TAIL: usize = 30;
+
+pub(super) struct Cluster {
+    // Before the directory, so that the nodes have stopped when it is removed.
+    processes: BTreeMap<u32, Process>,
+    ports: Ports,
+    dir: TempDir,
+    /// The addresses at which nodes are listed as contacts, where these are not their own.
+    pub(super) proxies: BTreeMap<u32, String>,
+    /// The command that runs each node from its next start, such as `strace`.
+    pub(super) wrapper: Vec<String>,
+}
+
+impl Cluster {
+    /// Ports and directories for this many nodes; none is started.
+    pub(super) fn new(count: u16) -> Self {
+        let (ports, dir) = (Ports::take(count), TempDir::new().unwrap());
+        Self { processes: BTreeMap::new(), ports, dir, proxies: BTreeMap::new(), wrapper: Vec::new() }
+    }
+
+    /// The same with these initial members running.
+    #[track_caller]
+    pub(super) fn bootstrap(count: u16, members: &[u32]) -> Self {
+        let mut cluster = Self::new(count);
+        cluster.start(members, members, &["--new"]);
+        cluster
+    }
+
+    /// Starts nodes with these contacts and flags, and waits until they respond.
+    #[track_caller]
+    pub(super) fn start(&mut self, nodes: &[u32], contacts: &[u32], flags: &[&str]) {
+        for &node in nodes {
+            let mut words = self.wrapper.iter().map(String::as_str).chain([SYNOD]);
+            let mut command = Command::new(words.next().unwrap());
+            command.args(words).args(["serve", "--until-stdin-closes", "--id", &node.to_string()]).args(flags);
+            command.args(["--listen", &self.address(node), "--data"]).arg(self.data(node));
+            for &contact in contacts {
+                let address = self.proxies.get(&contact).cloned().unwrap_or_else(|| self.address(contact));
+                command.arg(format!("--member={contact}={address}"));
+            }
+            let log = File::options().create(true).append(true).open(self.log_file(node)).unwrap();
+            command.env_remove("RUST_LOG").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
+            assert!(self.processes.insert(node, Process(command.spawn().unwrap())).is_none(), "{node} is running");
+        }
+        for &node in nodes {
+            until_so("a node to start", || {
+                let ended = self.processes.get_mut(&node).unwrap().0.try_wait().unwrap();
+                assert_eq!(ended, None, "node {node} with contacts {contacts:?} and {flags:?}");
+                self.call::<Version>(node, "synod.version", &()).is_ok()
+            });
+        }
+    }
+
+    /// SIGKILL.
+    pub(super) fn kill(&mut self, nodes: &[u32]) {
+        let mut processes: Vec<Process> = nodes.iter().map(|node| self.processes.remove(node).unwrap()).collect();
+        processes.iter_mut().for_each(|process| process.0.kill().unwrap());
+    }
+
+    /// SIGTERM; waits until the node has ended.
+    pub(super) fn terminate(&mut self, node: u32) {
+        self.signal(&[node], "TERM");
+        self.processes.remove(&node).unwrap().ended();
+    }
+
+    pub(super) fn signal(&self, nodes: &[u32], name: &str) {
+        nodes.iter().for_each(|node| self.processes[node].signal(name));
+    }
+
+    /// Kills nodes and deletes their directories.
+    pub(super) fn wipe(&mut self, nodes: &[u32]) {
+        self.kill(nodes);
+        nodes.iter().for_each(|&node| fs::remove_dir_all(self.data(node)).unwrap());
+    }
+
+    /// Flips a bit in the last byte of a log entry of a stopped node.
+    pub(super) fn corrupt(&self, node: u32, slot: u64) {
+        let (first, mut bytes) = self.row(node, slot);
+        let entries = decode(&bytes).unwrap();
+        let end = encode(&entries[..=usize::try_from(slot.cast_signed() - first).unwrap()]).len();
+        bytes[end - 1] ^= 1;
+        self.database(node).execute("UPDATE log SET entries = ?1 WHERE first = ?2", (bytes, first)).unwrap();
+    }
+
+    /// The first slot and the entries of the row that holds a slot on a stopped node.
+    pub(super) fn row(&self, node: u32, slot: u64) -> (i64, Vec<u8>) {
+        let query = "SELECT first, entries FROM log WHERE first <= ?1 AND last >= ?1";
+        self.database(node).query_row(query, [slot.cast_signed()], |row| Ok((row.get(0)?, row.get(1)?))).unwrap()
+    }
+
+    fn database(&self, node: u32) -> Connection {
+        Connection::open(self.data(node).join("node.db")).unwrap()
+    }
+
+    pub(super) fn address(&self, node: u32) -> String {
+        address_of(self.ports.at(node as usize - 1))
+    }
+
+    pub(super) fn data(&self, node: u32) -> PathBuf {
+        self.dir.path().join(node.to_string())
+    }
+
+    fn log_file(&self, node: u32) -> PathBuf {
+        self.data(node).with_extension("log")
+    }
+
+    pub(super) fn logged(&self, node: u32) -> String {
+        fs::read_to_string(self.log_file(node)).unwrap_or_default()
+    }
+
+    pub(super) fn client(&self, node: u32) -> Client {
+        Client::new(&self.address(node), TIMEOUT)
+    }
+
+    pub(super) fn call<T: DeserializeOwned>(
+        &self,
+        node: u32,
+        method: &str,
+        params: &impl Serialize,
+    ) -> Result<T, CallError> {
+        self.client(node).call(method, params)
+    }
+
+    /// Repeats a call until it succeeds.
+    #[track_caller]
+    pub(super) fn retry<T: DeserializeOwned>(&self, node: u32, method: &str, params: &impl Serialize) -> T {
+        let client = self.client(node);
+        until(&format!("{method} on node {node}"), || client.call(method, params).ok())
+    }
+
+    #[track_caller]
+    pub(super) fn put(&self, node: u32, key: &str, value: &str) -> Wrote {
+        self.retry(node, "kv.put", &(key, value))
+    }
+
+    /// A linearizable read.
+    #[track_caller]
+    pub(super) fn get(&self, node: u32, key: &str) -> Option<String> {
+        self.retry::<Got>(node, "kv.get", &(key,)).value.map(|value| shown(&value))
+    }
+
+    /// Returns the chosen value.
+    #[track_caller]
+    pub(super) fn propose(&self, node: u32, instance: &str, value: &str) -> String {
+        shown(&self.retry::<Proposed>(node, "propose", &(value, instance)).value)
+    }
+
+    #[track_caller]
+    pub(super) fn write_register(&self, node: u32, name: &str, value: &str) {
+        self.retry::<IgnoredAny>(node, "register.write", &(name, value));
+    }
+
+    #[track_caller]
+    pub(super) fn read_register(&self, node: u32, name: &str) -> Option<String> {
+        self.retry::<ReadAnswer>(node, "register.read", &(name,)).value.map(|value| shown(&value))
+    }
+
+    /// Asserts that a node serves no linearizable read for this long.
+    #[track_caller]
+    pub(super) fn assert_no_read(&self, node: u32, key: &str, duration: Duration) {
+        let mut read = None;
+        within(duration, || {
+            read = self.call::<Got>(node, "kv.get", &(key, json!({ "deadline_ms": 200 }))).ok();
+            read.is_some()
+        });
+        assert!(read.is_none(), "node {node} served {read:?}");
+    }
+
+    /// Adds a running node. Returns the result, which is null if only an earlier attempt's indefinite fault was seen.
+    #[track_caller]
+    pub(super) fn add(&self, at: u32, node: u32) -> Json {
+        self.change(at, "cluster.add", &(node, self.address(node)), MEMBER.code)
+    }
+
+    #[track_caller]
+    pub(super) fn remove(&self, at: u32, node: u32) {
+        self.change(at, "cluster.remove", &(node,), NO_MEMBER.code);
+    }
+
+    /// Repeats a membership change until it succeeds, or until the fault `done` shows that an earlier attempt did.
+    #[track_caller]
+    fn change(&self, at: u32, method: &str, params: &impl Serialize, done: i32) -> Json {
+        until_so("a node to be a member", || self.log_status(at).member);
+        until(method, || match self.call(at, method, params) {
+            Ok(result) => Some(result),
+            Err(CallError::Fault(fault)) if fault.code == done => Some(Json::Null),
+            Err(_) => None,
+        })
+    }
+
+    /// Delays the messages of a lab node to another.
+    #[track_caller]
+    pub(super) fn delay(&self, from: u32, to: u32, delay_ms: u32) {
+        self.retry::<IgnoredAny>(from, "lab.link.delay", &(to, delay_ms));
+    }
+
+    #[track_caller]
+    pub(super) fn status(&self, node: u32) -> Json {
+        self.retry(node, "status", &())
+    }
+
+    #[track_caller]
+    pub(super) fn log_status(&self, node: u32) -> StrongStatus {
+        self.retry(node, "bully.status", &())
+    }
+
+    #[track_caller]
+    pub(super) fn leader(&self, at: u32) -> u32 {
+        until("a leader", || self.log_status(at).leader).number()
+    }
+
+    /// The cluster ID that all these nodes report.
+    #[track_caller]
+    pub(super) fn id(&self, nodes: &[u32]) -> String {
+        let id = |node| until("a cluster ID", || self.status(node)["cluster_id"].as_str().map(str::to_owned));
+        let first = id(nodes[0]);
+        nodes.iter().for_each(|&node| assert_eq!(id(node), first, "node {node}"));
+        first
+    }
+
+    /// Waits until these nodes vote in every protocol.
+    #[track_caller]
+    pub(super) fn wait_until_voting(&self, nodes: &[u32]) {
+        for &node in nodes {
+            until_so(&format!("node {node} to vote"), || self.status(node)["memory"]["whole"] == true);
+        }
+    }
+
+    /// Waits until these nodes have applied the same entries, and have no others.
+    #[track_caller]
+    pub(super) fn wait_until_equal(&self, nodes: &[u32]) {
+        until_so("equal logs", || {
+            let length = self.log_status(nodes[0]).length;
+            let is_equal = |status: StrongStatus| (status.length, status.applied) == (length, length);
+            nodes.iter().all(|&node| is_equal(self.log_status(node)))
+        });
+    }
+
+    /// Waits until these nodes know that they are the acceptors, and that no handoff is running.
+    #[track_caller]
+    pub(super) fn wait_for_handoff(&self, members: &[u32]) {
+        for &node in members {
+            until_so("the handoff to end", || {
+                let status = self.status(node);
+                status["founders"] == json!(members) && status["handoff"] != true
+            });
+        }
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            for node in (1..).take(self.ports.count()) {
+                let logged = self.logged(node);
+                let lines: Vec<&str> = logged.lines().collect();
+                eprintln!("node {node}:\n{}", lines[lines.len().saturating_sub(LOG_TAIL)..].join("\n"));
+            }
+        }
+    }
+}
+
+/// Gives something that should not happen the time to happen; returns early if it does.
+pub(super) fn within(duration: Duration, mut has_happened: impl FnMut() -> bool) {
+    let deadline = Instant::now() + duration;
+    until_so("a bounded wait", || has_happened() || Instant::now() >= deadline);
+}

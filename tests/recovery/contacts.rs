@@ -1,0 +1,97 @@
+//! Start options are addresses to contact, never the membership.
+
+use serde_json::json;
+
+use super::cluster::{Cluster, THREE};
+use crate::support::until_so;
+
+const PRESENT: [u32; 3] = [2, 3, 4];
+
+/// Node 4 has joined through node 1, and replaced it.
+fn cluster_with_a_replaced_member() -> Cluster {
+    let mut cluster = Cluster::bootstrap(4, &THREE);
+    cluster.put(1, "k", "old");
+    assert_eq!(cluster.propose(1, "i", "old"), "old");
+    cluster.start(&[4], &[1], &["--join"]);
+    cluster.add(2, 4);
+    cluster.remove(2, 1);
+    cluster.wipe(&[1]);
+    cluster.wait_for_handoff(&PRESENT);
+    cluster
+}
+
+#[test]
+fn a_member_restarts_with_any_contacts() {
+    let mut cluster = cluster_with_a_replaced_member();
+    let id = cluster.id(&PRESENT);
+    for contacts in [&THREE[..], &PRESENT, &[3]] {
+        for flags in [&[][..], &["--join"]] {
+            // An initial member and one that joined; without them there is no majority.
+            let (restarted, case) = ([2, 4], format!("{contacts:?} {flags:?}"));
+            cluster.kill(&restarted);
+            cluster.start(&restarted, contacts, flags);
+            cluster.put(2, "k", &case);
+            assert_eq!(cluster.get(4, "k").as_ref(), Some(&case));
+            for node in restarted {
+                assert_eq!(cluster.propose(node, "i", "new"), "old", "{case}");
+                let status = cluster.status(node);
+                assert_eq!(
+                    (&status["initial_members"], &status["founders"]),
+                    (&json!(THREE), &json!(PRESENT)),
+                    "{case}"
+                );
+            }
+            assert_eq!(cluster.id(&PRESENT), id, "{case}");
+        }
+    }
+}
+
+#[test]
+fn the_members_find_a_wiped_member_whose_contacts_are_gone() {
+    let mut cluster = cluster_with_a_replaced_member();
+    cluster.wipe(&[4]);
+    cluster.start(&[4], &[1], &["--join"]);
+    cluster.wait_until_voting(&[4]);
+    cluster.kill(&[2]);
+    assert_eq!(cluster.get(4, "k").as_deref(), Some("old"));
+    assert_eq!(cluster.propose(4, "i", "new"), "old");
+    assert_eq!(cluster.propose(4, "j", "new"), "new");
+}
+
+#[test]
+fn adding_a_member_warns_while_one_has_no_contacts() {
+    let mut cluster = Cluster::bootstrap(3, &[1]);
+    cluster.put(1, "k", "old");
+    assert_eq!(cluster.status(1)["members_without_contacts"], json!([]));
+    cluster.start(&[2, 3], &[1], &["--join"]);
+    let added = cluster.add(1, 2);
+    let warning = added["warning"].as_str().unwrap_or_else(|| panic!("{added}"));
+    assert!(warning.contains('1') && added["message"].as_str().unwrap().contains(warning), "{added}");
+    let wait_until_reported = |cluster: &Cluster, nodes: &[u32]| {
+        let is_reported = |node| cluster.status(node)["members_without_contacts"] == json!(nodes);
+        until_so("the members without contacts", || is_reported(1) && is_reported(2));
+    };
+    wait_until_reported(&cluster, &[1]);
+
+    cluster.terminate(1);
+    cluster.start(&[1], &[1, 2], &[]);
+    wait_until_reported(&cluster, &[]);
+    let added = cluster.add(1, 3);
+    assert!(added.get("warning").is_none(), "{added}");
+}
+
+#[test]
+fn the_last_of_two_members_continues_after_an_immediate_restart() {
+    // The commit index is saved periodically, which may happen just before the stop.
+    for _ in 0..2 {
+        let mut cluster = Cluster::bootstrap(2, &[1, 2]);
+        cluster.put(1, "k", "old");
+        let stays = cluster.leader(1);
+        cluster.remove(stays, 3 - stays);
+        cluster.kill(&[3 - stays]);
+        cluster.terminate(stays);
+        cluster.start(&[stays], &[1, 2], &[]);
+        cluster.put(stays, "other", "new");
+        assert_eq!(cluster.get(stays, "k").as_deref(), Some("old"));
+    }
+}
