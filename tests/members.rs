@@ -372,6 +372,7 @@ fn the_page_shows_who_belongs_to_the_cluster_now() {
     let early = fault(cluster.call::<_, Written>(5, "board.eventual.post", &("early",)));
     assert!(early.code == NO_MEMBER.code && early.string.contains("cluster.add"), "{early}");
     assert_eq!(fault(cluster.call::<_, Vec<Entry>>(5, "board.eventual.list", &())).code, NO_MEMBER.code);
+    until_so("it to have the log, which says that it is no member", || cluster.status(5).votes);
     assert_eq!(fault(cluster.call::<_, ReadAnswer>(5, "register.read", &("x",))).code, NO_MEMBER.code);
     assert_eq!(post(first, "/eventual", "entry=before", &[]).status, 201);
     cluster.add(0, 5);
