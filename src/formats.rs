@@ -21,6 +21,7 @@ pub struct Versions {
 pub fn all() -> BTreeMap<String, Versions> {
     let formats = [
         ("backup", 1, store::backup::VERSION.into()),
+        ("cluster", 1, store::cluster_file::VERSION),
         ("commands", 1, command::VERSION.into()),
         ("database", store::OLDEST_FORMAT as u32, store::FORMAT as u32),
         ("explorer_run", 1, 1),

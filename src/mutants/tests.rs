@@ -13,11 +13,10 @@ use rayon::prelude::*;
 use super::{Finder, Mutant, quiet, with};
 use crate::protocol::bully::tests::{properties as elections, scripts as bully, strangers};
 use crate::protocol::eventual::tests::scripts as weak;
-use crate::protocol::host::tests::{self as host, memories};
+use crate::protocol::host::tests::{self as host, lifecycle, memories};
 use crate::protocol::log::tests as log;
-use crate::protocol::log::tests::{changes, forgetful, replicas};
+use crate::protocol::log::tests::{changes, forgetful, replicas, transfers};
 use crate::protocol::paxos::tests::{acceptor, learning, proposing, scripts};
-use crate::protocol::recovery::tests as recovery_tests;
 use crate::protocol::service::kv::history::tests as history;
 use crate::protocol::service::locks::tests as locks;
 use crate::protocol::service::sessions::tests as sessions;
@@ -81,7 +80,11 @@ const TABLES: &[(&str, fn())] = &[
     ("a_leader_that_leaves", changes::a_leader_that_removes_itself_leads_on_without_counting_itself),
     ("another_membership", changes::promises_are_counted_by_the_members_of_the_log_that_is_adopted),
     ("a_promise", changes::a_promise_names_the_members_of_its_log),
-    ("a_third_member", changes::a_third_member_counts_when_both_others_know_of_it),
+    ("joint_commit", changes::a_joint_configuration_commits_with_both_majorities),
+    ("joint_election", changes::a_joint_configuration_elects_with_both_majorities),
+    ("last_of_two", changes::the_last_of_two_leads_alone_without_its_commit_index),
+    ("repair_and_elections", transfers::a_repair_goes_on_through_elections),
+    ("repair_resumes", transfers::a_repair_resumes_with_the_next_source),
     ("a_new_member", replicas::a_node_has_the_log_before_it_becomes_a_member),
     ("a_learner", replicas::a_learner_gets_the_log_and_no_majority_counts_it),
     ("a_successor", replicas::a_leader_hands_over_when_its_successor_has_everything),
@@ -108,8 +111,6 @@ const TABLES: &[(&str, fn())] = &[
     ("a_late_promise", forgetful::its_vote_stands_with_its_log_in_any_order_of_its_promises),
     ("a_later_snapshot", forgetful::what_it_has_of_a_later_epoch_commits_nothing_for_an_earlier_one),
     ("a_gap", forgetful::a_gap_is_filled_by_nothing_but_what_was_there),
-    ("two_members", changes::a_change_of_two_members_waits_for_both),
-    ("answers_about_the_log", recovery_tests::the_answers_about_the_log_meet_every_quorum_of_members_one_step_further),
     ("asked_again", changes::who_joined_later_is_asked_again_in_answer),
     ("a_refused_transaction", txn::what_is_too_much_is_refused),
     ("events_of_a_transaction", txn::events_of_a_transaction_stay_together),
@@ -117,6 +118,13 @@ const TABLES: &[(&str, fn())] = &[
     ("a_late_history", history::a_history_that_begins_late_knows_no_earlier_state),
     ("a_deleted_key", history::a_restart_keeps_the_past_of_a_deleted_key),
     ("another_chain", log::a_log_that_continues_another_chain_is_not_acknowledged),
+    ("contacts", lifecycle::contacts_are_not_the_members),
+    ("corrupt_entry", lifecycle::a_node_with_a_corrupt_entry_does_not_answer),
+    ("wiped_first_member", lifecycle::a_wiped_first_member_listens_for_its_peers),
+    ("rolled_back_alone", lifecycle::a_member_rolled_back_to_when_it_was_alone_does_not_lead),
+    ("two_clusters", lifecycle::nodes_of_different_clusters_ignore_each_other),
+    ("back_off", lifecycle::elections_back_off_until_responses_arrive_in_time),
+    ("handoff", lifecycle::decisions_and_registers_outlive_all_members),
 ];
 
 /// The same for elections.

@@ -192,6 +192,7 @@ fn about_outcome(request: u64, outcome: &Outcome) -> About {
         Outcome::Unavailable { .. } => (None, None, "unavailable"),
         Outcome::Unknown { ballot, .. } => (Some(*ballot), None, "unknown"),
         Outcome::Restarted => (None, None, "restarted"),
+        Outcome::NoMember => (None, None, "no member"),
         Outcome::Full => (None, None, "full"),
         Outcome::NoRoom => (None, None, "the disk is full"),
     };

@@ -9,9 +9,10 @@ use serde::ser::{SerializeStruct as _, Serializer};
 use serde::{Deserialize, Serialize};
 
 use super::clock::Stamp;
+use super::cluster::Cluster;
 use super::paxos::learner;
 use super::recovery::Identity;
-use super::types::{Ballot, Value};
+use super::types::{Ballot, Instance, NodeId, Value};
 use super::values::MAX_VALUE_BYTES;
 use super::{Members, Message};
 use crate::xmlrpc::{self, from_fragment};
@@ -62,6 +63,8 @@ pub struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub learned: Option<learner::Answer>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) instance: Option<Instance>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) said: Option<Said>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
@@ -69,6 +72,10 @@ pub struct Answer {
     pub(crate) clock: Option<Stamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) life: Option<Arc<Identity>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<Cluster>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) from: Option<NodeId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<String>,
     /// In a lab: the delay after which the answer takes effect.

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::Record;
+use super::cluster::Stored;
 use super::log::memory::Memory;
 use super::recovery;
 use super::registry::Memories;
@@ -111,7 +112,8 @@ impl Durable {
             Record::Generation { generation, followed } => {
                 // A restart forgets what was agreed, but not whether this node's memory was whole, nor whom it met.
                 let log = Memory { proven: self.log.proven, ..Memory::default() };
-                let recovery = std::mem::take(&mut self.recovery);
+                let mut recovery = std::mem::take(&mut self.recovery);
+                recovery.cluster.enter(*generation);
                 *self = Self { generation: *generation, followed: *followed, log, recovery, ..Self::default() };
             }
         }
@@ -141,7 +143,8 @@ impl Durable {
         let unheard = self.recovery.heard.keys().map(|&node| OfMemory::Hear { node, heard: Heard::default() });
         // It founded another cluster.
         let forgets = self.recovery.is_founded.then(|| OfMemory::Forget { parts: Part::ALL.into() });
-        let of_memory = unheard.chain(forgets).map(Record::Recovery);
+        let unknown = (self.recovery.cluster != Stored::default()).then(|| OfMemory::Cluster(Box::default()));
+        let of_memory = unheard.chain(forgets).chain(unknown).map(Record::Recovery);
         Some([Record::Generation { generation, followed: false }].into_iter().chain(of_memory).collect())
     }
 
@@ -175,6 +178,7 @@ impl Durable {
             | Record::Renew { .. }
             | Record::Recover { .. }
             | Record::Mark { .. }
+            | Record::Cluster(_)
             | Record::Hear { .. } => {}
         }
     }

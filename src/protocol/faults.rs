@@ -308,8 +308,17 @@ pub const ABORTED: FaultKind = FaultKind {
               node. The text says which.",
 };
 
+/// The node belongs to another cluster than the client expects.
+pub const OTHER_CLUSTER: FaultKind = FaultKind {
+    code: 170,
+    name: "other cluster",
+    definite: true,
+    meaning: "the node at this address belongs to another cluster than the one that the client has used so far; nothing was \
+              done. Locks, sessions and revisions of the earlier cluster mean nothing here.",
+};
+
 /// All of them, by code.
-pub const FAULTS: [FaultKind; 38] = [
+pub const FAULTS: [FaultKind; 39] = [
     UNAVAILABLE,
     PREEMPTED,
     UNKNOWN,
@@ -348,6 +357,7 @@ pub const FAULTS: [FaultKind; 38] = [
     OVERLAY_FULL,
     NO_LINK,
     ABORTED,
+    OTHER_CLUSTER,
 ];
 
 impl FaultKind {

@@ -37,22 +37,26 @@
 //! others follow at its next message, and a node that was down follows before any of its Paxos messages counts. For the
 //! other instances a reset is at most the loss of some messages.
 
+mod identity;
 mod recovering;
 mod restarting;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
-use super::ask::Ask;
+use super::ask::{Ask, Done};
+use super::cluster::Cluster;
 use super::durable::{Durable, Remembered};
 use super::log::members::Membership;
 use super::log::memory::Memory;
-use super::paxos::{self, Paxos};
+use super::paxos::{self, Outcome, Paxos};
 use super::quorum::Members;
 use super::recovery::memory::{Part, Record as RecoveryRecord};
 use super::recovery::{Identity, Recovery};
+use super::register;
 use super::registry::{self, Protocols, Registered, Start, Steps};
 use super::strong::{self, Strong};
 use super::types::{Instance, NodeId, RequestId};
@@ -74,8 +78,15 @@ impl Sender {
     pub const GUEST: Self = Self { from: NodeId::GUEST, generation: None, identity: None };
 }
 
+/// The most latency that extends timeouts, in ticks.
+const MAX_LATENCY_TICKS: u64 = 200;
+
 /// How far above its own a node believes a generation to be.
 pub const MAX_GENERATION_LEAP: u64 = 1 << 20;
+
+/// How long the only member listens after a start, in ticks. If its directory was rolled back to a time when it was alone, the
+/// present members call it within a few heartbeats.
+const LISTEN_TICKS: u64 = 30;
 
 /// What can be set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -94,8 +105,24 @@ pub struct Options {
 #[derive(Debug, Clone)]
 pub struct Host {
     id: NodeId,
-    /// Who founded the cluster, and decides single values.
+    /// The nodes in the start options; this one too, unless it joins.
+    contacts: Membership,
+    /// The initial members, or the contacts while they are unknown.
     founding: Membership,
+    /// The nodes to which others have referred this one during its recovery.
+    referred: BTreeMap<NodeId, Arc<str>>,
+    /// The peers whose start options name no other node.
+    without_contacts: BTreeSet<NodeId>,
+    /// The last node of another cluster that has sent a message, and its cluster.
+    foreign: Option<(NodeId, Cluster)>,
+    /// For how many more ticks the only member listens for former peers before it votes.
+    listening_ticks: u64,
+    /// The random part of the ID that this node would propose.
+    candidate_id: u64,
+    /// The number of the last assignment of acceptors whose addresses the log has.
+    assigned: u64,
+    latency_ticks: u64,
+    now_ticks: u64,
     options: Options,
     generation: u64,
     /// Whether the node merely followed the others into its generation.
@@ -119,11 +146,12 @@ fn drawn(rng: &mut Pcg64Mcg) -> Pcg64Mcg {
 }
 
 impl Host {
-    /// Starts from what the node remembers. The cluster was founded with these members; a node that is to join later is
-    /// not among those whom it is given. The seed decides the lengths of pauses, and nothing else.
+    /// Starts from the node's persistent state. `contacts` are the nodes in its start options, without itself if it joins; they
+    /// stand in for the initial members until it knows them. The seed decides the lengths of pauses and a new cluster's ID.
     #[must_use]
-    pub fn new(id: NodeId, founding: impl Into<Membership>, options: Options, mut durable: Durable, seed: u64) -> Self {
-        let founding = founding.into();
+    pub fn new(id: NodeId, contacts: impl Into<Membership>, options: Options, mut durable: Durable, seed: u64) -> Self {
+        let contacts = contacts.into();
+        let founding = identity::initial_members(&durable.recovery.cluster, &contacts);
         let members = founding.members();
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let (generation, followed, restarts) = (durable.generation, durable.followed, durable.restarts);
@@ -149,9 +177,21 @@ impl Host {
         let of_recovery = of_recovery.unwrap_or_else(|| drawn(&mut rng));
         let mut recovery = Recovery::new(id, memories, of_recovery);
         recovery.begin_anew(restarts);
+        recovery.set_lacks_contacts(contacts.members().others(id).next().is_none());
+        let is_alone = |strong: &Strong| strong.log().members().iter().eq([id]) && strong.log().memory().length() > 0;
+        let listens = strong.as_ref().is_some_and(is_alone) && !mutant!(SoleMemberLeadsAtOnce);
         let mut host = Self {
             id,
+            contacts,
             founding,
+            referred: BTreeMap::new(),
+            without_contacts: BTreeSet::new(),
+            foreign: None,
+            listening_ticks: if listens { LISTEN_TICKS } else { 0 },
+            candidate_id: xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes()),
+            assigned: 0,
+            latency_ticks: 0,
+            now_ticks: 0,
             options,
             generation,
             followed,
@@ -165,10 +205,7 @@ impl Host {
             rng,
         };
         host.look_at_memory();
-        // The log asks that also of what was said before this start: see `known_to_both` there.
-        let heard = host.recovery.memory().heard.iter();
-        let forgot: Vec<NodeId> = heard.filter(|(_, heard)| heard.life.count() > 0).map(|(node, _)| *node).collect();
-        host.strong.iter_mut().for_each(|strong| forgot.iter().for_each(|node| strong.renewed(*node)));
+        host.configure(&mut Out::default());
         host
     }
 
@@ -177,6 +214,9 @@ impl Host {
     pub fn on_message(&mut self, sender: Sender, message: Message, out: &mut Out) {
         let from = sender.from;
         if let Some(generation) = sender.generation {
+            if from != self.id && !self.meet_cluster(&sender, &message, out) {
+                return;
+            }
             if !self.hears(from, &message) && !mutant!(StrangersHeard) {
                 return out.ignore(from, "the sender is no member");
             }
@@ -211,13 +251,12 @@ impl Host {
                     return;
                 }
             }
+            self.ask_caller(from, &message, out);
         }
         match message {
             Message::Recovery(message) => self.on_recovery(from, message, out),
             Message::Paxos(message) if self.decides() => self.paxos.on_message(from, message, out),
-            Message::Paxos(_) => {
-                out.ignore(from, "this node joined later, and the founding members decide single values")
-            }
+            Message::Paxos(_) => out.ignore(from, "this node is no acceptor"),
             Message::Elsewhere => {}
             Message::Registered(message) => self.registered.on_message(from, message, out),
             message => match &mut self.strong {
@@ -240,20 +279,36 @@ impl Host {
             Message::Elsewhere => {
                 founders.contains(from) || strong.is_some_and(|strong| strong.log().members().contains(from))
             }
-            _ => founders.contains(from),
+            _ => self.acceptors().contains(from),
         }
     }
 
-    /// Whether this node has a part in single-decree Paxos: who joins later has none.
+    /// Whether this node is an acceptor of single values and registers.
     #[must_use]
     pub fn decides(&self) -> bool {
-        self.members().contains(self.id)
+        self.acceptors().contains(self.id)
+    }
+
+    /// Whether it is one, or may be about to become one, so that a client's call should wait.
+    fn may_decide(&self) -> bool {
+        let follows = |strong: &Strong| !strong.log().votes() || strong.is_member() && strong.acceptors_follow();
+        self.decides() || self.strong.as_ref().is_some_and(follows)
+    }
+
+    /// Sets the measured latency: the slowest peer's round trip plus this node's sync, in ticks. Timeouts grow with it.
+    pub fn set_latency(&mut self, ticks: u64) {
+        self.latency_ticks = ticks.min(MAX_LATENCY_TICKS);
+        self.paxos.set_latency(self.latency_ticks);
+        self.recovery.set_latency(self.latency_ticks);
+        self.strong.iter_mut().for_each(|strong| strong.set_latency(self.latency_ticks));
     }
 
     /// One tick (10 ms) has passed.
     pub fn on_tick(&mut self, out: &mut Out) {
+        self.now_ticks += 1;
         self.tick_recovery(out);
-        if self.decides() {
+        self.tick_handoff(out);
+        if self.decides() || self.paxos.running() > 0 {
             self.paxos.on_tick(out);
         }
         if let Some(strong) = &mut self.strong {
@@ -278,6 +333,10 @@ impl Host {
 
     fn start(&mut self, request: RequestId, ask: Ask, deadline_ticks: u64, out: &mut Out) -> Option<()> {
         match ask {
+            Ask::Propose(_) if !self.may_decide() => out.done(request, Done::Chosen(Outcome::NoMember)),
+            Ask::Registered(registry::Ask::Register(_)) if !self.may_decide() => {
+                out.done(request, Err::<register::Done, _>(register::Failure::NoMember).into());
+            }
             Ask::Propose(proposal) => self.paxos.propose(request, proposal, deadline_ticks, out),
             Ask::Command { command, keyed } => {
                 self.strong.as_mut()?.command(request, command, keyed, deadline_ticks, out)
@@ -312,6 +371,7 @@ impl Host {
         if let Some(strong) = &mut self.strong {
             strong.flush(out);
         }
+        self.follow_log(out);
         self.check();
     }
 
@@ -384,7 +444,9 @@ impl Host {
         let kept = durable.log.length();
         let reached = self.strong.as_mut().map_or(0, |strong| strong.lose_room(kept, out));
         self.registered.lose_room(&durable.registered, out);
-        *self = Self::new(self.id, self.founding.clone(), self.options, durable, self.rng.random());
+        *self = Self::new(self.id, self.contacts.clone(), self.options, durable, self.rng.random());
+        self.listening_ticks = 0;
+        self.look_at_memory();
         self.set_short(true);
         if let Some(strong) = &self.strong {
             out.notify(Event::Correspondents { addresses: strong.log().correspondents() });
@@ -393,19 +455,16 @@ impl Host {
     }
 
     fn enter(&mut self, generation: u64, followed: bool, out: &mut Out) {
+        self.recovery.enter(generation);
         self.forget_agreement(0, false, out);
+        let before = self.addresses();
         (self.generation, self.followed) = (generation, followed);
         if let (Some(strong), Some(options)) = (&mut self.strong, self.options.strong) {
             strong.abandon(out);
             // A restart forgets the log, but not whether this node's memory was whole.
             let log = Memory { proven: strong.log().memory().proven, ..Memory::default() };
             let rng = Pcg64Mcg::seed_from_u64(self.rng.random());
-            let before = strong.log().correspondents();
             *strong = Strong::new(self.id, self.founding.clone(), options, log, rng);
-            let addresses = strong.log().correspondents();
-            if addresses != before {
-                out.notify(Event::Correspondents { addresses });
-            }
         }
         self.set_short(self.short);
         self.registered.each_mut().for_each(|protocol| protocol.abandon(out));
@@ -413,11 +472,15 @@ impl Host {
         let start = Start { id: self.id, founders: members, members, recovery: self.recovery.memory() };
         let nothing = Default::default();
         let anew = Protocols::new(start, &self.options.registry, nothing, |_| drawn(&mut self.rng));
-        let before = std::mem::replace(&mut self.registered, anew);
+        let earlier = std::mem::replace(&mut self.registered, anew);
         self.look_at_memory();
+        self.configure(out);
+        if let Some(addresses) = self.addresses().filter(|now| Some(now) != before.as_ref()) {
+            out.notify(Event::Correspondents { addresses });
+        }
         out.save(Record::Generation { generation, followed });
         // After the generation, which empties the disk.
-        self.registered.follow(&before, out);
+        self.registered.follow(&earlier, out);
         out.notify(Event::Restarted { generation });
     }
 
@@ -438,7 +501,7 @@ impl Host {
         self.id
     }
 
-    /// Who founded the cluster.
+    /// The initial members, or the contacts while they are unknown.
     #[must_use]
     pub const fn members(&self) -> &Members {
         self.founding.members()

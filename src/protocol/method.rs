@@ -144,8 +144,6 @@ pub(crate) struct Place {
     pub(crate) address: SocketAddr,
     /// Whether it belongs to a lab.
     pub(crate) lab: bool,
-    /// Whether it joined an existing cluster.
-    pub(crate) joined: bool,
 }
 
 /// The caller of a method.

@@ -22,13 +22,15 @@
 //! rest of the program runs without knowing them; [`paxos`] decides single values; [`bully`] elects, [`log`]
 //! replicates, and [`strong`] joins the two to the services; [`eventual`] is the board that asks no other node, [`register`] the
 //! one that asks a quorum; [`overlay`] finds who holds a key in three other ways;
-//! [`durable`] is what a node remembers, rebuilt from its records, and [`recovery`] how it finds out what it forgot; [`clock`] counts events.
+//! [`durable`] is what a node remembers, rebuilt from its records, and [`recovery`] how it finds out what it forgot;
+//! [`cluster`] is the cluster's identity; [`clock`] counts events.
 
 pub mod about;
 pub(crate) mod answer;
 pub mod ask;
 pub mod bully;
 pub mod clock;
+pub mod cluster;
 pub mod delivery;
 pub mod durable;
 pub mod eventual;

@@ -46,6 +46,47 @@ impl Members {
     pub fn majority(&self) -> usize {
         self.len() / 2 + 1
     }
+
+    /// The smallest number of members that intersects every majority: 3 of 5, 2 of 4, 2 of 3, 1 of 2.
+    #[must_use]
+    pub fn blocking(&self) -> usize {
+        self.len() - self.majority() + 1
+    }
+}
+
+/// The members whose majorities form quorums. While it is *joint*, a quorum needs a majority of both sets.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Configuration {
+    /// The members.
+    pub members: Members,
+    /// The members before a change that is not complete.
+    pub previous: Option<Members>,
+}
+
+impl Configuration {
+    /// The member sets: one, or two if it is joint.
+    pub fn sets(&self) -> impl Iterator<Item = &Members> {
+        [&self.members].into_iter().chain(&self.previous)
+    }
+
+    /// Whether a node is in either set.
+    #[must_use]
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.sets().any(|members| members.contains(node))
+    }
+
+    /// The nodes of both sets.
+    #[must_use]
+    pub fn nodes(&self) -> Members {
+        let both = self.previous.as_ref().and_then(|previous| Members::new(previous.iter().chain(self.members.iter())));
+        both.unwrap_or_else(|| self.members.clone())
+    }
+}
+
+impl From<Members> for Configuration {
+    fn from(members: Members) -> Self {
+        Self { members, previous: None }
+    }
 }
 
 /// The distinct members that have answered. A second answer of the same node has no effect.
@@ -77,6 +118,12 @@ impl Tally {
     pub fn is_majority(&self, members: &Members) -> bool {
         let counts = |node: &&NodeId| members.contains(**node) || mutant!(CountsTwice);
         self.0.iter().filter(counts).count() + usize::from(mutant!(MajorityMinusOne)) >= members.majority()
+    }
+
+    /// Whether a majority of each set has answered.
+    #[must_use]
+    pub fn is_quorum(&self, configuration: &Configuration) -> bool {
+        configuration.sets().all(|members| self.is_majority(members))
     }
 
     /// The members that have not answered.

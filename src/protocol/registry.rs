@@ -232,10 +232,8 @@ macro_rules! registry {
                 memories: Memories,
                 mut seeded: impl FnMut(bool) -> Pcg64Mcg,
             ) -> Self {
-                let is_founder = start.founders.contains(start.id);
                 $(
-                    let runs = is_founder || !$Name::IS_FOUNDERS;
-                    let $module = options.$module.filter(|_| runs).map(|options| {
+                    let $module = options.$module.map(|options| {
                         let rng = seeded($Name::IS_SEEDED_FIRST);
                         <$Name as Protocol>::new(start, options, memories.$module, rng)
                     });

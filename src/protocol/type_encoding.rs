@@ -7,6 +7,7 @@ use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
 
 use super::clock::{Stamp, VectorClock};
+use super::cluster::Cluster;
 use super::recovery::Identity;
 use super::recovery::memory::{Life, Part};
 use super::types::{Ballot, Instance, NodeId, Value};
@@ -50,7 +51,7 @@ impl<'de> Deserialize<'de> for Instance {
     }
 }
 
-as_text!(VectorClock, Stamp, Identity, Life, Part);
+as_text!(VectorClock, Stamp, Identity, Life, Part, Cluster);
 
 impl Serialize for Ballot {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -178,8 +178,9 @@ fn log() -> Vec<Message> {
         Log::Confirmed { epoch, round: 4 },
         Log::Lead { epoch },
         Log::Prepare { epoch },
-        Log::Promise { epoch, holds: nothing, votes: false, members: None },
-        Log::Promise { epoch, holds, votes: true, members: members() },
+        Log::Promise { epoch, holds: nothing, votes: false, members: None, previous: None },
+        Log::Promise { epoch, holds, votes: true, members: members(), previous: None },
+        Log::Promise { epoch, holds, votes: true, members: members(), previous: members() },
         Log::Reject { epoch, promised: Ballot { round: 9, node: node() } },
     ];
     messages.map(Message::from).into()
@@ -207,21 +208,22 @@ fn log_pieces() -> Vec<Message> {
 fn recovery() -> Vec<Message> {
     let life = Life { incarnation: 5 << 32, start: 3, nonce: u64::MAX >> 1, progress: 900 };
     let (incarnation, ballot) = (life.incarnation, ballot());
-    let told = |part, page| Recovery::Told(Told { part, incarnation, after: None, page });
+    let told = |part, page| Recovery::Told(Told { part, incarnation, after: None, page, referral: None });
     let held = Held { timestamp: Timestamp { counter: 3, node: node() }, value: value() };
     let (accepted, decided) = (Some((ballot, value())), Some((ballot, value())));
     let known = Remembered { promised: Some(ballot), accepted, is_inherited: false, decided };
     let rows = vec![(Instance::default(), known), ("x".parse().unwrap(), Remembered::default())];
     let holds = Holding { accepted: Some(ballot), length: 7, committed: 6 };
-    let log = message::Log { promised: Some(ballot), holds, hash: u64::MAX - 3, members: members() };
+    let log = message::Log { promised: Some(ballot), holds, hash: u64::MAX - 3, members: members(), previous: None };
     let holds = Holding { accepted: None, length: 0, committed: 0 };
-    let no_log = message::Log { promised: None, holds, hash: 0, members: None };
+    let no_log = message::Log { promised: None, holds, hash: 0, members: None, previous: None };
     let last = Page::Single { rows: vec![], more: false };
-    let last = Told { part: Part::Single, incarnation, after: Some("x".into()), page: Some(last) };
+    let last = Told { part: Part::Single, incarnation, after: Some("x".into()), page: Some(last), referral: None };
+    let referral = Some(Box::new(message::Referral { members: members(), initial: members(), is_unused: false }));
     let messages = [
         Recovery::Blank,
-        Recovery::Memory { blank: true },
-        Recovery::Memory { blank: false },
+        Recovery::Memory { blank: true, life: Some(life), initial: members() },
+        Recovery::Memory { blank: false, life: None, initial: None },
         Recovery::Remember { life, progress: 1000 },
         Recovery::Progress { batches: 7 },
         Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None }),
@@ -233,6 +235,7 @@ fn recovery() -> Vec<Message> {
         told(Part::Log, Some(Page::Log(Box::new(no_log)))),
         told(Part::Board, Some(Page::Nothing)),
         told(Part::Overlay, None),
+        Recovery::Told(Told { part: Part::Log, incarnation, after: None, page: None, referral }),
     ];
     messages.map(Message::from).into()
 }
@@ -277,6 +280,7 @@ fn calls() -> Vec<Message> {
         Call::ReadAt { id, slot: None },
         Call::ReadAt { id, slot: Some(12) },
         Call::Transfer { node },
+        Call::Copied { number: 17 },
     ];
     let unchanged = reasons.map(|why| Call::Unchanged { id, why });
     messages.into_iter().chain(unchanged).map(Message::from).collect()

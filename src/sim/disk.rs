@@ -24,6 +24,7 @@ use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 use crate::protocol::log::entries::Entries;
 use crate::protocol::log::memory::{Gap, Memory};
+use crate::protocol::quorum::Members;
 use crate::protocol::recovery::memory::{Damage, Life, Part};
 use crate::protocol::service::Services;
 use crate::protocol::service::pieces::Place;
@@ -240,6 +241,12 @@ impl Disk {
                 || life.start > old.recovery.life.start
                 || progress > *syncs
         })
+    }
+
+    /// Whether the cluster has one member in this older state.
+    pub(super) fn was_alone(&self, copy: usize, initial: &Members) -> bool {
+        let members = self.copies.get(copy).and_then(|(_, old)| old.log.members_at(u64::MAX));
+        members.map_or(initial, |members| members.members()).len() == 1
     }
 
     /// Harms the disk; the next start finds it so.

@@ -109,6 +109,9 @@ impl Bully {
         let complete = complete || mutant!(WinsByMajority);
         if self.is_out() || (late && !majority) {
             self.look(true, self.options.answer_ticks, out);
+            if late && !mutant!(FixedTimeouts) {
+                self.back_off();
+            }
         } else if majority && (complete || late) {
             self.enter(Phase::Won { since: self.now });
         }

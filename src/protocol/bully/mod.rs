@@ -35,6 +35,8 @@
 //!    none arrives.
 //! 7. When a majority has promised its epoch, the winner sends Coordinator to all.
 //!
+//! The times above are those on loopback. They grow with the measured latency, and after elections that time out.
+//!
 //! # Who takes part
 //!
 //! Each node uses the members in its own log. After every membership change the logs differ for a while. If the leader
@@ -99,6 +101,9 @@ pub use phase::{State, Status};
 /// The shortest silence that can start an election, in ticks: overloaded machines stall for 140 to 220 ms.
 pub const MIN_SILENCE_TICKS: u64 = 30;
 
+/// The most latency that failed elections make a node assume, in ticks.
+const MAX_BACKOFF_TICKS: u64 = 16;
+
 /// The options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
@@ -138,7 +143,14 @@ pub struct Bully {
     leaving: Option<NodeId>,
     /// Nodes that are no members by our log, and have a newer one. They are peers without a vote.
     callers: BTreeSet<NodeId>,
+    /// The options, with the timeouts extended by the latency and the back-off.
     options: Options,
+    /// The options as given.
+    base_options: Options,
+    /// The measured latency, in ticks.
+    latency_ticks: u64,
+    /// The latency assumed after elections that timed out; 0 while there is a coordinator.
+    backoff_ticks: u64,
     rng: Pcg64Mcg,
     /// Ticks since the start; only differences matter.
     now: u64,
@@ -185,6 +197,9 @@ impl Bully {
             leaving: None,
             callers: BTreeSet::new(),
             options,
+            base_options: options,
+            latency_ticks: 0,
+            backoff_ticks: 0,
             rng,
             now: 0,
             rank: Rank { epoch: None, counter: 0, id },
@@ -251,6 +266,26 @@ impl Bully {
         (self.rank.epoch, self.rank.counter) = (epoch, counter);
     }
 
+    /// Extends the timeouts by multiples of the measured latency, in ticks. A message may wait for the call before it, and so may
+    /// its response, so one exchange takes up to three round trips.
+    pub(in crate::protocol) fn set_latency(&mut self, ticks: u64) {
+        let (base, assumed) = (self.base_options, ticks.max(self.backoff_ticks));
+        self.latency_ticks = ticks;
+        self.options = Options {
+            silence_ticks: base.silence_ticks.saturating_add(3 * ticks),
+            answer_ticks: base.answer_ticks.saturating_add(3 * assumed),
+            coordinator_ticks: base.coordinator_ticks.saturating_add(10 * assumed),
+            epoch_ticks: base.epoch_ticks.saturating_add(12 * ticks),
+            ..base
+        };
+    }
+
+    /// An election has timed out, so the next one waits longer.
+    fn back_off(&mut self) {
+        self.backoff_ticks = (2 * self.backoff_ticks).clamp(1, MAX_BACKOFF_TICKS);
+        self.set_latency(self.latency_ticks);
+    }
+
     /// Sets the log time that heartbeats carry.
     pub(in crate::protocol) const fn set_time(&mut self, time: Option<LogTime>) {
         self.time = time;
@@ -291,7 +326,8 @@ impl Bully {
         if self.coordinated().is_some_and(|own| own > epoch) || matches!(self.phase, Phase::Following { .. }) {
             return;
         }
-        let pause = self.rng.random_range(self.options.answer_ticks..=self.options.silence_ticks);
+        let Options { answer_ticks, silence_ticks, .. } = self.options;
+        let pause = self.rng.random_range(answer_ticks..=silence_ticks.max(answer_ticks));
         // A successor is silent while it saves its log. It gets as much time as a coordinator that falls silent.
         let has_successor = self.coordinated().is_some() && epoch.node != self.id && !mutant!(StandsAgainstSuccessor);
         self.look(true, pause + if has_successor { self.options.silence_ticks } else { 0 }, out);
@@ -479,6 +515,9 @@ impl Bully {
     fn enter(&mut self, phase: Phase) {
         self.victory = matches!(phase, Phase::Won { .. });
         self.phase = phase;
+        if self.coordinator().is_some() && std::mem::take(&mut self.backoff_ticks) > 0 {
+            self.set_latency(self.latency_ticks);
+        }
     }
 
     fn look(&mut self, evidence: bool, pause: u64, out: &mut Out) {

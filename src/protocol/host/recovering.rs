@@ -2,12 +2,15 @@
 //! use the answers. [`crate::protocol::recovery`] explains the whole.
 
 use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
 
 use super::{Host, Message, Out};
+use crate::protocol::cluster::{Cluster, Stored};
 use crate::protocol::durable::Remembered;
-use crate::protocol::quorum::Members;
+use crate::protocol::log::members::{MAX_MEMBERS, Membership};
+use crate::protocol::quorum::{Configuration, Members};
 use crate::protocol::recovery::memory::Part;
-use crate::protocol::recovery::message::{Inquiry, Page, Told};
+use crate::protocol::recovery::message::{Inquiry, Page, Referral, Told};
 use crate::protocol::recovery::{Hearing, Identity, Message as Memories, Status};
 use crate::protocol::registry::Losses;
 use crate::protocol::types::{Instance, NodeId};
@@ -47,7 +50,8 @@ impl Host {
 
     /// Tells each protocol whether its part of the memory is forgotten.
     pub(super) fn look_at_memory(&mut self) {
-        let forgotten = |part| self.recovery.is_forgotten(part);
+        let is_listening = |part: Part| self.listening_ticks > 0 && (part == Part::Log || part.is_founders());
+        let forgotten = |part| self.recovery.is_forgotten(part) || is_listening(part);
         self.paxos.set_forgetful(forgotten(Part::Single));
         if let Some(strong) = &mut self.strong {
             strong.set_forgetful(forgotten(Part::Log));
@@ -68,6 +72,23 @@ impl Host {
         }
     }
 
+    /// An empty node has found out that its cluster exists.
+    pub(super) fn begin_recovery(&mut self, from: NodeId, out: &mut Out) {
+        if self.recovery.on_memory(from, false, out) {
+            self.forgets(out);
+        }
+    }
+
+    /// The initial members that this node has, or with which it would bootstrap.
+    fn proposed_members(&self) -> Option<Arc<Membership>> {
+        (self.cluster().initial.is_some() || self.members().contains(self.id)).then(|| Arc::new(self.founding.clone()))
+    }
+
+    /// Whether another node's initial members are this node's.
+    fn agrees_on(&self, initial: Option<&Membership>) -> bool {
+        initial.is_some_and(|initial| initial.members() == self.members())
+    }
+
     /// Handles a message of the recovery.
     pub(super) fn on_recovery(&mut self, from: NodeId, message: Memories, out: &mut Out) {
         match message {
@@ -75,13 +96,17 @@ impl Host {
                 // The node's memory is empty now, so its earlier promises no longer count.
                 self.renewed(from);
                 let blank = self.has_no_memory();
-                self.recovery.on_blank(from, blank, out);
+                self.recovery.answer_blank(from, blank, self.proposed_members(), out);
             }
-            Memories::Memory { blank } => {
-                if self.recovery.on_memory(from, blank, out) {
-                    self.forgets(out);
-                }
+            Memories::Memory { life: Some(life), .. } if life != self.identity().life => {
+                out.ignore(from, "the response is for another start of this node");
             }
+            Memories::Memory { blank: false, .. } => self.begin_recovery(from, out),
+            // Earlier releases name neither the life nor their members.
+            Memories::Memory { life, initial, .. } if life.is_none() || self.agrees_on(initial.as_deref()) => {
+                self.recovery.on_memory(from, true, out);
+            }
+            Memories::Memory { .. } => out.ignore(from, "the sender would bootstrap with other members"),
             Memories::Remember { life, progress } => {
                 if self.recovery.on_remember(from, life, progress, out) {
                     self.forgets(out);
@@ -94,20 +119,43 @@ impl Host {
         self.look_at_memory();
     }
 
-    /// Whether this node knows nothing to which the asking node could have contributed.
+    /// Whether this node has voted for nothing to which the asking node could have contributed.
     ///
     /// Only data that need a quorum count: then enough nodes belong to the cluster to tell the asking node the rest. A
     /// board's server gets its forgotten operations back from the board itself.
     fn has_no_memory(&self) -> bool {
         let memory = self.recovery.memory();
-        let accepted = |known: &Remembered| known.accepted.is_some() || known.decided.is_some();
-        let knows = self.paxos.instances().values().any(accepted)
-            || self.strong.as_ref().is_some_and(|strong| strong.log().memory().accepted.is_some())
-            || self.registered.each().any(Losses::has_voted);
+        let has_log = self.strong.as_ref().is_some_and(|strong| strong.log().memory().accepted.is_some());
         // A node with damaged or forgotten data does not have an empty memory.
         let lost = !memory.forgotten.is_empty() || !memory.damages.is_empty();
         let lost = lost && !mutant!(DamageCountsAsBlank);
-        !knows && !lost
+        !self.has_accepted() && !has_log && !lost
+    }
+
+    /// Whether this node holds a single value or a register.
+    fn has_accepted(&self) -> bool {
+        let accepted = |known: &Remembered| known.accepted.is_some() || known.decided.is_some();
+        self.paxos.instances().values().any(accepted) || self.registered.each().any(Losses::has_voted)
+    }
+
+    /// Whether this node has never held client data, nor heard of any or of a membership change.
+    fn is_unused(&self) -> bool {
+        let memory = self.recovery.memory();
+        !memory.cluster.is_used
+            && memory.cluster.cluster.view.is_none()
+            && memory.damages.is_empty()
+            && self.strong.as_ref().is_none_or(|strong| strong.log().is_unused())
+            && !self.has_accepted()
+    }
+
+    /// A recovering node may have no address of the present members. It can still ask one that calls it, in its response.
+    pub(super) fn ask_caller(&mut self, from: NodeId, message: &Message, out: &mut Out) {
+        let is_response = matches!(message, Message::Recovery(Memories::Told(_)));
+        let lacks_address =
+            || self.addresses().is_some_and(|all| all.get(&from).is_none_or(|address| address.is_empty()));
+        if self.recovery.memory().forgotten.contains(&Part::Log) && !is_response && lacks_address() {
+            self.recovery.inquire(Part::Log, from, out);
+        }
     }
 
     fn on_inquire(&mut self, from: NodeId, inquiry: &Inquiry, out: &mut Out) {
@@ -116,10 +164,15 @@ impl Host {
         if known != Some(*incarnation) {
             return out.ignore(from, "a question of another incarnation than the sender's");
         }
-        let page = (!self.recovery.is_forgotten(*part) || mutant!(ForgetfulTells))
+        // The board has no votes, and its own protocol counts who has sent its state.
+        let page = (*part == Part::Board || !self.recovery.is_forgotten(*part) || mutant!(ForgetfulTells))
             .then(|| self.page(*part, after.as_deref()))
             .flatten();
-        let told = Told { part: *part, incarnation: *incarnation, after: after.clone(), page };
+        let referral = (*part == Part::Log).then(|| {
+            let members = self.strong.as_ref().and_then(|strong| strong.log().memory().members_at(u64::MAX).cloned());
+            Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
+        });
+        let told = Told { part: *part, incarnation: *incarnation, after: after.clone(), page, referral };
         out.send(from, Memories::Told(told));
     }
 
@@ -160,99 +213,167 @@ impl Host {
             }
             None => {}
         }
-        self.recovery.take_page(from, told, out);
-        if let Some(strong) = &mut self.strong {
-            strong.meet(self.recovery.newest_log().and_then(|log| log.members.clone()), out);
+        if told.part == Part::Log {
+            self.follow_referral(from, &told, out);
         }
+        self.recovery.take_page(from, told, out);
         self.recover(out);
     }
 
-    /// Takes over what enough other nodes have reported.
+    /// Notes the nodes that an answer about the log names, and whether the cluster has been used.
+    fn follow_referral(&mut self, from: NodeId, told: &Told, out: &mut Out) {
+        let Referral { members, initial, is_unused } = told.referral.as_deref().cloned().unwrap_or_default();
+        let of_log = if let Some(Page::Log(log)) = &told.page { [&log.previous, &log.members] } else { [&None, &None] };
+        let named = of_log.into_iter().chain([&members]).flatten().flat_map(|members| members.addresses());
+        for (node, address) in named {
+            if self.referred.len() < 4 * MAX_MEMBERS || self.referred.contains_key(node) {
+                self.referred.insert(*node, address.clone());
+            }
+        }
+        let agrees = self.agrees_on(initial.as_deref());
+        if is_unused && (agrees || !self.members().contains(from)) {
+            self.recovery.note_unused(from);
+        }
+        let mut stored = self.recovery.memory().cluster.clone();
+        stored.is_used |= !is_unused;
+        for (node, address) in initial.iter().filter(|_| agrees).flat_map(|initial| initial.addresses()) {
+            if stored.cluster.initial.is_some() && !address.is_empty() {
+                stored.addresses.entry(*node).or_insert_with(|| address.clone());
+            }
+        }
+        if stored == self.recovery.memory().cluster {
+            self.configure_log();
+            self.strong.iter_mut().for_each(|strong| strong.settle(out));
+        } else {
+            self.save_stored(Stored { generation: self.generation, ..stored }, out);
+        }
+    }
+
+    /// Readmits this node for each part for which the answers suffice.
     pub(super) fn recover(&mut self, out: &mut Out) {
-        for part in self.recovery.memory().forgotten.clone() {
-            let members = self.asked_about(part);
-            // A node that was the only member has no other node to ask, and waits for a person's decision.
-            let lacks = |members: &Members| !self.recovery.has_heard_enough(part, members);
-            let is_unsure = part == Part::Log && self.memberships_in_doubt().into_iter().flatten().any(lacks);
-            if members.others(self.id).next().is_none() || lacks(&members) || is_unsure {
-                continue;
+        let mut lost = self.recovery.memory().forgotten.clone();
+        let is_bootstrap = lost.contains(&Part::Log)
+            && self.proposed_members().is_some()
+            && self.recovery.are_all_unused(self.members(), self.contacts.members())
+            && self.is_unused();
+        if is_bootstrap {
+            self.adopt_contacts(out);
+            self.registered.each_mut().for_each(|protocol| protocol.founded());
+        }
+        if lost.remove(&Part::Log) && (is_bootstrap || self.is_covered(Part::Log)) {
+            self.strong.iter_mut().for_each(|strong| strong.inherit(self.recovery.logs(), out));
+            self.recovery.recovered(Part::Log, out);
+            self.look_at_memory();
+        }
+        // The log says who holds the other parts.
+        self.follow_log(out);
+        let is_log_current = |host: &Self| {
+            host.strong.as_ref().is_none_or(|strong| strong.log().votes() && !strong.has_unapplied_acceptors())
+        };
+        for part in lost {
+            let losses = self.recovery.memory().life.count();
+            let is_enough = is_bootstrap || (self.is_covered(part) && is_log_current(self));
+            let mut of_part = self.registered.each_mut().filter(|protocol| protocol.part() == Some(part));
+            if is_enough && of_part.all(|protocol| protocol.recovered(losses, out)) {
+                self.recovery.recovered(part, out);
             }
-            match part {
-                Part::Log => {
-                    if let Some(strong) = &mut self.strong {
-                        strong.inherit(self.recovery.logs(), out);
-                    }
-                }
-                Part::Single => {}
-                part => {
-                    let losses = self.recovery.memory().life.count();
-                    let mut of_part = self.registered.each_mut().filter(|protocol| protocol.part() == Some(part));
-                    if !of_part.all(|protocol| protocol.recovered(losses, out)) {
-                        continue;
-                    }
-                }
-            }
-            self.recovery.recovered(part, out);
         }
         self.look_at_memory();
     }
 
-    /// The members to ask about a part: those that form its quorums.
-    fn asked_about(&self, part: Part) -> Members {
-        match part {
-            part if part.is_founders() => self.members().clone(),
-            _ => {
-                // The members in the best log: this node's own log may be lost, and the members with it.
-                let told = self.recovery.newest_log().and_then(|log| log.members.as_ref());
-                let told = told.map(|members| members.members().clone());
-                let own = || self.strong.as_ref().map(|strong| strong.log().members().clone());
-                let now = told.or_else(own).unwrap_or_else(|| self.members().clone());
-                // The larger membership includes the smaller one.
-                let doubted = self.memberships_in_doubt().into_iter().flatten();
-                doubted.cloned().fold(now, |most, members| if members.len() > most.len() { members } else { most })
+    /// Whether the answers about a part intersect every quorum in which this node may have voted. The only member has no other
+    /// node to ask, and waits for an operator.
+    fn is_covered(&self, part: Part) -> bool {
+        let covers = |members: &Members| {
+            members.others(self.id).next().is_some() && self.recovery.has_heard_enough(part, members)
+        };
+        self.configuration_of(part).sets().all(covers)
+    }
+
+    /// The nodes that form the quorums of a part. For the log they come from the best answer alone.
+    fn configuration_of(&self, part: Part) -> Configuration {
+        if part.is_founders() {
+            return self.acceptors().clone();
+        }
+        let ids =
+            |membership: &Option<Arc<Membership>>| membership.as_ref().map(|membership| membership.members().clone());
+        let initial = if mutant!(ContactsAreMembers) { self.contacts.members() } else { self.members() };
+        match (self.recovery.newest_log(), &self.strong) {
+            (Some(log), _) => {
+                let previous = ids(&log.previous).filter(|_| !mutant!(RecoversFromNewMembersOnly));
+                Configuration { members: ids(&log.members).unwrap_or_else(|| initial.clone()), previous }
             }
+            (None, Some(strong)) => strong.log().members().clone().into(),
+            (None, None) => initial.clone().into(),
         }
     }
 
-    /// The memberships before and after the last change in this node's log, if this node does not know that the change
-    /// is chosen, and no other node's log reaches it and names members. The forgotten votes may have counted in a quorum
-    /// of either membership.
-    fn memberships_in_doubt(&self) -> Option<[&Members; 2]> {
-        let log = self.strong.as_ref()?.log();
-        let (slot, before) = log.last_change()?;
-        let is_told =
-            self.recovery.newest_log().is_some_and(|told| told.holds.length >= slot && told.members.is_some());
-        (!is_told).then_some([before.members(), log.members()])
+    /// All nodes whose address this one has.
+    fn reachable(&self) -> Members {
+        self.addresses()
+            .and_then(|addresses| Members::new(addresses.into_keys()))
+            .unwrap_or_else(|| self.members().clone())
     }
 
     /// Sends the questions that are due in this tick.
     pub(super) fn tick_recovery(&mut self, out: &mut Out) {
+        if self.listening_ticks > 0 {
+            self.listening_ticks -= 1;
+            self.look_at_memory();
+            // Lets the calls that have waited proceed.
+            if self.listening_ticks == 0 && !self.recovery.is_forgotten(Part::Register) {
+                let losses = self.recovery.memory().life.count();
+                let registers = self.registered.each_mut().filter(|protocol| protocol.part() == Some(Part::Register));
+                registers.for_each(|protocol| _ = protocol.recovered(losses, out));
+            }
+        }
+        if !self.referred.is_empty() && self.strong.as_ref().is_none_or(|strong| strong.log().votes()) {
+            self.referred.clear();
+            self.configure_log();
+        }
+        if self.strong.as_ref().is_some_and(|strong| strong.log().has_lost_sources()) {
+            self.recovery.ask_again(Part::Log, out);
+            self.strong.iter_mut().for_each(|strong| strong.forget_log(out));
+        }
         if !self.recovery.on_tick() {
             return;
         }
-        let founders = self.members().clone();
-        let asked: Vec<(Part, Members)> = Part::ALL.into_iter().map(|part| (part, self.asked_about(part))).collect();
-        let of =
-            |part: Part| asked.iter().find(|(of, _)| *of == part).map_or(&founders, |(_, members)| members).clone();
-        if self.recovery.ask(&founders, of, out) {
-            self.founded();
+        let is_lost = self.recovery.memory().forgotten.contains(&Part::Log);
+        let asked = Part::ALL.map(|part| match part {
+            Part::Log if is_lost => self.reachable(),
+            part => self.configuration_of(part).nodes(),
+        });
+        if self.recovery.ask(self.contacts.members(), |part| asked[part as usize].clone(), out) {
+            self.founded(out);
         }
         self.recover(out);
     }
 
     /// The cluster is new, so an empty memory is complete.
-    fn founded(&mut self) {
+    fn founded(&mut self, out: &mut Out) {
         if let Some(strong) = &mut self.strong {
             strong.founded();
         }
         self.registered.each_mut().for_each(|protocol| protocol.founded());
         self.look_at_memory();
+        self.adopt_contacts(out);
+    }
+
+    /// At bootstrap the contacts become the initial members.
+    fn adopt_contacts(&mut self, out: &mut Out) {
+        if self.cluster().initial.is_none() {
+            self.save_cluster(Cluster { initial: Some(self.members().clone()), ..self.cluster().clone() }, out);
+        }
     }
 
     /// The status of this node's memory.
     #[must_use]
     pub fn memory_status(&self) -> Status {
-        self.recovery.status(|part| self.asked_about(part))
+        self.recovery.status(|part| {
+            let configuration = self.configuration_of(part);
+            let lacking = configuration.sets().find(|members| !self.recovery.has_heard_enough(part, members));
+            lacking.unwrap_or(&configuration.members).clone()
+        })
     }
 }
 

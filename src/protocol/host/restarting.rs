@@ -100,6 +100,7 @@ impl Host {
         let rng = drawn(&mut self.rng);
         if !mutant!(RestartForgetsNothing) {
             self.paxos = Paxos::new(self.id, self.members().clone(), self.options.paxos, Durable::default(), rng);
+            self.configure_paxos(out);
         }
         self.followed_restart = followed;
         self.recovery.begin_anew(restarts);

@@ -1,8 +1,10 @@
 //! Generations: which node follows which, which messages are dropped, and where a lab ends whose nodes are restarted
 //! one by one.
 
+pub(crate) mod lifecycle;
 pub(crate) mod memories;
 mod model;
+mod network;
 
 use super::*;
 use crate::protocol::Effect;

@@ -7,18 +7,27 @@ use super::fetch::{Fetching, Purpose};
 use super::leader::{Follower, Leading};
 use super::members::Membership;
 use super::memory::Record;
-use super::{Beginning, Entry, Holding, Log, Message, Notice, Role, first_of_epoch};
+use super::{Beginning, Command, Entry, Holding, Log, Message, Notice, Role};
 use crate::protocol::Out;
-use crate::protocol::quorum::Tally;
+use crate::protocol::quorum::{Configuration, Tally};
 use crate::protocol::types::{Ballot, NodeId};
+
+/// The log that a promise describes.
+#[derive(Debug, Clone, Hash)]
+pub(super) struct Promised {
+    pub(super) holds: Holding,
+    /// The last membership in it; `None` for the initial members.
+    pub(super) members: Option<Arc<Membership>>,
+    /// The one before, if its configuration is joint.
+    pub(super) previous: Option<Arc<Membership>>,
+}
 
 /// The state of a node that collects promises.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Campaign {
     epoch: Ballot,
     promised: Tally,
-    /// The log that each promise describes, and the last membership in it.
-    holdings: BTreeMap<NodeId, (Holding, Option<Arc<Membership>>)>,
+    holdings: BTreeMap<NodeId, Promised>,
     /// The nodes that were asked: the known members, and those in logs that may be adopted.
     asked: BTreeSet<NodeId>,
     /// The log to adopt, once a majority has promised.
@@ -39,7 +48,12 @@ impl Campaign {
 
     /// The memberships in the logs of the nodes that promised.
     pub(super) fn memberships(&self) -> impl Iterator<Item = &Membership> {
-        self.holdings.values().filter_map(|(_, members)| members.as_deref())
+        self.holdings.values().flat_map(|log| log.members.iter().chain(&log.previous)).map(Arc::as_ref)
+    }
+
+    /// The fetch of the adopted log makes progress, so the campaign lasts at least until this tick.
+    pub(super) fn extend(&mut self, until_ticks: u64) {
+        self.until_ticks = self.until_ticks.max(until_ticks);
     }
 }
 
@@ -58,7 +72,7 @@ impl Log {
             return;
         };
         let epoch = Ballot { round, node: self.id };
-        self.fetching = None;
+        self.suspend_fetch();
         self.highest_round = round;
         let until_ticks = self.now_ticks + self.options.campaign_ticks;
         let (promised, holdings) = (Tally::default(), BTreeMap::new());
@@ -68,19 +82,16 @@ impl Log {
         for to in self.membership.members().others(self.id) {
             out.send(to, Message::Prepare { epoch });
         }
-        let (holds, members) = (self.holding(), self.memory.members_at(self.memory.length()).cloned());
-        self.on_promise(self.id, epoch, holds, true, members, out);
+        self.on_promise(self.id, epoch, true, self.promised_log(), out);
     }
 
-    pub(super) fn on_promise(
-        &mut self,
-        from: NodeId,
-        epoch: Ballot,
-        holds: Holding,
-        votes: bool,
-        members: Option<Arc<Membership>>,
-        out: &mut Out,
-    ) {
+    /// This node's log, as its promises describe it.
+    pub(super) fn promised_log(&self) -> Promised {
+        let (members, previous) = self.memberships_at(self.memory.length());
+        Promised { holds: self.holding(), members, previous }
+    }
+
+    pub(super) fn on_promise(&mut self, from: NodeId, epoch: Ballot, votes: bool, log: Promised, out: &mut Out) {
         self.hear_newcomer(from);
         match &mut self.role {
             Role::Candidate(campaign) if campaign.epoch == epoch || mutant!(LatePromiseOfEpochCounts) => {
@@ -91,7 +102,7 @@ impl Log {
                 if !votes && campaign.promised.contains(from) && !mutant!(LatePromiseReplacesVote) {
                     return out.ignore(from, "a promise without a vote, after one with a vote");
                 }
-                campaign.holdings.insert(from, (holds, members));
+                campaign.holdings.insert(from, log);
                 if votes || mutant!(CountsNonVoters) {
                     campaign.promised.add(from);
                 }
@@ -103,22 +114,23 @@ impl Log {
                 if !newcomer && !leading.removes(from) && !belongs {
                     return out.ignore(from, "a promise of a node that is no member");
                 }
-                leading.followers.entry(from).or_insert_with(|| Follower::new(holds));
+                leading.followers.entry(from).or_insert_with(|| Follower::new(log.holds));
             }
             _ => {}
         }
     }
 
     /// Of the logs of a majority, the longest one of the highest epoch contains every entry that may be chosen. The
-    /// majority is counted among the members at the end of that log.
+    /// promises must be a quorum of the configuration of that log.
     fn adopt_if_promised(&mut self, out: &mut Out) {
         let Role::Candidate(campaign) = &mut self.role else { return };
         if campaign.adopted.is_some() {
             return;
         }
         let voted = campaign.holdings.iter().filter(|(node, _)| campaign.promised.contains(**node));
-        let best = voted.max_by_key(|(node, (holds, _))| {
-            let own = **node == self.id;
+        let best = voted.max_by_key(|(node, Promised { holds, previous, .. })| {
+            // Of equal logs, one whose node knows that its last change is chosen needs fewer promises.
+            let own = (previous.is_none(), **node == self.id);
             match () {
                 () if mutant!(AdoptsShortestLog) => (holds.accepted, u64::MAX - holds.length, own),
                 () if mutant!(AdoptsLongestLog) => (None, holds.length, own),
@@ -126,16 +138,19 @@ impl Log {
                 () => (holds.accepted, holds.length, own),
             }
         });
-        let Some((&best, (holds, members))) = best else { return };
-        let (holds, members) = (*holds, members.clone());
+        let Some((&best, Promised { holds, members, previous })) = best else { return };
         let members = members.as_deref().unwrap_or(&self.founding).members();
-        let members = if mutant!(CountsByOwnMembers) { self.membership.members() } else { members };
-        if !members.contains(self.id) {
+        let members = if mutant!(CountsByOwnMembers) { self.membership.members() } else { members }.clone();
+        let previous = previous.as_ref().filter(|_| !mutant!(ElectsWithoutOldMembers));
+        let configuration = Configuration { members, previous: previous.map(|previous| previous.members().clone()) };
+        let holds = *holds;
+        if !configuration.members.contains(self.id) {
             return self.step_down(None);
         }
-        if !campaign.promised.is_majority(members) && !mutant!(EpochBeforeMajority) {
+        if !campaign.promised.is_quorum(&configuration) && !mutant!(EpochBeforeMajority) {
             let epoch = campaign.epoch;
-            let unasked: Vec<NodeId> = members.iter().filter(|node| campaign.asked.insert(*node)).collect();
+            let unasked: Vec<NodeId> =
+                configuration.nodes().iter().filter(|node| campaign.asked.insert(*node)).collect();
             if !unasked.is_empty() {
                 self.note_correspondents();
             }
@@ -162,13 +177,14 @@ impl Log {
         let Some(adopted) = campaign.adopted else { return };
         let epoch = campaign.epoch;
         let holdings = std::mem::take(&mut campaign.holdings);
+        let command = if adopted.length == 0 { self.first_entry.clone() } else { Command::Noop };
         let record = match fetched {
             Some(fetched) => {
-                let first = Entry::after(fetched.last_hash(), epoch, first_of_epoch());
+                let first = Entry::after(fetched.last_hash(), epoch, command);
                 fetched.record(epoch, Some(first))
             }
             None => {
-                let first = Entry::after(self.memory.entries.last_hash(), epoch, first_of_epoch());
+                let first = Entry::after(self.memory.entries.last_hash(), epoch, command);
                 Record::Sync { epoch, after: self.memory.length(), entries: vec![first] }
             }
         };
@@ -179,13 +195,13 @@ impl Log {
         // The commit index of a promise says nothing about this log. A repair may have given its sender a snapshot of a later
         // epoch than this one, with other entries in these slots. So they are committed with the first entry of this epoch.
         if mutant!(CommitsAsPromisesTell) {
-            let told = holdings.values().map(|(holds, _)| holds.committed).max().unwrap_or(0);
+            let told = holdings.values().map(|log| log.holds.committed).max().unwrap_or(0);
             self.learn_committed(told.min(adopted.length));
         }
-        let members = self.membership.members();
-        let others = holdings.into_iter().filter(|(node, _)| *node != self.id && members.contains(*node));
+        let votes = |node| self.members().contains(node) || self.leaving() == Some(node);
+        let others = holdings.into_iter().filter(|(node, _)| *node != self.id && votes(*node));
         let followers: BTreeMap<NodeId, Follower> =
-            others.map(|(node, (holding, _))| (node, Follower::new(holding))).collect();
+            others.map(|(node, log)| (node, Follower::new(log.holds))).collect();
         let mut leading = Leading::new(epoch, began, followers, self.now_ticks);
         leading.removed.extend(self.removed());
         self.role = Role::Leader(Box::new(leading));
@@ -218,7 +234,7 @@ impl Log {
             Role::Leader(leading) => leading.epoch,
         };
         if running == epoch {
-            self.fetching = None;
+            self.suspend_fetch();
             self.step_down(Some(promised));
         }
     }
@@ -227,7 +243,7 @@ impl Log {
         let Role::Candidate(campaign) = &self.role else { return };
         let epoch = campaign.epoch;
         if campaign.until_ticks <= self.now_ticks {
-            self.fetching = None;
+            self.suspend_fetch();
             return self.step_down(None);
         }
         // Repeats Prepare to silent nodes, because the first may have been lost.

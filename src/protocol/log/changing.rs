@@ -73,7 +73,7 @@ impl Log {
     }
 
     /// Appends a membership as an entry; it is in force at once.
-    fn enter(&mut self, next: Membership) -> u64 {
+    pub(super) fn enter(&mut self, next: Membership) -> u64 {
         if let Role::Leader(leading) = &self.role {
             self.memory.entries.append(leading.epoch, Command::Members(Arc::new(next)));
             self.look_at_members();
@@ -203,26 +203,42 @@ impl Log {
     /// A former member whose removal is not known to be committed: it has no vote, but may still lead.
     #[must_use]
     pub fn leaving(&self) -> Option<NodeId> {
-        if !self.memory.is_changing() {
-            return None;
-        }
-        let before = self.before_change();
+        let (_, before) = self.pending_change()?;
         before.members().iter().find(|node| !self.membership.members().contains(*node))
     }
 
-    /// The last membership change in the log if it is not known to be chosen: its slot, and the previous membership.
-    pub(in crate::protocol) fn last_change(&self) -> Option<(u64, &Membership)> {
-        let (slot, _) = self.memory.entries.members(self.memory.committed, self.memory.length())?;
-        Some((slot, self.memory.members_at(slot - 1).map_or(&self.founding, |members| &**members)))
+    /// The slot of the last change, and the members before it, unless it is known to be committed. Earlier changes are
+    /// committed, even if this node's commit index is too old to show that.
+    fn pending_change(&self) -> Option<(u64, &Membership)> {
+        let mut through = self.memory.length();
+        loop {
+            let (slot, members) = self.memory.entries.members(self.memory.committed, through)?;
+            let before = self.memory.members_at(slot - 1).map_or(&self.founding, |members| &**members);
+            if before.members() != members.members() {
+                return Some((slot, before));
+            }
+            through = slot - 1;
+        }
     }
 
-    /// The node that the last change in the log removes, unless the change is known to be chosen. A new leader informs
-    /// that node too.
+    /// The members before the last change up to a slot, if the configuration there is joint: the change is neither repeated
+    /// nor known to be chosen.
+    pub(super) fn joint_with(&self, slot: u64) -> Option<&Membership> {
+        let (slot, last) = self.memory.entries.members(self.memory.committed, slot)?;
+        let before = self.memory.members_at(slot - 1).map_or(&self.founding, |members| &**members);
+        (before.members() != last.members()).then_some(before)
+    }
+
+    /// The configuration up to a slot, for messages: the last membership, and the one before if it is joint.
+    pub(super) fn memberships_at(&self, slot: u64) -> (Option<Arc<Membership>>, Option<Arc<Membership>>) {
+        (self.memory.members_at(slot).cloned(), self.joint_with(slot).cloned().map(Arc::new))
+    }
+
+    /// The node that the pending change removes. A new leader informs that node too.
     pub(super) fn removed(&self) -> Option<Removed> {
-        let (slot, before) = self.last_change()?;
-        let gone = |(node, _): &(&NodeId, &Arc<str>)| **node != self.id && !self.membership.members().contains(**node);
-        let (node, address) = before.addresses().iter().find(gone)?;
-        Some(Removed { node: *node, address: address.clone(), slot, since_ticks: None })
+        let ((slot, before), node) = (self.pending_change()?, self.leaving()?);
+        let address = before.addresses().get(&node)?.clone();
+        (node != self.id).then_some(Removed { node, address, slot, since_ticks: None })
     }
 
     /// The committed membership.
@@ -233,6 +249,23 @@ impl Log {
     /// The set of nodes that this one may send to may have changed.
     pub(super) const fn note_correspondents(&mut self) {
         self.correspondents_changed = true;
+    }
+
+    /// The node has learned the initial members, or more of their addresses.
+    pub(in crate::protocol) fn set_founding(&mut self, founding: &Membership) {
+        self.founding.clone_from(founding);
+        self.look_at_members();
+    }
+
+    /// The initial members.
+    pub(in crate::protocol) const fn founding(&self) -> &Membership {
+        &self.founding
+    }
+
+    /// Sets the further nodes that this one must reach.
+    pub(in crate::protocol) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
+        self.contacts = contacts;
+        self.note_correspondents();
     }
 
     /// The nodes that this one may send to, with their addresses, if they have changed since the last call.
@@ -256,12 +289,11 @@ impl Log {
     pub fn correspondents(&self) -> BTreeMap<NodeId, Arc<str>> {
         let mut all = self.membership.addresses().clone();
         let mut add = |node: NodeId, address: &Arc<str>| _ = all.entry(node).or_insert_with(|| address.clone());
-        if self.memory.is_changing() {
-            self.before_change().addresses().iter().for_each(|(node, address)| add(*node, address));
+        if let Some((_, before)) = self.pending_change() {
+            before.addresses().iter().for_each(|(node, address)| add(*node, address));
         }
         self.learners.iter().for_each(|(node, address)| add(*node, address));
-        let told = self.repair.told.iter().flat_map(|members| members.addresses());
-        told.for_each(|(node, address)| add(*node, address));
+        self.contacts.iter().chain(self.memory.members_behind_gaps()).for_each(|(node, address)| add(*node, address));
         match &self.role {
             Role::Follower => {}
             Role::Candidate(campaign) => {

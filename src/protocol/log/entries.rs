@@ -6,6 +6,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::members::Membership;
+use crate::protocol::cluster::ClusterId;
 use crate::protocol::types::{Ballot, NodeId};
 
 /// The content of an entry.
@@ -17,6 +18,21 @@ pub enum Command {
     Service(Arc<[u8]>),
     /// A new membership, which is in force from this entry on.
     Members(Arc<Membership>),
+    /// Chooses the cluster's ID, and is otherwise like [`Command::Noop`]. A log has at most one.
+    Identify(ClusterId),
+}
+
+/// [`Command::Identify`] is encoded as a service command that starts with these bytes. No release has a command of version 0, so
+/// earlier ones skip it.
+const IDENTIFY: &[u8; 16] = b"\0\0\0\0\0\0\0\0\0cluster";
+
+fn encode_id(id: ClusterId) -> Vec<u8> {
+    [&IDENTIFY[..], &id.random.to_le_bytes(), &id.generation.to_le_bytes()].concat()
+}
+
+fn decode_id(bytes: &[u8]) -> Option<ClusterId> {
+    let ([random, generation], []) = bytes.strip_prefix(IDENTIFY)?.as_chunks() else { return None };
+    Some(ClusterId { random: u64::from_le_bytes(*random), generation: u64::from_le_bytes(*generation) })
 }
 
 impl Command {
@@ -27,6 +43,7 @@ impl Command {
             Self::Noop => 0,
             Self::Service(bytes) => bytes.len(),
             Self::Members(members) => members.encoded_len(),
+            Self::Identify(_) => 2 * IDENTIFY.len(),
         }
     }
 }
@@ -71,6 +88,10 @@ fn chained(previous: u64, epoch: Ballot, command: &Command) -> u64 {
         Command::Members(members) => {
             hasher.update(&[2]);
             hasher.update(&members.encode());
+        }
+        Command::Identify(id) => {
+            hasher.update(&[1]);
+            hasher.update(&encode_id(*id));
         }
     }
     hasher.digest()
@@ -194,6 +215,11 @@ impl Entries {
         (*slot > after).then_some((*slot, members))
     }
 
+    /// The slot of the first membership after a slot.
+    pub(super) fn next_members(&self, after: u64) -> Option<u64> {
+        self.members.range(after.saturating_add(1)..).next().map(|(slot, _)| *slot)
+    }
+
     /// The entries after a slot: at most `most`, and at most `most_bytes` unless the first alone is larger.
     #[must_use]
     pub fn page(&self, after: u64, most: usize, most_bytes: usize) -> Vec<Entry> {
@@ -226,6 +252,10 @@ pub fn encode(entries: &[Entry]) -> Vec<u8> {
                 encoded = members.encode();
                 (MEMBERS | u32::try_from(encoded.len()).unwrap_or_default(), &encoded)
             }
+            Command::Identify(id) => {
+                encoded = encode_id(*id);
+                (u32::try_from(encoded.len()).unwrap_or_default(), &encoded)
+            }
         };
         bytes.extend_from_slice(&epoch.round.to_le_bytes());
         bytes.extend_from_slice(&epoch.node.number().to_le_bytes());
@@ -251,7 +281,10 @@ pub fn decode(mut bytes: &[u8]) -> Option<Vec<Entry>> {
                 let content = bytes.split_off(..usize::try_from(length & !MEMBERS).ok()?)?;
                 Command::Members(Arc::new(Membership::decode(content)?))
             }
-            length => Command::Service(Arc::from(bytes.split_off(..usize::try_from(length).ok()?)?)),
+            length => {
+                let content = bytes.split_off(..usize::try_from(length).ok()?)?;
+                decode_id(content).map_or_else(|| Command::Service(Arc::from(content)), Command::Identify)
+            }
         };
         entries.push(Entry { epoch: Ballot { round, node: NodeId::new(node)? }, command, hash });
     }
@@ -352,6 +385,7 @@ mod tests {
         let mut entries = log(&["", "b", "cc"]);
         entries.append(epoch(u64::MAX), Command::Noop);
         entries.append(epoch(u64::MAX), Command::Members(members(3)));
+        entries.append(epoch(u64::MAX), Command::Identify(ClusterId { random: u64::MAX, generation: 2 }));
         let all = entries.page(0, 10, 100);
         let bytes = encode(&all);
         assert_eq!(decode(&bytes).unwrap(), all);

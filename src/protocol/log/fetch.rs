@@ -53,6 +53,10 @@ pub(super) struct Fetching {
     /// The slot up to which both logs agree: the fetched entries follow it, unless a snapshot replaces everything
     /// before them.
     agreed: u64,
+    /// The hash of the chain at that slot.
+    agreed_hash: u64,
+    /// Whether it resumes an earlier fetch, and the source has not confirmed yet what that had received.
+    is_resumed: bool,
     snapshot: Option<Snapshot>,
     part: Option<Part>,
     entries: Vec<Entry>,
@@ -95,6 +99,8 @@ pub(super) struct Lending {
     text: Option<(u64, Arc<[u8]>)>,
 }
 
+/// The reason to give up on a source that has no further entries.
+const LACKS_ENTRIES: &str = "the source lacks the entries that were asked for";
 /// A repair asks a silent node once more for so many bytes that have come of its snapshot: another node begins anew.
 const BYTES_FOR_A_RESEND: u64 = 1 << 20;
 /// After how many pieces of full size the disk gets what has arrived.
@@ -112,7 +118,46 @@ impl Fetching {
         goal: u64,
     ) -> Self {
         let entries = Vec::new();
-        Self { epoch, from, purpose, agreed, snapshot: None, part: None, entries, hash, goal, asked_ticks: 0 }
+        let (agreed_hash, is_resumed, snapshot, part) = (hash, false, None, None);
+        Self {
+            epoch,
+            from,
+            purpose,
+            agreed,
+            agreed_hash,
+            is_resumed,
+            snapshot,
+            part,
+            entries,
+            hash,
+            goal,
+            asked_ticks: 0,
+        }
+    }
+
+    /// Takes over what an earlier fetch has received, from whichever source. At least one entry remains to be fetched: if
+    /// it continues the hash chain, everything before it belongs to this source's log too.
+    fn resume(&mut self, earlier: Self, last_gap: Option<&Gap>) {
+        if earlier.snapshot.is_some() {
+            self.cover(last_gap);
+        }
+        let begin = earlier.snapshot.as_ref().map_or((earlier.agreed, earlier.agreed_hash), |at| (at.slot, at.hash));
+        let Some(room) = self.goal.checked_sub(begin.0 + 1) else { return };
+        let Self { agreed, agreed_hash, snapshot, part, mut entries, .. } = earlier;
+        entries.truncate(usize::try_from(room).unwrap_or(usize::MAX));
+        let hash = entries.last().map_or(begin.1, |last| last.hash);
+        *self = Self { agreed, agreed_hash, is_resumed: true, snapshot, part, entries, hash, ..*self };
+    }
+
+    /// A snapshot replaces the entries of a gap, so the fetch must reach the end of the last one.
+    const fn cover(&mut self, last_gap: Option<&Gap>) {
+        if let (Purpose::Fill { .. }, Some(last)) = (self.purpose, last_gap) {
+            (self.purpose, self.goal) = (Purpose::Cover { hash: last.hash }, last.through);
+        }
+    }
+
+    fn has_progress(&self) -> bool {
+        self.snapshot.is_some() || self.part.is_some() || !self.entries.is_empty()
     }
 
     /// Whether a snapshot covers more than the entries to take over.
@@ -206,11 +251,15 @@ impl Fetching {
         if after != self.through() {
             return Ok(false);
         }
-        if entries.is_empty() || !continues(self.hash, &entries) {
+        if entries.is_empty() {
+            return Err(LACKS_ENTRIES);
+        }
+        if !continues(self.hash, &entries) {
             return Err("what was fetched does not continue what was there");
         }
         self.hash = entries.last().map_or(self.hash, |last| last.hash);
         self.entries.extend(entries);
+        self.part = None;
         Ok(true)
     }
 
@@ -226,7 +275,8 @@ impl Fetching {
         // The log to take over may end before the snapshot does.
         let is_late = self.is_beyond(slot);
         // Only a new piece, or a newer snapshot, leads to the next request: if every duplicate did, the number of
-        // messages would grow without bound.
+        // messages would grow without bound. A new source may have an older snapshot than the last one.
+        self.part.take_if(|part| self.is_resumed && (part.slot, part.hash) != (slot, hash));
         let (held, begun) = self.part.as_ref().map_or((0, 0), |part| (part.slot, part.length));
         if slot < held || (slot == held && offset != begun) {
             return Ok(false);
@@ -283,8 +333,24 @@ impl Arriving {
 }
 
 impl Log {
-    pub(super) fn fetch(&mut self, fetching: Fetching) {
+    /// Begins a fetch, with what an interrupted one has received if that still continues this node's log.
+    pub(super) fn fetch(&mut self, mut fetching: Fetching) {
+        self.suspend_fetch();
+        let fits = |earlier: &Fetching| {
+            earlier.agreed >= fetching.agreed
+                && self.memory.entries.hash_at(earlier.agreed) == Some(earlier.agreed_hash)
+        };
+        if let Some(earlier) = self.suspended.take().filter(fits) {
+            fetching.resume(earlier, self.memory.gaps.back());
+        }
         self.fetching = Some(fetching);
+    }
+
+    /// Interrupts the running fetch, and keeps what it has received.
+    pub(super) fn suspend_fetch(&mut self) {
+        if let Some(fetching) = self.fetching.take().filter(Fetching::has_progress) {
+            self.suspended = Some(fetching).filter(|_| !mutant!(EpochCancelsTransfer) && !mutant!(TransferRestarts));
+        }
     }
 
     pub(super) fn ask_for_more(&mut self, out: &mut Out) {
@@ -313,8 +379,8 @@ impl Log {
     pub(super) fn tick_fetching(&mut self, out: &mut Out) {
         let Some(from) = self.late_source() else { return };
         if self.fetching.as_mut().is_some_and(|fetching| fetching.is_repair() && !fetching.take_resend()) {
-            // Another node may have the entries.
-            self.fetching = None;
+            self.suspend_fetch();
+            self.found_silent(from);
         } else if self.correspondents().contains_key(&from) {
             self.ask_for_more(out);
         }
@@ -361,8 +427,6 @@ impl Log {
             // steps down.
             let behind = self.memory.end().0.max(self.handed_out());
             let handed = if self.memory.gaps.is_empty() { self.handed_out() } else { behind };
-            let held_back = self.held_back().filter(|(node, _)| *node == from);
-            let handed = held_back.map_or(handed, |(_, most)| handed.min(most));
             let most = usize::try_from(handed.saturating_sub(after)).unwrap_or(usize::MAX);
             let entries = self.memory.page(after, most.min(self.options.batch_entries), self.options.batch_bytes);
             if let Role::Leader(leading) = &mut self.role {
@@ -418,11 +482,8 @@ impl Log {
         if fetching.from != from || fetching.epoch != epoch || is_over {
             return;
         }
-        if !matches!(piece, Piece::Entries { .. })
-            && let (Purpose::Fill { .. }, Some(last)) = (fetching.purpose, self.memory.gaps.back())
-        {
-            fetching.purpose = Purpose::Cover { hash: last.hash };
-            fetching.goal = last.through;
+        if !matches!(piece, Piece::Entries { .. }) {
+            fetching.cover(self.memory.gaps.back());
         }
         let added = match piece {
             Piece::Entries { after, entries } => fetching.add_entries(after, entries),
@@ -437,12 +498,21 @@ impl Log {
             }
         };
         match added {
-            Ok(true) => {}
+            Ok(true) => fetching.is_resumed = false,
             Ok(false) => return,
+            Err(LACKS_ENTRIES) if matches!(fetching.purpose, Purpose::Fill { .. }) => {
+                // The rest of the gap may be on another node.
+                self.suspend_fetch();
+                self.found_nothing(from);
+                return out.ignore(from, LACKS_ENTRIES);
+            }
             Err(why) => {
                 self.give_up_fetching();
                 return out.ignore(from, why);
             }
+        }
+        if let Role::Candidate(campaign) = &mut self.role {
+            campaign.extend(self.now_ticks + self.options.campaign_ticks);
         }
         if fetching.part.is_none() && fetching.through() >= fetching.goal {
             if let Some(hash) = fetching.proof() {
@@ -460,6 +530,8 @@ impl Log {
 
     pub(super) fn give_up_fetching(&mut self) {
         match self.fetching.take() {
+            // What an earlier source had sent may be wrong, so this one gets another try.
+            Some(Fetching { epoch: None, is_resumed: true, from, .. }) => self.ask_next(from),
             Some(Fetching { purpose: Purpose::Adopt, .. }) => self.step_down(None),
             Some(Fetching {
                 purpose: Purpose::Fill { .. } | Purpose::Cover { .. } | Purpose::Restore { .. },
@@ -473,6 +545,7 @@ impl Log {
     }
 
     fn finish_fetching(&mut self, out: &mut Out) {
+        self.suspended = None;
         let Some(fetching) = self.fetching.take() else { return };
         match fetching.purpose {
             Purpose::Adopt => self.begin(Some(fetching), out),

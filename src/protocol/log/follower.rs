@@ -1,5 +1,6 @@
 //! The acceptor's part: it answers Prepare, Accept and Confirm.
 
+use super::campaign::Promised;
 use super::entries::continues;
 use super::fetch::{Fetching, Purpose};
 use super::memory::Record;
@@ -14,8 +15,9 @@ impl Log {
             return;
         }
         let votes = self.votes() || mutant!(BlankVotes);
-        let members = self.memory.members_at(self.memory.length()).cloned().filter(|_| !mutant!(PromiseHidesMembers));
-        out.send(from, Message::Promise { epoch, holds: self.holding(), votes, members });
+        let Promised { holds, members, previous } = self.promised_log();
+        let members = members.filter(|_| !mutant!(PromiseHidesMembers));
+        out.send(from, Message::Promise { epoch, holds, votes, members, previous });
     }
 
     /// Promises an epoch, if that has not happened yet. If it is not believable, or a higher one is promised, the sender is
@@ -49,9 +51,13 @@ impl Log {
         false
     }
 
-    /// The epoch is higher than any before, so this node ends its part in an earlier one.
+    /// The epoch is higher than any before, so this node ends its part in an earlier one. A repair belongs to no epoch, and
+    /// goes on.
     fn leave_for(&mut self, epoch: Ballot) {
-        (self.fetching, self.followed_ticks) = (None, None);
+        if !self.fetching.as_ref().is_some_and(Fetching::is_repair) || mutant!(EpochCancelsTransfer) {
+            self.suspend_fetch();
+        }
+        self.followed_ticks = None;
         self.step_down(Some(epoch));
     }
 
@@ -159,7 +165,7 @@ impl Log {
                 return None;
             }
             // The running fetch would end before these entries and remove them.
-            self.fetching = None;
+            (self.fetching, self.suspended) = (None, None);
             self.save(Record::Append { after: length, entries: news }, out);
         }
         Some(self.memory.length())
@@ -207,7 +213,7 @@ impl Log {
                 out.ignore(from, "the chain of these entries does not continue ours");
                 return None;
             }
-            self.fetching = None;
+            (self.fetching, self.suspended) = (None, None);
             self.save(Record::Sync { epoch, after: agreed, entries: rest }, out);
             self.prove(out);
             return Some(self.memory.length());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::members::Membership;
 use super::memory::Record;
 use super::transfer::Successor;
 use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
@@ -194,7 +195,7 @@ impl Leading {
 impl Log {
     /// The election has selected another coordinator, or none: this node stops leading.
     pub fn resign(&mut self) {
-        self.fetching = None;
+        self.suspend_fetch();
         self.step_down(None);
     }
 
@@ -223,42 +224,33 @@ impl Log {
         let holds_back = self.holds_back(out);
         let Role::Leader(leading) = &mut self.role else { return };
         // A batch grows until the previous one is committed, because the syncs on every node are the main cost.
-        let grows = holds_back || leading.is_writing(self.memory.committed);
-        let length = if grows { leading.flushed } else { self.memory.entries.length() };
-        // A node that knows of a membership change may rely on this node to know of it too: see `untold_change`.
-        let changes = self.memory.entries.members(leading.flushed, length).is_some();
-        if !changes {
-            self.send_entries(length, out);
-        }
+        let (entries, committed) = (&self.memory.entries, self.memory.committed);
+        // The batch with a membership change is committed only by its repetition.
+        let completes_change =
+            entries.members(committed, leading.flushed).is_some() && entries.next_members(leading.flushed).is_some();
+        let grows = (holds_back || leading.is_writing(committed)) && !completes_change;
+        let length = if grows { leading.flushed } else { entries.length() };
+        self.send_entries(length, out);
         let Role::Leader(leading) = &mut self.role else { return };
         let epoch = leading.epoch;
         if length > leading.flushed {
-            // The leader writes to its own disk after the sends, if that is safe, so that the followers write at the
-            // same time.
+            // The leader writes to its own disk after the sends, so that the followers write at the same time.
             let most = usize::try_from(length - leading.flushed).unwrap_or(usize::MAX);
             let entries = self.memory.entries.page(leading.flushed, most, usize::MAX);
             out.save(crate::protocol::Record::Log(Record::Append { after: leading.flushed, entries }));
             leading.flushed = length;
             out.send(self.id, Message::Accepted { epoch, length: Some(length) });
         }
-        if changes {
-            self.send_entries(length, out);
-        }
         self.start_round(out);
     }
 
     /// Sends each follower the entries that it lacks up to a slot.
     fn send_entries(&mut self, length: u64, out: &mut Out) {
-        let held_back = self.held_back();
         let Role::Leader(leading) = &mut self.role else { return };
         let Leading { followers, epoch, began, handed, .. } = &mut **leading;
         let pace = (self.now_ticks, self.options.window);
         let stays = |node| self.membership.members().contains(node) || self.learners.contains_key(&node);
         for (&to, follower) in followers {
-            let length = held_back.filter(|(node, _)| *node == to).map_or(length, |(_, most)| length.min(most));
-            if length < began.start {
-                continue;
-            }
             let mut accept = |after: u64, most: usize, began: Option<Beginning>| -> u64 {
                 let most = most.min(usize::try_from(length.saturating_sub(after)).unwrap_or(usize::MAX));
                 let entries = self.memory.entries.page(after, most, self.options.batch_bytes);
@@ -347,13 +339,38 @@ impl Log {
         self.advance_commit();
     }
 
-    /// Entries that a majority of the members has accepted in this epoch are chosen, and so are all before them.
+    /// Entries that a quorum has accepted in this epoch are chosen, and so are all before them. A membership change is
+    /// committed only together with its repetition: see [`super::members`].
     fn advance_commit(&mut self) {
         let Role::Leader(leading) = &self.role else { return };
+        let members = if mutant!(CommitsByOldMembers) { self.before_change().members() } else { self.members() };
+        let previous = self.joint_with(self.memory.length()).map(Membership::members);
+        let counted = previous.filter(|_| !mutant!(CommitsWithoutOldMembers));
+        let by_both = [members].into_iter().chain(counted).map(|members| self.accepted_by_majority(leading, members));
+        let mut chosen = by_both.min().unwrap_or(0);
+        if chosen < leading.began.start && !mutant!(CommitsByPromises) {
+            return;
+        }
+        let (entries, committed) = (&self.memory.entries, self.memory.committed);
+        if let Some((first, (last, _))) =
+            entries.next_members(committed).zip(entries.members(committed, entries.length()))
+        {
+            let is_joint = previous.is_some() && !mutant!(ChangeNotRepeated);
+            if is_joint && chosen >= last {
+                self.enter(self.membership.clone());
+            }
+            if is_joint || chosen < last {
+                chosen = chosen.min(first - 1);
+            }
+        }
+        self.learn_committed(chosen);
+    }
+
+    /// The last slot that a majority of these members has accepted in this epoch.
+    fn accepted_by_majority(&self, leading: &Leading, members: &Members) -> u64 {
         let has = |node| if node == self.id { leading.durable } else { leading.counted(node).unwrap_or_default() };
-        let counted = if mutant!(CommitsByOldMembers) { self.before_change().members() } else { self.members() };
-        let mut lengths: Vec<u64> = counted.iter().map(has).collect();
-        if mutant!(LeaverCountsItself) && !self.members().contains(self.id) {
+        let mut lengths: Vec<u64> = members.iter().map(has).collect();
+        if mutant!(LeaverCountsItself) && !members.contains(self.id) {
             lengths.push(leading.durable);
         }
         if mutant!(LearnersVote) {
@@ -363,42 +380,8 @@ impl Log {
             lengths.extend_from_within(..1);
         }
         lengths.sort_unstable_by(|a, b| b.cmp(a));
-        let needed = counted.majority() - usize::from(mutant!(CommitsMinusOne));
-        let Some(&chosen) = lengths.get(needed.saturating_sub(1)) else { return };
-        let untold = self.untold_change().filter(|_| !mutant!(OneOfTwoUntold));
-        let chosen = untold.map_or(chosen, |(slot, before)| {
-            // Until both old members know of the third, an entry is chosen only if both have it; this includes the
-            // entries before the change.
-            let both = before.iter().map(has).min().filter(|_| !mutant!(ThirdCountsForTwo));
-            both.unwrap_or(chosen).min(slot - 1)
-        });
-        if chosen >= leading.began.start || mutant!(CommitsByPromises) {
-            self.learn_committed(chosen);
-        }
-    }
-
-    /// The last change of a cluster of two members, if not both are known to have it: its slot, and the two members. A
-    /// member that has forgotten its log asks the other one for the members (see [`crate::protocol::recovery`]). The
-    /// node that appended the change counts even if it has crashed, because it saved the entry before it sent it.
-    fn untold_change(&self) -> Option<(u64, &Members)> {
-        let Role::Leader(leading) = &self.role else { return None };
-        let (slot, before) = self.last_change().filter(|(_, before)| before.members().len() == 2)?;
-        let author = self.memory.entries.get(slot).map(|entry| entry.epoch.node);
-        let knows = |node| {
-            let length = if node == self.id { Some(leading.durable) } else { leading.counted(node) };
-            length >= Some(slot) || (author == Some(node) && !self.have_forgotten.contains(&node))
-        };
-        // What was committed anywhere, both had. This commits nothing by itself: that still takes a majority in this epoch.
-        let was_chosen = leading.followers.values().any(|follower| follower.holding.committed >= slot);
-        (!was_chosen && !before.members().iter().all(knows)).then_some((slot, before.members()))
-    }
-
-    /// A new node that joins two members, and the last slot that it may be sent. The leader sends it the change that
-    /// adds it only when both members have that: together with only one of them it would be a majority, and that one
-    /// might forget the change.
-    pub(super) fn held_back(&self) -> Option<(NodeId, u64)> {
-        let (slot, before) = self.untold_change().filter(|_| !mutant!(NewcomerToldFirst))?;
-        self.members().iter().find(|node| !before.contains(*node)).map(|node| (node, slot - 1))
+        let needed = members.majority() - usize::from(mutant!(CommitsMinusOne));
+        lengths.get(needed.saturating_sub(1)).copied().unwrap_or(0)
     }
 
     /// Starts a round of confirmations for the waiting reads, unless one is running or the epoch has committed nothing

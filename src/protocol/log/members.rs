@@ -2,10 +2,11 @@
 //!
 //! # The rule
 //!
-//! The membership *in force* on a node is the last one in its log, committed or not; without one, the founding members.
-//! If the node removes an entry with a membership, the previous one is in force again; a snapshot contains the
-//! membership at its slot. Every majority is a majority of the membership in force. This is the single-server change of
-//! Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 4.1.
+//! The membership *in force* on a node is the last one in its log, committed or not; without one, the initial members. If the
+//! node removes an entry with a membership, the previous one is in force again; a snapshot contains the membership at its slot.
+//! This is the single-server change of Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 4.1, with the joint
+//! phase of section 4.3: until the change is repeated in the log or known to be chosen, elections and commits also need a
+//! majority of the previous members. The leader appends the repetition when the change is chosen, and commits both together.
 //!
 //! # Why it is safe
 //!
@@ -15,17 +16,12 @@
 //!    are equal or one change apart.
 //! 3. It begins one only when it has committed an entry of its own epoch. Otherwise two leaders, each with a change
 //!    unknown to the other, could be two changes apart (the flaw found in 2015 in the first form of this rule).
-//! 4. A candidate counts promises among the members *of the log that it adopts*, not those of its own: every promise
-//!    contains the last membership in its sender's log. It also asks nodes that it did not know before. So it leads
-//!    only with a majority of the members in its adopted log, none of which has a better log. This is equivalent to
-//!    Raft's rule for votes, so Raft's proof applies.
-//!
-//! 5. A change from two members to three is chosen only when both old members have it. The leader that appended it
-//!    counts, even if it has crashed since. The reason is that a member that has forgotten its log asks the other one
-//!    ([`crate::protocol::recovery`]). If that one did not know of the third member, everything chosen with the third
-//!    would be lost. For the same reason the entries before the change are chosen only when both have them, and the
-//!    leader sends the change to the third only when both have it: until then the third could lead with the promise of
-//!    one of them, which that one might forget.
+//! 4. A candidate counts promises in the configuration *of the log that it adopts*, not that of its own: every promise
+//!    describes the configuration of its sender's log. It also asks nodes that it did not know before. So it leads
+//!    only with a quorum of its adopted log, none of which has a better log. This is equivalent to Raft's rule for votes.
+//! 5. The joint phase is for nodes that lose state ([`crate::protocol::recovery`]). The new members decide nothing alone
+//!    before a majority of the old ones has the change. So answers that intersect every majority of some membership
+//!    reveal its successor, and the recovering node then needs answers from that one too.
 //!
 //! So a node answers messages from every sender: a leader may be a member that the node does not know yet.
 //!
@@ -48,16 +44,14 @@
 //! # How a node is removed
 //!
 //! The leader appends the entry at once. It continues to send to the removed node until that node knows that its
-//! removal is committed. A leader that removes itself goes on, without counting its own vote, until the entry is
-//! committed, and then steps down. Until then the election treats the node as *leaving*: it has no vote, but may still
-//! coordinate.
+//! removal is committed. A leader that removes itself goes on, counting its own vote only among the old members, until the entry is
+//! committed, and then steps down. Until then the election treats the node as *leaving*: it has no vote in Bully, but may
+//! still coordinate.
 //!
 //! # Caveats
 //!
-//! - Single-decree Paxos keeps its founding members, because its acceptors have no log that could tell them of others.
-//! - An uncommitted change binds the nodes whose logs contain it: they need a majority of the new members, and so does
-//!   a leader that adopts their log. If too many of the new members are down, the cluster waits for them, even if a
-//!   majority of the old members is up.
+//! - An uncommitted change binds the nodes whose logs contain it: they need a majority of the old and of the new members,
+//!   and so does a leader that adopts their log. If too many of either are down, the cluster waits for them.
 //! - If the leader crashes after it has committed a removal but before it has informed the removed node, and the next
 //!   leader knows that the removal is committed, no node informs the removed one. The others ignore its messages, so
 //!   they cannot elect it.

@@ -48,8 +48,8 @@
 //!
 //! # Members
 //!
-//! Members are added and removed one at a time, by entries: see [`members`]. Every majority is a majority of the
-//! members in force.
+//! Members are added and removed one at a time, by entries: see [`members`]. Every quorum is one of the
+//! configuration in force.
 //!
 //! # A node that has forgotten something
 //!
@@ -74,7 +74,7 @@ pub(crate) mod trace;
 mod transfer;
 mod wire;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -83,7 +83,7 @@ use super::Out;
 use super::service::Services;
 use super::types::{Ballot, NodeId};
 use super::wire::encoded;
-use campaign::Campaign;
+use campaign::{Campaign, Promised};
 use entries::{Command, Entry, Forgotten};
 use fetch::{Fetching, Lending};
 use leader::Leading;
@@ -110,6 +110,9 @@ pub enum Message {
         /// The last membership in the sender's log; `None` for the founding members.
         #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
         members: Option<Arc<Membership>>,
+        /// The members before them, if the configuration of that log is joint.
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
+        previous: Option<Arc<Membership>>,
     },
     #[serde(rename = "log.reject")]
     Reject { epoch: Ballot, promised: Ballot },
@@ -352,18 +355,26 @@ pub struct Log {
     told_correspondents: BTreeMap<NodeId, Arc<str>>,
     correspondents_changed: bool,
     was_changing: bool,
+    /// The options, with the timeouts extended by the latency.
     options: Options,
+    /// The options as given.
+    base_options: Options,
+    latency_ticks: u64,
+    /// The first entry of the log, if this node is to append it.
+    first_entry: Command,
+    /// Addresses of further nodes that this one must reach.
+    contacts: BTreeMap<NodeId, Arc<str>>,
     memory: Memory,
     role: Role,
     /// The running fetch, if entries are missing.
     fetching: Option<Fetching>,
+    /// An interrupted fetch, from which the next one resumes.
+    suspended: Option<Fetching>,
     lending: Lending,
     now_ticks: u64,
     /// The highest round seen so far.
     highest_round: u64,
     repair: Repair,
-    /// Nodes that have lost their memory at least once.
-    have_forgotten: BTreeSet<NodeId>,
     /// The time of the last Accept of the promised epoch.
     followed_ticks: Option<u64>,
     /// The learners and their addresses. Some may be members by now.
@@ -374,8 +385,8 @@ pub struct Log {
 }
 
 impl Log {
-    /// Creates the state from the durable one. `founding` are the founding members; a node that joins later gets the
-    /// members known at its start, without itself.
+    /// Creates the state from the durable one. `founding` are the initial members; a node that does not know them yet passes
+    /// its contacts, and does not vote.
     #[must_use]
     pub fn new(id: NodeId, founding: impl Into<Membership>, options: Options, memory: Memory) -> Self {
         let founding = founding.into();
@@ -389,14 +400,18 @@ impl Log {
             correspondents_changed: false,
             was_changing: false,
             options,
+            base_options: options,
+            latency_ticks: 0,
+            first_entry: Command::Noop,
+            contacts: BTreeMap::new(),
             memory,
             role: Role::Follower,
             fetching: None,
+            suspended: None,
             lending: Lending::default(),
             now_ticks: 0,
             highest_round,
             repair: Repair::default(),
-            have_forgotten: BTreeSet::new(),
             followed_ticks: None,
             learners: BTreeMap::new(),
             notices: Vec::new(),
@@ -410,8 +425,8 @@ impl Log {
     pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         match message {
             Message::Prepare { epoch } => self.on_prepare(from, epoch, out),
-            Message::Promise { epoch, holds, votes, members } => {
-                self.on_promise(from, epoch, holds, votes, members, out);
+            Message::Promise { epoch, holds, votes, members, previous } => {
+                self.on_promise(from, epoch, votes, Promised { holds, members, previous }, out);
             }
             Message::Reject { epoch, promised } => self.on_reject(from, epoch, promised, out),
             Message::Accept { epoch, began, after, hash, entries, committed } => {
@@ -453,6 +468,28 @@ impl Log {
         }
     }
 
+    /// Extends the timeouts by multiples of the measured latency, in ticks.
+    pub(in crate::protocol) const fn set_latency(&mut self, ticks: u64) {
+        let base = self.base_options;
+        self.latency_ticks = ticks;
+        self.options = Options {
+            campaign_ticks: base.campaign_ticks.saturating_add(12 * ticks),
+            resend_ticks: base.resend_ticks.saturating_add(3 * ticks),
+            newcomer_ticks: base.newcomer_ticks.saturating_add(10 * ticks),
+            ..base
+        };
+    }
+
+    /// The measured latency, in ticks.
+    pub(in crate::protocol) const fn latency_ticks(&self) -> u64 {
+        self.latency_ticks
+    }
+
+    /// Sets the command with which this node would begin an empty log.
+    pub(in crate::protocol) fn set_first_entry(&mut self, command: Command) {
+        self.first_entry = command;
+    }
+
     /// The results since the last call.
     pub fn take_notices(&mut self) -> Vec<Notice> {
         std::mem::take(&mut self.notices)
@@ -490,7 +527,7 @@ impl Log {
     #[must_use]
     pub fn follows(&self) -> Option<Ballot> {
         let since = self.followed_ticks?;
-        let patience = FOLLOWED_IDLES * self.options.idle_ticks;
+        let patience = FOLLOWED_IDLES * self.options.idle_ticks + 3 * self.latency_ticks;
         self.memory.promised.filter(|_| since + patience > self.now_ticks)
     }
 
@@ -577,11 +614,6 @@ impl Log {
             assert!(meet, "{settled:?} and {:?} have majorities apart", self.members());
         }
     }
-}
-
-/// The empty command that begins an epoch.
-const fn first_of_epoch() -> Command {
-    Command::Noop
 }
 
 #[cfg(test)]

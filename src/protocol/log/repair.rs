@@ -18,9 +18,8 @@ use std::sync::Arc;
 
 use ::log::{error, info, warn};
 
-use super::entries::Entry;
+use super::entries::{Command, Entry};
 use super::fetch::{Fetching, Purpose};
-use super::members::Membership;
 use super::memory::{Memory, Record};
 use super::{Holding, Log, Role};
 use crate::protocol::Out;
@@ -39,14 +38,16 @@ pub(super) struct Repair {
     goal: Option<Goal>,
     /// The nodes that do not have the missing entries.
     without: BTreeSet<NodeId>,
+    /// The nodes that did not respond when it was their turn.
+    silent: BTreeSet<NodeId>,
+    /// The node that was asked last.
+    last_asked: Option<NodeId>,
     /// When all nodes had been asked without success.
     vain_ticks: Option<u64>,
     /// The slot for which this was logged; it is logged only once.
     said_vain: Option<u64>,
     /// The epoch whose leader lacks entries that are committed on this node.
     alarmed: Option<Ballot>,
-    /// The members that another node reported; this node does not report their addresses until its log is complete.
-    pub(super) told: Option<Arc<Membership>>,
 }
 
 #[derive(Debug, Clone, Hash)]
@@ -79,7 +80,7 @@ impl Log {
 
     /// The running node has found out that it has forgotten something.
     pub(in crate::protocol) fn forget(&mut self) {
-        self.fetching = None;
+        (self.fetching, self.suspended) = (None, None);
         self.step_down(None);
         self.memory.proven = false;
         self.repair = Repair { forgetful: true, ..Repair::default() };
@@ -87,12 +88,12 @@ impl Log {
 
     /// A node has lost its memory, so its earlier messages no longer count.
     pub(in crate::protocol) fn renewed(&mut self, node: NodeId) {
-        self.have_forgotten.insert(node);
         match &mut self.role {
             Role::Follower => {}
             Role::Candidate(campaign) => campaign.renewed(node),
             Role::Leader(leading) => leading.renewed(node),
         }
+        self.repair.goal.iter_mut().for_each(|goal| goal.holders.retain(|holder| *holder != node));
         // Its present log may differ from the one that it had when it was asked. A repair is not affected, because it
         // verifies the hash.
         if self.fetching.as_ref().is_some_and(|fetching| fetching.follows_or_adopts(node))
@@ -102,41 +103,29 @@ impl Log {
         }
     }
 
-    /// The answer to a node that has forgotten its log; `None` if this node may have forgotten its own.
+    /// Whether all nodes that held the log to take over have lost state since.
+    pub(in crate::protocol) fn has_lost_sources(&self) -> bool {
+        !self.memory.proven && self.repair.goal.as_ref().is_some_and(|goal| goal.holders.is_empty())
+    }
+
+    /// The answer to a node that has lost its log; `None` unless this node votes. A gap may hide its configuration.
     pub(in crate::protocol) fn tell(&self) -> Option<message::Log> {
         let Memory { promised, accepted, committed, .. } = self.memory;
         // A leader may discard entries that it has not handed to its disk, and the asking node would wait for them
         // forever.
-        let handed = self.handed_out();
-        let (length, hash) = match self.memory.entries.hash_at(handed) {
-            Some(hash) if self.memory.gaps.is_empty() => (handed, hash),
-            _ => self.memory.end(),
-        };
-        let members = self.members_to_ask(handed);
+        let length = self.handed_out();
+        let (hash, (members, previous)) = (self.memory.entries.hash_at(length)?, self.memberships_at(length));
         let holds = Holding { accepted, length, committed };
-        self.memory.proven.then_some(message::Log { promised, holds, hash, members })
+        let answers = if mutant!(AnswersDespiteGaps) { self.memory.proven } else { self.memory.votes() };
+        answers.then_some(message::Log { promised, holds, hash, members, previous })
     }
 
-    /// The members whose answers a node needs, by the log up to a slot; `None` for the founding members.
-    ///
-    /// A change that is not known to be chosen may have been replaced, with the forgotten vote of the node that asks. Enough
-    /// answers of three or more members meet every quorum of the members before. Of two members one answer is enough, and that
-    /// does not meet the quorums of three: so the three are asked.
-    fn members_to_ask(&self, slot: u64) -> Option<Arc<Membership>> {
-        let last = self.memory.members_at(slot)?;
-        let were_three = |(_, before): &(u64, &Membership)| (before.members().len(), last.members().len()) == (3, 2);
-        match self.last_change().filter(were_three) {
-            Some((_, before)) if !mutant!(AsksAsIfRemovalWereChosen) => Some(Arc::new(before.clone())),
-            _ => Some(last.clone()),
-        }
-    }
-
-    /// The node with the best log so far has reported the members.
-    pub(in crate::protocol) fn meet(&mut self, members: Option<Arc<Membership>>) {
-        if self.repair.told != members {
-            self.repair.told = members;
-            self.note_correspondents();
-        }
+    /// Whether no client has ever written to this log or changed its members.
+    pub(in crate::protocol) fn is_unused(&self) -> bool {
+        let Memory { entries, snapshot, gaps, .. } = &self.memory;
+        let is_empty =
+            |slot| entries.get(slot).is_some_and(|entry| matches!(entry.command, Command::Noop | Command::Identify(_)));
+        snapshot.is_none() && gaps.is_empty() && (1..=entries.length()).all(is_empty)
     }
 
     /// Enough nodes have reported their promises and logs: this node promises the highest epoch, and fetches the best
@@ -147,7 +136,7 @@ impl Log {
         out: &mut Out,
     ) {
         let told: Vec<_> = told.collect();
-        self.repair = Repair { told: self.repair.told.take(), ..Repair::default() };
+        self.repair = Repair::default();
         let promised = told.iter().filter_map(|(_, log)| log.promised).max();
         if promised > self.memory.promised
             && !mutant!(EpochUninherited)
@@ -157,9 +146,8 @@ impl Log {
             self.save(Record::Promise { epoch }, out);
         }
         let rank = |log: &message::Log| (log.holds.accepted, log.holds.length);
-        let Some(best) = told.iter().map(|(_, log)| *log).max_by_key(|log| rank(log)) else { return };
-        let Holding { accepted, length, .. } = best.holds;
-        let (Some(accepted), false) = (accepted, mutant!(LogUninherited)) else {
+        let best = told.iter().map(|(_, log)| *log).max_by_key(|log| rank(log)).filter(|_| !mutant!(LogUninherited));
+        let Some((best, Holding { accepted: Some(accepted), length, .. })) = best.map(|best| (best, best.holds)) else {
             self.accept_own(out);
             return self.prove(out);
         };
@@ -194,14 +182,23 @@ impl Log {
     pub(super) fn prove(&mut self, out: &mut Out) {
         if !self.memory.proven && !self.repair.forgetful {
             (self.repair.goal, self.repair.vain_ticks) = (None, None);
-            self.meet(None);
             self.save(Record::Prove, out);
         }
     }
 
     /// Whether entries are missing that others may have; a leader's new entries must wait for them.
     pub(super) fn fills_gaps(&self) -> bool {
-        self.memory.proven && !self.memory.gaps.is_empty() && self.repair.vain_ticks.is_none()
+        let Repair { vain_ticks, without, silent, .. } = &self.repair;
+        let may_have = |node: &NodeId| !without.contains(node) && !silent.contains(node);
+        self.memory.proven
+            && !self.memory.gaps.is_empty()
+            && vain_ticks.is_none()
+            && self.sources().iter().any(may_have)
+    }
+
+    /// The nodes to ask for missing entries. The gaps may hide who the members are, so these are all that have an address.
+    fn sources(&self) -> Vec<NodeId> {
+        self.correspondents().into_keys().filter(|node| *node != self.id).collect()
     }
 
     /// Asks for the missing entries.
@@ -222,8 +219,7 @@ impl Log {
         let Some(gap) = self.memory.gaps.front() else { return };
         let purpose = Purpose::Fill { hash: gap.hash };
         let (agreed, hash, goal) = (self.memory.length(), self.memory.entries.last_hash(), gap.through);
-        let asked: Vec<NodeId> = self.members().others(self.id).collect();
-        match self.next_holder(asked) {
+        match self.next_holder(self.sources()) {
             Some(from) => {
                 self.fetch(Fetching::new(None, from, purpose, agreed, hash, goal));
                 self.ask_for_more(out);
@@ -242,10 +238,23 @@ impl Log {
     }
 
     /// The next node to ask: in turn, those that did not report that they lack the entries.
-    fn next_holder(&self, asked: Vec<NodeId>) -> Option<NodeId> {
-        let has: Vec<NodeId> = asked.into_iter().filter(|node| !self.repair.without.contains(node)).collect();
-        let turn = usize::try_from(self.now_ticks).unwrap_or(0);
-        has.get(turn.checked_rem(has.len())?).copied()
+    fn next_holder(&mut self, sources: Vec<NodeId>) -> Option<NodeId> {
+        let Repair { without, last_asked, .. } = &mut self.repair;
+        let is_behind = |node: &NodeId| Some(*node) <= *last_asked && !mutant!(RepairAsksOneSource);
+        let next =
+            sources.into_iter().filter(|node| !without.contains(node)).min_by_key(|node| (is_behind(node), *node));
+        *last_asked = next;
+        next
+    }
+
+    /// Makes it this source's turn.
+    pub(super) fn ask_next(&mut self, source: NodeId) {
+        self.repair.last_asked = NodeId::new(source.number().saturating_sub(1));
+    }
+
+    /// A source has not responded in time.
+    pub(super) fn found_silent(&mut self, from: NodeId) {
+        self.repair.silent.insert(from);
     }
 
     fn seek_goal(&mut self, out: &mut Out) {
@@ -288,6 +297,7 @@ impl Log {
                 };
                 self.save(record, out);
                 self.repair.without.clear();
+                self.repair.silent.clear();
             }
             Purpose::Cover { .. } => {
                 let (accepted, last) = (self.memory.accepted, self.memory.gaps.back());
@@ -298,6 +308,7 @@ impl Log {
                 info!("a snapshot takes the place of the entries that are damaged");
                 self.save(record, out);
                 self.repair.without.clear();
+                self.repair.silent.clear();
             }
             Purpose::Restore { accepted, .. } => {
                 self.save(fetched.into_restore(accepted), out);
@@ -327,6 +338,15 @@ impl Log {
 }
 
 impl Memory {
+    /// The nodes and addresses in the memberships after gaps.
+    pub(super) fn members_behind_gaps(&self) -> impl Iterator<Item = (&NodeId, &Arc<str>)> {
+        let memberships = self.gaps.iter().flat_map(|gap| &gap.rest).rev().filter_map(|entry| match &entry.command {
+            Command::Members(members) => Some(members),
+            _ => None,
+        });
+        memberships.take(1).flat_map(|members| members.addresses())
+    }
+
     /// The intact entries after a slot, even behind a gap.
     pub(super) fn page(&self, after: u64, most: usize, most_bytes: usize) -> Vec<Entry> {
         if after < self.length() || self.gaps.is_empty() {

@@ -6,6 +6,7 @@ pub(crate) mod forgetful;
 mod leading;
 pub(crate) mod replicas;
 mod snapshots;
+pub(crate) mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -152,11 +153,11 @@ impl World {
         assert!(holders >= members.majority(), "{slot} is taken for chosen, and {holders} of {members:?} have it");
     }
 
-    /// Successive memberships must differ by one node, so that their majorities intersect.
+    /// Successive memberships must differ by at most one node, so that their majorities intersect.
     fn check_memberships(&self) {
         let all: Vec<BTreeSet<NodeId>> = self.memberships.values().map(|members| members.iter().collect()).collect();
         for pair in all.windows(2) {
-            assert_eq!(pair[0].symmetric_difference(&pair[1]).count(), 1, "{pair:?}");
+            assert!(pair[0].symmetric_difference(&pair[1]).count() <= 1, "{pair:?}");
         }
     }
 
@@ -419,7 +420,11 @@ fn candidate(memory: Memory) -> (Log, Ballot) {
 
 fn promise(log: &mut Log, epoch: Ballot, accepted: Option<Ballot>, length: u64) {
     let holds = Holding { accepted, length, committed: 0 };
-    log.on_message(node(2), Message::Promise { epoch, holds, votes: true, members: None }, &mut Out::default());
+    log.on_message(
+        node(2),
+        Message::Promise { epoch, holds, votes: true, members: None, previous: None },
+        &mut Out::default(),
+    );
 }
 
 fn accepted(log: &mut Log, from: u32, epoch: Ballot, length: u64) {
@@ -500,7 +505,7 @@ fn what_was_lost_is_sent_again_also_under_load() {
     accepted(&mut log, 2, epoch, 1);
     let mut out = Out::default();
     let holds = Holding { accepted: None, length: 0, committed: 0 };
-    log.on_message(node(3), Message::Promise { epoch, holds, votes: true, members: None }, &mut out);
+    log.on_message(node(3), Message::Promise { epoch, holds, votes: true, members: None, previous: None }, &mut out);
     log.on_tick(&mut out);
     log.flush(&mut out);
     accepted(&mut log, 3, epoch, 1);

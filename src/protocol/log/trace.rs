@@ -168,6 +168,7 @@ impl Record {
 fn listed(entries: &[Entry]) -> String {
     let one = |entry: &Entry| match &entry.command {
         Command::Noop => format!("[{} empty]", entry.epoch),
+        Command::Identify(_) => format!("[{} cluster ID]", entry.epoch),
         Command::Members(members) => format!("[{} members {members:?}]", entry.epoch),
         Command::Service(bytes) => format!("[{} {}]", entry.epoch, asked(bytes)),
     };

@@ -35,7 +35,7 @@ impl Log {
     /// Begins to hand the leader's place over: to this member, or else to the one that has most of the log. `false` if
     /// this node does not lead, or if there is no such member.
     pub fn hand_over(&mut self, to: Option<NodeId>) -> bool {
-        let until_ticks = self.now_ticks + CATCH_UP_TICKS;
+        let until_ticks = self.now_ticks + CATCH_UP_TICKS + 6 * self.latency_ticks;
         let Role::Leader(leading) = &mut self.role else { return false };
         let members = self.membership.members();
         let is_other = |node: &NodeId| members.contains(*node) && *node != self.id;
@@ -63,7 +63,7 @@ impl Log {
         if (matched < flushed || committed < flushed) && !mutant!(LeadsTooEarly) {
             self.tell_committed(node);
         } else if !is_told {
-            let until_ticks = now + CAMPAIGN_TICKS;
+            let until_ticks = now + CAMPAIGN_TICKS + 3 * self.latency_ticks;
             leading.successor = Some(Successor { node, until_ticks, is_told: true });
             out.send(node, Message::Lead { epoch });
         }

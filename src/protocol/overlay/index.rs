@@ -35,7 +35,7 @@
 //!
 //! # Caveats
 //!
-//! - The index is always on the founding member with the lowest id. While it is down no call works; while a holder is
+//! - The index is always on the initial member with the lowest id. While it is down no call works; while a holder is
 //!   down its keys are not found. The other two overlays avoid this.
 //! - A copy may have no entry, because none was confirmed, or because the key was removed while its node was down. It
 //!   stays on its node until the next set of that key, but no get is directed there. An index without entries may have
@@ -206,6 +206,11 @@ impl Index {
     /// The node's source of numbers.
     pub(super) const fn numbers_mut(&mut self) -> &mut Numbers {
         &mut self.numbers
+    }
+
+    /// Sets the node that has the index.
+    pub(super) const fn set_server(&mut self, server: NodeId) {
+        self.server = server;
     }
 
     /// Creates the state, and takes the stored keys out of `memory`.

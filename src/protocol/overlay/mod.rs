@@ -382,6 +382,10 @@ impl Steps for Overlay {
         self.flood.meet(members);
     }
 
+    fn set_initial_members(&mut self, initial: &Members) {
+        initial.iter().take(1).for_each(|first| self.index.set_server(first));
+    }
+
     fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.chord.disconnected(peer, out);
         self.flood.disconnected(peer);

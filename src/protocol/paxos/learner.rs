@@ -272,7 +272,8 @@ impl Paxos {
 
     /// A value is chosen when a majority has accepted it in one ballot, at whatever times.
     fn count_acceptance(&mut self, from: NodeId, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
-        if !self.learner.open.contains_key(instance) {
+        // Acceptances from before and after a handoff do not add up. A ballot finds the value instead.
+        if !self.learner.open.contains_key(instance) || self.has_moved {
             return;
         }
         let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.forgetful);

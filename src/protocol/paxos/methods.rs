@@ -90,12 +90,6 @@ impl Method for Propose {
     fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Proposed>, Fault> {
         let Self { value, instance, options: ProposeOptions { deadline_ms, impatient, ballot_ms, .. } } = self;
         let (me, instance, impatient) = (place.id, instance.unwrap_or_default(), impatient.unwrap_or(0));
-        if place.joined {
-            return Err(NO_MEMBER.fault(format!(
-                "{me} joined later: single values are decided by the nodes that founded the cluster; propose to one of them; \
-                 the value was not written"
-            )));
-        }
         check_size(&value, "it was not written")?;
         let deadline_ticks = deadline(deadline_ms)?;
         if impatient > MAX_IMPATIENT {
@@ -115,6 +109,14 @@ impl Method for Propose {
 #[must_use]
 pub fn committed(value: &str) -> String {
     format!("Value '{value}' has been updated and committed.")
+}
+
+/// The fault of a node that holds no single values and registers.
+pub(in crate::protocol) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
+    NO_MEMBER.fault(format!(
+        "{me} is no member, or it joined and some member still runs an earlier release; {outcome}; call a node that status() \
+         lists under founders"
+    ))
 }
 
 fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) -> Result<Proposed, Fault> {
@@ -150,6 +152,7 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
         Outcome::Restarted => Err(RESTARTED
             .fault(format!("{me} was restarted while it proposed '{wanted}', and has forgotten it; propose again"))),
         Outcome::NoRoom => Err(disk_full(me, &format!("your value '{wanted}' was not written"))),
+        Outcome::NoMember => Err(no_acceptor(me, &format!("your value '{wanted}' was not written"))),
         Outcome::Full => Err(FULL.fault(format!(
             "{me} holds as many instances as it may; your value '{wanted}' was not written; use an instance that exists, or \
              restart the lab"

@@ -22,6 +22,9 @@
 //! If a ballot is rejected or times out, the proposer starts a higher round after a random pause. The pauses grow,
 //! until the client's deadline.
 //!
+//! The acceptors follow the cluster's members; during a handoff each phase needs a majority of the old and of the new ones.
+//! See [`crate::guide::membership`].
+//!
 //! # Messages
 //!
 //! | message | sender | when | receiver |
@@ -64,7 +67,7 @@ use log::error;
 use rand_pcg::Pcg64Mcg;
 
 use super::durable::{Durable, Remembered};
-use super::quorum::Members;
+use super::quorum::{Configuration, Members};
 use super::types::{Ballot, Instance, NodeId, RequestId, Value};
 use super::{Event, Out, Record};
 use learner::Learner;
@@ -136,6 +139,8 @@ pub enum Outcome {
     Full,
     /// Definite: the node's disk is full.
     NoRoom,
+    /// Definite: the node is no acceptor, and is not about to become one.
+    NoMember,
 }
 
 /// The options.
@@ -201,7 +206,13 @@ pub const MAX_ROUND_LEAP: u64 = 1 << 20;
 #[derive(Debug, Clone)]
 pub struct Paxos {
     id: NodeId,
+    acceptors: Configuration,
+    /// The nodes of both its sets.
     members: Members,
+    /// Whether the acceptors have ever changed.
+    has_moved: bool,
+    /// The measured latency, in ticks.
+    latency_ticks: u64,
     options: Options,
     rng: Pcg64Mcg,
     /// Ticks since the start; never saved, because only differences matter.
@@ -230,7 +241,10 @@ impl Paxos {
         let proposers = BTreeMap::new();
         Self {
             id,
+            acceptors: members.clone().into(),
             members,
+            has_moved: false,
+            latency_ticks: 0,
             options,
             rng,
             now_ticks: 0,
@@ -305,6 +319,26 @@ impl Paxos {
     /// Sets whether the disk is nearly full: see [`super::strong::room`].
     pub(super) const fn set_short(&mut self, short: bool) {
         self.short = short;
+    }
+
+    /// The acceptors.
+    #[must_use]
+    pub const fn acceptors(&self) -> &Configuration {
+        &self.acceptors
+    }
+
+    /// Sets the acceptors; `has_moved` unless they are the initial members. Responses count only among the acceptors
+    /// under which their ballot began, so the running ballots start again.
+    pub(super) fn set_acceptors(&mut self, acceptors: Configuration, has_moved: bool, out: &mut Out) {
+        (self.members, self.acceptors, self.has_moved) = (acceptors.nodes(), acceptors, has_moved);
+        for instance in self.proposers.keys().cloned().collect::<Vec<_>>() {
+            self.start_ballot(&instance, out);
+        }
+    }
+
+    /// Extends the timeouts by multiples of the measured latency, in ticks.
+    pub(super) const fn set_latency(&mut self, ticks: u64) {
+        self.latency_ticks = ticks;
     }
 
     /// Deletes all state of one instance, and returns the clients that waited for it. This is safe only as part of a

@@ -102,15 +102,15 @@ impl Paxos {
     pub(super) fn finish(&mut self, instance: &Instance, out: &mut Out) {
         let accepted = self.instances.get(instance).and_then(|state| state.accepted.clone());
         let Some((_, value)) = accepted.filter(|_| !self.proposers.contains_key(instance)) else { return };
-        let deadline_ticks = self.now_ticks.saturating_add(2 * self.options.ballot_ticks);
+        let deadline_ticks = self.now_ticks.saturating_add(2 * self.options.ballot_ticks + 6 * self.latency_ticks);
         let waiter = Waiter { request: None, value, deadline_ticks, impatient: 0 };
         self.proposers.insert(instance.clone(), Proposer::new(waiter, self.options.ballot_ticks));
         self.start_ballot(instance, out);
     }
 
     /// Steps 1 and 2: starts a new ballot, which this node's own acceptor promises before any message leaves.
-    fn start_ballot(&mut self, instance: &Instance, out: &mut Out) {
-        if self.forgetful {
+    pub(super) fn start_ballot(&mut self, instance: &Instance, out: &mut Out) {
+        if self.forgetful || !self.members.contains(self.id) {
             // A ballot needs the promise of the node's own acceptor first.
             return self.pause(instance);
         }
@@ -133,7 +133,8 @@ impl Paxos {
         state.promised = Some(ballot);
         promised.add(self.id);
         let adopted = state.accepted.clone().filter(|_| !mutant!(OwnAcceptanceForgotten));
-        proposer.until_ticks = self.now_ticks.saturating_add(proposer.ballot_ticks);
+        proposer.until_ticks =
+            self.now_ticks.saturating_add(proposer.ballot_ticks.saturating_add(3 * self.latency_ticks));
         proposer.phase = Phase::Preparing { ballot, promised, adopted };
         out.save(Record::Promise { instance: instance.clone(), ballot });
         out.notify(Event::Proposing { instance: instance.clone(), ballot });
@@ -179,7 +180,7 @@ impl Paxos {
     fn accept_if_promised(&mut self, instance: &Instance, out: &mut Out) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let Phase::Preparing { ballot, promised, adopted } = &proposer.phase else { return };
-        if !promised.is_majority(&self.members) && !mutant!(AcceptBeforeMajority) {
+        if !promised.is_quorum(&self.acceptors) && !mutant!(AcceptBeforeMajority) {
             return;
         }
         let ballot = *ballot;
@@ -194,7 +195,8 @@ impl Paxos {
         if !mutant!(OfferForgotten) {
             proposer.offered.insert(value.clone(), ballot);
         }
-        proposer.until_ticks = self.now_ticks.saturating_add(proposer.ballot_ticks);
+        proposer.until_ticks =
+            self.now_ticks.saturating_add(proposer.ballot_ticks.saturating_add(3 * self.latency_ticks));
         proposer.phase = Phase::Accepting { ballot, value: value.clone(), accepted: Tally::default() };
         // The other nodes first, so that they write at the same time as this node's acceptor.
         for to in self.asked_first(instance).into_iter().chain([self.id]) {
@@ -208,12 +210,12 @@ impl Paxos {
         let Some(proposer) = self.proposers.get_mut(instance) else { return Vec::new() };
         let mut asked: Vec<NodeId> = self.members.others(self.id).collect();
         proposer.spared.clear();
-        if self.options.thrifty && proposer.attempts == 1 {
+        if self.options.thrifty && proposer.attempts == 1 && self.acceptors.previous.is_none() {
             // Begins with the next higher id, so that the nodes share the work; members that were late come last.
             asked.sort_by_key(|&other| (self.silent.contains(&other), other < self.id));
             proposer.spared = asked.split_off(self.members.majority() - 1);
         }
-        proposer.widen_ticks = self.now_ticks.saturating_add(WIDEN_TICKS);
+        proposer.widen_ticks = self.now_ticks.saturating_add(WIDEN_TICKS + 2 * self.latency_ticks);
         asked
     }
 
@@ -250,7 +252,7 @@ impl Paxos {
             return;
         }
         accepted.add(from);
-        if !accepted.is_majority(&self.members) && !mutant!(CommitBeforeMajority) {
+        if !accepted.is_quorum(&self.acceptors) && !mutant!(CommitBeforeMajority) {
             return;
         }
         let value = value.clone();
@@ -337,6 +339,7 @@ impl Paxos {
     fn pause(&mut self, instance: &Instance) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let bound = 1_u64.checked_shl(proposer.attempts).unwrap_or(u64::MAX).min(self.options.max_pause_ticks);
+        let bound = bound.saturating_add(self.latency_ticks * u64::from(proposer.attempts.min(8)));
         proposer.until_ticks = self.now_ticks + self.rng.random_range(1..=bound.max(1));
         proposer.phase = Phase::Pausing;
         proposer.spared.clear();

@@ -132,7 +132,7 @@ impl Message {
 
     /// The result of the call that this message answers.
     pub(in crate::protocol) fn answer(&self) -> Answer {
-        match self.clone() {
+        let answer = match self.clone() {
             Self::Promise { ballot, accepted, .. } => {
                 let (accepted_ballot, accepted_value) = accepted.unzip();
                 let (promised, promised_ballot) = (Some(true), Some(ballot));
@@ -146,33 +146,35 @@ impl Message {
             Self::Committed { .. } => Answer { committed: Some(true), ..Answer::default() },
             Self::Learned(learned) => Answer { learned: Some(learned), ..Answer::default() },
             Self::Prepare { .. } | Self::Accept { .. } | Self::Commit { .. } | Self::Learn(_) => Answer::default(),
-        }
+        };
+        let instance = match self {
+            Self::Promise { instance, .. } | Self::Accepted { instance, .. } | Self::Reject { instance, .. } => {
+                Some(instance)
+            }
+            _ => None,
+        };
+        Answer { instance: instance.cloned(), ..answer }
     }
 
-    /// The message that the result of this call stands for; `None` if the receiver ignored the call.
+    /// The message that the result of this call stands for; `None` if the receiver ignored the call. A proxy may deliver the
+    /// result of another call, so a vote counts for the ballot and the instance that it names. Earlier releases name no
+    /// instance.
     pub(in crate::protocol) fn understand(&self, answer: Answer) -> Option<Self> {
-        let reject =
-            |instance, ballot, promised: Option<_>| Some(Self::Reject { instance, ballot, promised: promised? });
-        match self {
-            Self::Prepare { instance, ballot } => {
-                let (instance, ballot) = (instance.clone(), *ballot);
-                if !answer.promised? {
-                    return reject(instance, ballot, answer.promised_ballot);
-                }
-                let accepted = answer.accepted_ballot.zip(answer.accepted_value);
-                Some(Self::Promise { instance, ballot, accepted })
-            }
-            Self::Accept { instance, ballot, .. } => {
-                let (instance, ballot) = (instance.clone(), *ballot);
-                if !answer.accepted? {
-                    return reject(instance, ballot, answer.promised_ballot);
-                }
-                Some(Self::Accepted { instance, ballot })
-            }
-            Self::Learn(_) => Some(Self::Learned(answer.learned?)),
+        let (instance, asked, is_granted) = match self {
+            Self::Prepare { instance, ballot } => (instance, *ballot, answer.promised?),
+            Self::Accept { instance, ballot, .. } => (instance, *ballot, answer.accepted?),
+            Self::Learn(_) => return Some(Self::Learned(answer.learned?)),
             // The sender does not need to know that a Commit arrived.
-            _ => None,
-        }
+            _ => return None,
+        };
+        let (instance, ballot) = (answer.instance.unwrap_or_else(|| instance.clone()), answer.promised_ballot?);
+        Some(match self {
+            _ if !is_granted => Self::Reject { instance, ballot: asked, promised: ballot },
+            Self::Prepare { .. } => {
+                Self::Promise { instance, ballot, accepted: answer.accepted_ballot.zip(answer.accepted_value) }
+            }
+            _ => Self::Accepted { instance, ballot },
+        })
     }
 
     /// The member that says no in the answer to this message.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::memory::Life;
+use crate::protocol::cluster::Cluster;
 use crate::protocol::types::{Malformed, NodeId, digits};
 
 /// The sender's identity, which accompanies every message: its life, and the incarnations it knows of other nodes.
@@ -16,6 +17,11 @@ pub struct Identity {
     pub incarnations: BTreeMap<NodeId, u64>,
     /// The restarts and resets of its lab in this generation, as in [`crate::protocol::Record::Restart`].
     pub restarts: u64,
+    /// What the sender knows of its cluster. This and the next field are not part of the text form, which earlier releases
+    /// must parse; they travel beside it.
+    pub cluster: Cluster,
+    /// Whether the sender's start options name no other node.
+    pub lacks_contacts: bool,
 }
 
 impl fmt::Display for Identity {
@@ -41,6 +47,6 @@ impl FromStr for Identity {
         };
         let incarnations: Option<_> = words.map(known).collect();
         let incarnations = incarnations.ok_or_else(|| Malformed::new(text, "a life, with incarnations behind it"))?;
-        Ok(Self { life, incarnations, restarts })
+        Ok(Self { life, incarnations, restarts, ..Self::default() })
     }
 }

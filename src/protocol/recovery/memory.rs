@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
+use crate::protocol::cluster::Stored;
 use crate::protocol::types::{Malformed, NodeId, digits};
 
 /// One start of a node's process with one history of its disk. Formatted as `incarnation.start.nonce.progress`.
@@ -124,7 +125,7 @@ impl Part {
     /// All parts.
     pub const ALL: [Self; 5] = [Self::Single, Self::Log, Self::Register, Self::Board, Self::Overlay];
 
-    /// Whether only the nodes that founded the cluster have it.
+    /// Whether the acceptors hold it, and hand it off when the members change.
     #[must_use]
     pub const fn is_founders(self) -> bool {
         matches!(self, Self::Single | Self::Register)
@@ -241,6 +242,8 @@ pub enum Record {
         /// Its new state.
         heard: Heard,
     },
+    /// The node knows more of its cluster.
+    Cluster(Box<Stored>),
 }
 
 /// The durable state of the recovery. The default is that of a new member of a founded cluster.
@@ -256,12 +259,14 @@ pub struct Memory {
     pub heard: BTreeMap<NodeId, Heard>,
     /// The damage that is not repaired yet, oldest first.
     pub damages: Vec<Damage>,
+    /// The cluster's identity and acceptors.
+    pub cluster: Stored,
 }
 
 impl Default for Memory {
     fn default() -> Self {
         let (forgotten, heard, damages) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
-        Self { life: Life::default(), is_founded: true, forgotten, heard, damages }
+        Self { life: Life::default(), is_founded: true, forgotten, heard, damages, cluster: Stored::default() }
     }
 }
 
@@ -270,6 +275,12 @@ impl Memory {
     #[must_use]
     pub fn empty() -> Self {
         Self { is_founded: false, ..Self::default() }
+    }
+
+    /// Whether the disk is empty, and the node does not know yet whether it ever held state.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        !self.is_founded && self.forgotten.is_empty() && self.damages.is_empty()
     }
 
     /// Applies a record.
@@ -288,6 +299,7 @@ impl Memory {
                 self.damages.push(Damage { table: Damage::BY_HAND.to_owned(), what, at });
             }
             Record::Hear { node, heard } => _ = self.heard.insert(*node, *heard),
+            Record::Cluster(stored) => self.cluster.clone_from(stored),
         }
     }
 }

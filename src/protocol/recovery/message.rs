@@ -11,6 +11,7 @@ use crate::protocol::log::Holding;
 use crate::protocol::log::members::Membership;
 use crate::protocol::register::memory::Held;
 use crate::protocol::types::{Ballot, Instance};
+use crate::protocol::wire::encoded;
 
 /// The messages of the recovery; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -24,6 +25,12 @@ pub enum Message {
         /// Whether the sender has no memory either, and has found no damage.
         #[serde(rename = "flag")]
         blank: bool,
+        /// The life of the node that asked; the answer counts only for this one. Earlier releases leave it out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        life: Option<Life>,
+        /// The initial members with which the sender would bootstrap, or has.
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
+        initial: Option<Arc<Membership>>,
     },
     /// Tells the receiver of its own newer life: the answer to a message from an earlier life, or from one that
     /// remembers less.
@@ -90,6 +97,19 @@ pub struct Told {
     pub after: Option<Arc<str>>,
     /// The content; `None` if the sender may have forgotten something of this part itself.
     pub page: Option<Page>,
+    /// With an answer about the log, even one without content. Earlier releases leave it out.
+    pub referral: Option<Box<Referral>>,
+}
+
+/// What any node can report about its cluster, whether it votes or not.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct Referral {
+    /// The last members in its log: further nodes to ask.
+    pub members: Option<Arc<Membership>>,
+    /// The initial members with which it would bootstrap, or has.
+    pub initial: Option<Arc<Membership>>,
+    /// Whether it has never held client data, nor heard of any.
+    pub is_unused: bool,
 }
 
 /// The content of a page.
@@ -145,8 +165,10 @@ pub struct Log {
     pub holds: Holding,
     /// The hash of the chain at its end.
     pub hash: u64,
-    /// The members to ask, mostly the last ones in it; `None` for the founding members.
+    /// The last members in it; `None` for the initial members.
     pub members: Option<Arc<Membership>>,
+    /// The members before them, if its configuration is joint.
+    pub previous: Option<Arc<Membership>>,
 }
 
 /// An instance in encoded form.

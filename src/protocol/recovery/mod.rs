@@ -35,12 +35,16 @@
 //! then it has asked N − m + 1 others, and one of them is in S. That one has told it of the later incarnation, or has told
 //! the asking node of the loss, and the answer did not count.
 //!
-//! # A new cluster
+//! # Whom it asks
 //!
-//! An empty memory is correct in a cluster that is just being founded, and a loss anywhere else. A node trusts the
-//! information that its cluster is new (`--new`; the shell passes it when it creates the directories). Otherwise the
-//! cluster is new if *all* other members report that they have no memory either; if one has a memory, or has known this
-//! node before, the empty memory is a loss.
+//! [`crate::guide::membership`] has the design, and [`super::host::Host`] applies it: the member sets come from the answers, never
+//! from the node's own state. A new acceptor copies the state of the old ones with the same messages ([`Recovery::copy`]).
+//!
+//! # Bootstrap
+//!
+//! An empty disk is correct at bootstrap, and a loss at any other time. A node trusts `--new`. Otherwise it bootstraps if all
+//! its contacts report, to this start of it, that they are empty too and have the same list. If one holds state, or has heard
+//! this node before, the node recovers.
 //!
 //! # Messages
 //!
@@ -74,10 +78,6 @@
 //! - A node that loses its memory twice in a row may recover while a message from between the losses is still under way,
 //!   with a higher incarnation. When it arrives, it looks like a rollback, and the node recovers once more. If another one
 //!   of three is recovering just then, both wait for `synod recover`. Nothing is lost.
-//! - The log's members change, and the forgotten vote may have belonged to a change unknown to the nodes that answer.
-//!   So with an even number of members one more must answer: in a cluster of four all three others. In a cluster of two
-//!   there is only one other node; so a change of two members is not chosen before both know of it (see `untold_change`
-//!   in [`super::log`]). And until the other one knows that the removal of a third is chosen, the third must answer, too.
 //! - A single node has no other node to ask.
 //! - A node of an earlier version sends no life, and the others trust it.
 
@@ -95,6 +95,8 @@ use ::log::{error, info, warn};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
+use super::cluster::Stored;
+use super::log::members::Membership;
 use super::quorum::Members;
 use super::types::NodeId;
 use super::{Out, Record as AnyRecord};
@@ -107,6 +109,8 @@ use message::{Inquiry, Page, Told};
 const ASK_TICKS: u64 = 5;
 /// After how many ticks without an answer a question is repeated.
 const AGAIN_TICKS: u64 = 20;
+/// How long an empty node without contacts listens for former peers before it bootstraps, in ticks.
+const LISTEN_TICKS: u64 = 100;
 /// How often a node reports its progress to another one, in ticks.
 const PROGRESS_TICKS: u64 = 100;
 
@@ -129,7 +133,7 @@ impl Memory {
         let Beginning { is_new, joins, progress, random } = how;
         let life = self.life.next(random, progress);
         let mut records = vec![Record::Start { life }];
-        let is_empty = !self.is_founded && self.damages.is_empty() && self.forgotten.is_empty();
+        let is_empty = self.is_empty();
         // The node may have the id of a member that lost its disk.
         let joins_empty = is_empty && !is_new && joins;
         let forgot_all = joins_empty || self.forgotten.len() == Part::ALL.len();
@@ -166,6 +170,8 @@ struct Asking {
     done: BTreeSet<NodeId>,
     /// The progress of the others: the last name received, and when they were last asked.
     under_way: BTreeMap<NodeId, (Option<Arc<str>>, u64)>,
+    /// The nodes that have responded that they cannot answer.
+    abstained: BTreeSet<NodeId>,
     /// The states of their logs.
     logs: BTreeMap<NodeId, message::Log>,
 }
@@ -200,7 +206,13 @@ pub struct Recovery {
     now_ticks: u64,
     /// The nodes that have reported, in this life, that they have no memory either.
     blank: BTreeSet<NodeId>,
+    /// The nodes that have reported, to this incarnation, that the cluster has never been used.
+    unused: BTreeSet<NodeId>,
     asking: BTreeMap<Part, Asking>,
+    /// The parts that this node copies from the previous acceptors.
+    copying: BTreeSet<Part>,
+    /// The measured latency, in ticks.
+    latency_ticks: u64,
     /// Nodes whose life went backwards, with that life.
     gone_back: BTreeMap<NodeId, Life>,
     /// The number of synced batches, and the number last reported.
@@ -221,7 +233,10 @@ impl Recovery {
             rng,
             now_ticks: 0,
             blank: BTreeSet::new(),
+            unused: BTreeSet::new(),
             asking: BTreeMap::new(),
+            copying: BTreeSet::new(),
+            latency_ticks: 0,
             gone_back: BTreeMap::new(),
             progress,
             told_progress: progress,
@@ -246,7 +261,7 @@ impl Recovery {
     /// Whether this node does not know yet whether its cluster is new.
     #[must_use]
     pub fn is_blank(&self) -> bool {
-        !self.memory.is_founded && self.memory.forgotten.is_empty() && self.memory.damages.is_empty()
+        self.memory.is_empty()
     }
 
     /// Whether a part is forgotten, so that its protocol must not act.
@@ -263,7 +278,29 @@ impl Recovery {
     fn identify(&mut self) {
         let renewed = self.memory.heard.iter().filter(|(_, heard)| heard.life.incarnation > 0);
         let incarnations = renewed.map(|(&node, heard)| (node, heard.life.incarnation)).collect();
-        self.identity = Arc::new(Identity { life: self.memory.life, incarnations, restarts: self.identity.restarts });
+        let (life, cluster) = (self.memory.life, self.memory.cluster.cluster.clone());
+        self.identity = Arc::new(Identity { life, incarnations, cluster, ..*self.identity });
+    }
+
+    /// Sets whether the start options name no other node.
+    pub(super) fn set_lacks_contacts(&mut self, lacks: bool) {
+        Arc::make_mut(&mut self.identity).lacks_contacts = lacks;
+    }
+
+    /// Sets the measured latency, in ticks.
+    pub(super) const fn set_latency(&mut self, ticks: u64) {
+        self.latency_ticks = ticks;
+    }
+
+    /// Saves what the node knows of its cluster.
+    pub(super) fn save_cluster(&mut self, stored: Stored, out: &mut Out) {
+        self.save(Record::Cluster(Box::new(stored)), out);
+    }
+
+    /// A lab enters a generation; the record of the generation has the same effect on the disk.
+    pub(super) fn enter(&mut self, generation: u64) {
+        self.memory.cluster.enter(generation);
+        self.identify();
     }
 
     fn save(&mut self, record: Record, out: &mut Out) {
@@ -329,8 +366,13 @@ impl Recovery {
 
     /// A node has lost its memory, and with it this node's incarnation. So its answers no longer count, and it is asked again.
     pub fn renewed(&mut self, node: NodeId) {
-        for Asking { done, under_way, logs } in self.asking.values_mut().filter(|_| !mutant!(EarlierAnswersCount)) {
+        if mutant!(EarlierAnswersCount) {
+            return;
+        }
+        self.unused.remove(&node);
+        for Asking { done, under_way, abstained, logs } in self.asking.values_mut() {
             done.remove(&node);
+            abstained.remove(&node);
             under_way.remove(&node);
             logs.remove(&node);
         }
@@ -355,6 +397,7 @@ impl Recovery {
         self.save(Record::Forget { parts }, out);
         self.save(Record::Renew { incarnation }, out);
         self.asking.clear();
+        self.unused.clear();
     }
 
     /// Handles a `Remember` message. Returns whether this node has therefore forgotten everything.
@@ -383,9 +426,13 @@ impl Recovery {
 
     /// Another node asks whether this one has a memory.
     pub fn on_blank(&mut self, from: NodeId, blank: bool, out: &mut Out) {
-        out.send(from, Message::Memory { blank });
-        // The question shows that the other node has none.
-        self.note_blank(from, true);
+        self.answer_blank(from, blank, None, out);
+    }
+
+    /// The same, with the initial members that this node has or proposes.
+    pub(super) fn answer_blank(&self, from: NodeId, blank: bool, initial: Option<Arc<Membership>>, out: &mut Out) {
+        let life = self.memory.heard.get(&from).map(|heard| heard.life);
+        out.send(from, Message::Memory { blank, life, initial });
     }
 
     /// Another node reports whether it has a memory. Returns whether this node has therefore forgotten everything.
@@ -394,7 +441,7 @@ impl Recovery {
             self.note_blank(from, blank);
             return false;
         }
-        info!("{from} has a memory, and this node has none: it is a newcomer, and asks the others");
+        info!("{from} belongs to an existing cluster, and this node is empty: it recovers from the members");
         self.renew(Part::ALL.into(), 0, out);
         true
     }
@@ -410,7 +457,8 @@ impl Recovery {
     /// If no other member has a memory, this node cannot have forgotten anything. Returns whether that is so.
     fn found_if_all_are_blank(&mut self, members: &Members, out: &mut Out) -> bool {
         let all = members.contains(self.id) && members.others(self.id).all(|other| self.blank.contains(&other));
-        let founds = self.is_blank() && all;
+        let has_listened = members.len() > 1 || self.now_ticks >= LISTEN_TICKS || mutant!(BootstrapsAtOnce);
+        let founds = self.is_blank() && all && has_listened;
         if founds {
             self.save(Record::Found, out);
         }
@@ -423,7 +471,7 @@ impl Recovery {
     #[must_use]
     pub fn on_tick(&mut self) -> bool {
         self.now_ticks += 1;
-        self.is_blank() || !self.memory.forgotten.is_empty() || self.is_to_tell_progress()
+        self.is_blank() || self.wanted().next().is_some() || self.is_to_tell_progress()
     }
 
     const fn is_to_tell_progress(&self) -> bool {
@@ -437,8 +485,8 @@ impl Recovery {
         if self.is_blank() && self.now_ticks % ASK_TICKS == 1 {
             founders.others(self.id).for_each(|to| out.send(to, Message::Blank));
         }
-        for part in self.memory.forgotten.clone() {
-            self.inquire(part, &members(part), out);
+        for part in self.wanted().collect::<Vec<_>>() {
+            members(part).others(self.id).for_each(|to| self.inquire(part, to, out));
         }
         if self.is_to_tell_progress() {
             let peers: Vec<NodeId> = members(Part::Log).others(self.id).collect();
@@ -453,18 +501,62 @@ impl Recovery {
         founds
     }
 
-    fn inquire(&mut self, part: Part, members: &Members, out: &mut Out) {
+    /// The parts that this node asks for.
+    fn wanted(&self) -> impl Iterator<Item = Part> + '_ {
+        self.memory.forgotten.union(&self.copying).copied()
+    }
+
+    /// Asks a node for a part, if that is due.
+    pub(super) fn inquire(&mut self, part: Part, to: NodeId, out: &mut Out) {
         let (now, incarnation) = (self.now_ticks, self.memory.life.incarnation);
         let asking = self.asking.entry(part).or_default();
         // The log grows meanwhile, and its members change. So this node repeats the question even to members that have
         // answered.
-        for to in members.others(self.id).filter(|to| part == Part::Log || !asking.done.contains(to)) {
-            let (after, asked) = asking.under_way.entry(to).or_insert((None, 0));
-            if *asked == 0 || *asked + AGAIN_TICKS <= now {
-                *asked = now;
-                out.send(to, Message::Inquire(Inquiry { part, incarnation, after: after.clone() }));
-            }
+        if part != Part::Log && asking.done.contains(&to) {
+            return;
         }
+        let (after, asked) = asking.under_way.entry(to).or_insert((None, 0));
+        if *asked == 0 || *asked + AGAIN_TICKS + 3 * self.latency_ticks <= now {
+            *asked = now;
+            out.send(to, Message::Inquire(Inquiry { part, incarnation, after: after.clone() }));
+        }
+    }
+
+    /// The acceptors have changed, so earlier answers about their parts are void. With `copies` this node is a new acceptor, and
+    /// asks for these parts although it has lost nothing.
+    pub fn copy(&mut self, copies: bool) {
+        self.asking.retain(|part, _| !part.is_founders());
+        self.copying = Part::ALL.into_iter().filter(|part| copies && part.is_founders()).collect();
+    }
+
+    /// Ends the copying of each intact part for which the answers intersect every majority of the previous acceptors. Returns
+    /// whether this node has all their state.
+    pub(super) fn finish_copying(&mut self, previous: &Members) -> bool {
+        let Self { id, copying, asking, memory, .. } = self;
+        copying.retain(|part| {
+            let has = |node: &NodeId| node == id || asking.get(part).is_some_and(|asking| asking.done.contains(node));
+            memory.forgotten.contains(part) || previous.iter().filter(has).count() < previous.blocking()
+        });
+        self.wanted().all(|part| !part.is_founders())
+    }
+
+    /// A node reports that it has the same initial members, and that the cluster has never been used.
+    pub(super) fn note_unused(&mut self, node: NodeId) {
+        self.unused.insert(node);
+    }
+
+    /// Whether there are other initial members, each has answered or abstained for every lost part, and they and all other
+    /// known nodes report an unused cluster.
+    pub(super) fn are_all_unused(&self, initial: &Members, contacts: &Members) -> bool {
+        let has_responded = |node| {
+            let about = |asking: &Asking| asking.done.contains(&node) || asking.abstained.contains(&node);
+            self.memory.forgotten.iter().all(|part| self.asking.get(part).is_some_and(about))
+        };
+        let mut known =
+            initial.others(self.id).chain(contacts.others(self.id)).chain(self.memory.heard.keys().copied());
+        initial.others(self.id).next().is_some()
+            && initial.others(self.id).all(has_responded)
+            && known.all(|node| self.unused.contains(&node))
     }
 
     /// Whether a page is the answer to a pending question. The caller takes over its content before
@@ -472,7 +564,7 @@ impl Recovery {
     #[must_use]
     pub fn expects(&self, from: NodeId, told: &Told) -> bool {
         let asking = self.asking.get(&told.part).and_then(|asking| asking.under_way.get(&from));
-        self.memory.forgotten.contains(&told.part)
+        self.wanted().any(|part| part == told.part)
             && told.incarnation == self.memory.life.incarnation
             && asking.is_some_and(|(after, _)| *after == told.after)
     }
@@ -483,7 +575,10 @@ impl Recovery {
         let (now, Some(asking)) = (self.now_ticks, self.asking.get_mut(&part)) else { return };
         let next = match page {
             // The node may be able to answer later.
-            None => return,
+            None => {
+                asking.abstained.insert(from);
+                return;
+            }
             Some(Page::Single { rows, more: true }) => rows.last().map(|(instance, _)| Arc::from(instance.as_str())),
             Some(Page::Held { rows, more: true }) => rows.last().map(|(name, _)| name.clone()),
             Some(Page::Log(log)) => {
@@ -493,6 +588,7 @@ impl Recovery {
             Some(_) => None,
         };
         if let Some(after) = next {
+            asking.abstained.remove(&from);
             asking.under_way.insert(from, (Some(after.clone()), now));
             out.send(from, Message::Inquire(Inquiry { part, incarnation, after: Some(after) }));
         } else {
@@ -507,7 +603,7 @@ impl Recovery {
             return false;
         };
         let done = asking.done.iter().filter(|node| members.contains(**node) && **node != self.id).count();
-        done >= needed_about(part, members)
+        done >= needed(members)
     }
 
     /// The logs of the other members, from their answers.
@@ -518,13 +614,19 @@ impl Recovery {
 
     /// The log of the highest rank among the answers.
     pub fn newest_log(&self) -> Option<&message::Log> {
-        self.logs().map(|(_, log)| log).max_by_key(|log| (log.holds.accepted, log.holds.length))
+        self.logs().map(|(_, log)| log).max_by_key(|log| (log.holds.accepted, log.holds.length, log.previous.is_none()))
+    }
+
+    /// Withdraws the recovery of a part that this node has not voted with yet.
+    pub(super) fn ask_again(&mut self, part: Part, out: &mut Out) {
+        self.save(Record::Forget { parts: [part].into() }, out);
     }
 
     /// Marks a part as recovered.
     pub fn recovered(&mut self, part: Part, out: &mut Out) {
         info!("the memory of {part} is recovered");
         self.asking.remove(&part);
+        self.copying.remove(&part);
         self.save(Record::Recover { part }, out);
     }
 
@@ -541,7 +643,7 @@ impl Recovery {
             let members = members(*part);
             let done = self.asking.get(part).map(|asking| asking.done.clone()).unwrap_or_default();
             let silent = members.others(self.id).filter(|node| !done.contains(node)).collect();
-            (*part, Lack { silent, needed: needed_about(*part, &members) })
+            (*part, Lack { silent, needed: needed(&members) })
         };
         Status {
             life: self.memory.life,
@@ -562,18 +664,10 @@ const fn is_newer(life: Life, newest: Life, progress: u64) -> bool {
         && (life.incarnation > newest.incarnation || (life.start > newest.start && life.progress >= progress))
 }
 
-/// How many of the other members must answer: N − m + 1.
+/// How many of the other members must answer: N − m + 1, which intersects every majority.
 #[must_use]
 pub fn needed(members: &Members) -> usize {
-    members.len() - members.majority() + usize::from(!mutant!(AsksOneTooFew))
-}
-
-/// The same for a part. For the log one more must answer if the number of members is even: the members may have changed
-/// by one with the forgotten vote, unknown to those that answer. In a cluster of two both members know of every change,
-/// so the other one is enough.
-fn needed_about(part: Part, members: &Members) -> usize {
-    let may_have_changed = part == Part::Log && members.len() > 2 && members.len().is_multiple_of(2);
-    needed(members) + usize::from(may_have_changed && !mutant!(AsksAsIfNobodyJoined))
+    members.blocking() - usize::from(mutant!(AsksOneTooFew))
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ impl Message {
     pub(in crate::protocol) fn about(&self, name: &'static str) -> About {
         let words = match self {
             Self::Blank => "I have no memory".to_owned(),
-            Self::Memory { blank: true } => "nor have I".to_owned(),
-            Self::Memory { blank: false } => "but I have".to_owned(),
+            Self::Memory { blank: true, .. } => "nor have I".to_owned(),
+            Self::Memory { blank: false, .. } => "but I have".to_owned(),
             Self::Remember { life, .. } => format!("you were here in life {life}"),
             Self::Progress { batches } => format!("{batches} batches are synced here"),
             Self::Inquire(Inquiry { part, .. }) => format!("what do you know of {part}, that I may have forgotten?"),
@@ -39,6 +39,7 @@ impl Record {
             Self::Recover { part } => About::named("recovery.recover", format!("remembers {part} again")),
             Self::Mark { what, .. } => About::named("recovery.mark", format!("given up by hand: {what}")),
             Self::Hear { node, heard } => About::named("recovery.hear", format!("{node} is in life {}", heard.life)),
+            Self::Cluster(stored) => About::named("recovery.cluster", stored.cluster.to_string()),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::memory::Part;
-use super::message::{HeldRow, InstanceRow, Log, Message, Page, Told};
+use super::message::{HeldRow, InstanceRow, Log, Message, Page, Referral, Told};
 use crate::protocol::durable::Remembered;
 use crate::protocol::log::Holding;
 use crate::protocol::log::members::Membership;
@@ -40,11 +40,22 @@ pub(super) struct Members {
     instances: Option<Vec<InstanceRow>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     registers: Option<Vec<HeldRow>>,
+    #[serde(skip_serializing_if = "Option::is_none", with = "encoded")]
+    previous: Option<Arc<Membership>>,
+    #[serde(skip_serializing_if = "Option::is_none", with = "encoded")]
+    peers: Option<Arc<Membership>>,
+    #[serde(skip_serializing_if = "Option::is_none", with = "encoded")]
+    initial: Option<Arc<Membership>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unused: Option<bool>,
 }
 
 impl From<Told> for Members {
-    fn from(Told { part, incarnation, after, page }: Told) -> Self {
-        let told = Self { part: Some(part), incarnation: Some(incarnation), name: after, ..Self::default() };
+    fn from(Told { part, incarnation, after, page, referral }: Told) -> Self {
+        let mut told = Self { part: Some(part), incarnation: Some(incarnation), name: after, ..Self::default() };
+        if let Some(referral) = referral {
+            (told.peers, told.initial, told.unused) = (referral.members, referral.initial, Some(referral.is_unused));
+        }
         match page {
             None => told,
             Some(Page::Single { rows, more }) => {
@@ -59,9 +70,9 @@ impl From<Told> for Members {
                 Self { registers: Some(rows.collect()), flag: Some(more), ..told }
             }
             Some(Page::Log(log)) => {
-                let Log { promised, holds: Holding { accepted, length, committed }, hash, members } = *log;
+                let Log { promised, holds: Holding { accepted, length, committed }, hash, members, previous } = *log;
                 let (length, committed, hash) = (Some(length), Some(committed), Some(hash.cast_signed()));
-                Self { promised, accepted, length, committed, hash, members, flag: Some(false), ..told }
+                Self { promised, accepted, length, committed, hash, members, previous, flag: Some(false), ..told }
             }
             Some(Page::Nothing) => Self { flag: Some(false), ..told },
         }
@@ -75,8 +86,11 @@ impl TryFrom<Members> for Told {
         let missing = "a member is missing";
         let (part, incarnation) = members.part.zip(members.incarnation).ok_or(missing)?;
         let after = members.name.clone();
+        let referral = members.unused.map(|is_unused| {
+            Box::new(Referral { members: members.peers.clone(), initial: members.initial.clone(), is_unused })
+        });
         let page = members.flag.map(|more| page(members, more).ok_or(missing)).transpose()?;
-        Ok(Self { part, incarnation, after, page })
+        Ok(Self { part, incarnation, after, page, referral })
     }
 }
 
@@ -92,8 +106,8 @@ fn page(members: Members, more: bool) -> Option<Page> {
     }
     let (Some(length), Some(hash)) = (members.length, members.hash) else { return Some(Page::Nothing) };
     let holds = Holding { accepted: members.accepted, length, committed: members.committed? };
-    let (promised, hash, members) = (members.promised, hash.cast_unsigned(), members.members);
-    Some(Page::Log(Box::new(Log { promised, holds, hash, members })))
+    let Members { promised, members, previous, .. } = members;
+    Some(Page::Log(Box::new(Log { promised, holds, hash: hash.cast_unsigned(), members, previous })))
 }
 
 impl Message {

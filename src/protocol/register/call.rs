@@ -50,6 +50,8 @@ pub enum Failure {
     NoRoom,
     /// The node was restarted during the call.
     Restarted,
+    /// The node is no acceptor, and is not about to become one; nothing was written.
+    NoMember,
 }
 
 /// What a client wants.

@@ -4,13 +4,12 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Ask, BadSizes, Done, Failure, MAX_NAME_BYTES, Register, Sizes, Timestamp};
 use crate::protocol::ask;
-use crate::protocol::faults::{
-    APART, BAD_OPTION, FULL, HALF_WRITTEN, NO_MEMBER, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE,
-};
+use crate::protocol::faults::{APART, BAD_OPTION, FULL, HALF_WRITTEN, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE};
 use crate::protocol::host::Host;
 use crate::protocol::method::{
     Caller, Definition, Method, Options, Parameter, Place, Plan, Role, deadline, disk_full, method, methods,
 };
+use crate::protocol::paxos::methods::no_acceptor;
 use crate::protocol::registry::Callable;
 use crate::protocol::types::{NodeId, Value};
 use crate::protocol::values::check_size;
@@ -107,7 +106,7 @@ fn ask<A: 'static>(
     options: &RegisterOptions,
     answer: fn(Done) -> Option<A>,
 ) -> Result<Plan<A>, Fault> {
-    let (me, deadline_ticks) = (founder(place)?, deadline(options.deadline_ms)?);
+    let (me, deadline_ticks) = (place.id, deadline(options.deadline_ms)?);
     if name.len() > MAX_NAME_BYTES {
         let text = format!("the name has {} bytes, and may have {MAX_NAME_BYTES}; nothing was done", name.len());
         return Err(TOO_LARGE.fault(text));
@@ -119,18 +118,6 @@ fn ask<A: 'static>(
         Plan::Answer(answered.map_err(|failure| failed(me, &name, &failure)))
     };
     Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
-}
-
-/// This node, if it is one of those that keep the registers.
-fn founder(place: &Place) -> Result<NodeId, Fault> {
-    let me = place.id;
-    if place.joined {
-        return Err(NO_MEMBER.fault(format!(
-            "{me} joined later: the registers are kept by the nodes that founded the cluster; call one of them, or use a \
-             key of the replicated log (kv.put), which every member has; nothing was done"
-        )));
-    }
-    Ok(me)
 }
 
 /// How many nodes the reads and the writes of this node ask; with two numbers, sets that until the node is started again. In
@@ -182,13 +169,13 @@ impl Method for SetQuorum {
     type Node = Place;
 
     fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Quorum>, Fault> {
-        let (me, lab) = (founder(place)?, place.lab);
+        let (me, lab) = (place.id, place.lab);
         Ok(Plan::act(me, move |host, _| quorum(host, self.sizes, lab)))
     }
 }
 
 fn quorum(host: &mut Host, sizes: Option<(u32, u32)>, lab: bool) -> Result<Quorum, Fault> {
-    let nodes = host.members().len();
+    let nodes = host.acceptors().members.len();
     let register = host.protocol_mut::<Register>().ok_or_else(|| NOT_FOUND.fault("this node has no registers"))?;
     if let Some((read, write)) = sizes {
         let sizes = Sizes { read: read as usize, write: write as usize };
@@ -209,6 +196,7 @@ fn failed(me: NodeId, name: &str, failure: &Failure) -> Fault {
     };
     let name = name.escape_debug();
     match failure {
+        Failure::NoMember => no_acceptor(me, "nothing was done"),
         Failure::Unavailable { heard, needed } => UNAVAILABLE.fault(format!(
             "unavailable: {me} heard {} about register '{name}', and needs {needed} nodes; nothing was written; start the \
              nodes that are down, or try again",

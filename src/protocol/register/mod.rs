@@ -19,6 +19,9 @@
 //! one node of that quorum, and so finds this timestamp or a higher one. So the order of timestamps is consistent with
 //! real time. It requires that *any read quorum intersects any write quorum*: R + W > N.
 //!
+//! The nodes are the acceptors, which follow the cluster's members. During a handoff each round also needs a majority of the
+//! previous ones. See [`crate::guide::membership`].
+//!
 //! # Messages
 //!
 //! | message | sender | receiver | when or what |
@@ -67,7 +70,7 @@ use std::sync::Arc;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use super::quorum::Members;
+use super::quorum::{Configuration, Members};
 use super::registry::memory::Memory as _;
 use super::registry::{Protocol, Registered, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
@@ -147,6 +150,8 @@ pub enum BadSizes {
 #[derive(Debug, Clone)]
 pub struct Register {
     id: NodeId,
+    acceptors: Configuration,
+    /// The nodes of both its sets.
     members: Members,
     options: Options,
     memory: Memory,
@@ -214,16 +219,23 @@ impl Register {
     /// The quorum sizes.
     #[must_use]
     pub fn sizes(&self) -> Sizes {
-        let majority = self.members.majority();
+        let majority = self.acceptors.members.majority();
         self.sizes.unwrap_or(Sizes { read: majority, write: majority })
     }
 
-    /// Sets the quorum sizes for future calls.
+    /// Whether this many of the acceptors are among those for which `has` holds, and a majority of the previous ones.
+    fn is_quorum(&self, size: usize, has: impl Fn(&NodeId) -> bool) -> bool {
+        let count = |members: &Members| members.iter().filter(&has).count();
+        let Configuration { members, previous } = &self.acceptors;
+        count(members) >= size && previous.iter().all(|previous| count(previous) >= previous.majority())
+    }
+
+    /// Sets the quorum sizes for future calls, until the acceptors change.
     ///
     /// # Errors
     /// There are too few nodes; or, without `allow_all`, reads could miss writes.
     pub fn set_sizes(&mut self, sizes: Sizes, allow_all: bool) -> Result<(), BadSizes> {
-        let (nodes, majority) = (self.members.len(), self.members.majority());
+        let (nodes, majority) = (self.acceptors.members.len(), self.acceptors.members.majority());
         let Sizes { read, write } = sizes;
         if !(1..=nodes).contains(&read) || !(1..=nodes).contains(&write) {
             return Err(BadSizes::Impossible { nodes });
@@ -265,7 +277,8 @@ impl Register {
         let (read, write) = (call.sizes.read, call.sizes.write);
         if let Phase::Querying(heard) = &call.phase {
             // A node that may have forgotten values stores nothing before it has recovered.
-            if heard.len() + usize::from(mutant!(ReadQuorumMinusOne)) < read || self.forgetful {
+            let read = read - usize::from(mutant!(ReadQuorumMinusOne));
+            if !self.is_quorum(read, |node| heard.contains_key(node)) || self.forgetful {
                 return;
             }
             let highest = heard.values().flatten().max_by_key(|held| held.timestamp);
@@ -281,7 +294,7 @@ impl Register {
         let Some(Call { phase: Phase::Storing(held, stored), wish, request, .. }) = self.calls.get(&number) else {
             return;
         };
-        if stored.len() + usize::from(mutant!(WriteQuorumMinusOne)) >= write {
+        if self.is_quorum(write - usize::from(mutant!(WriteQuorumMinusOne)), |node| stored.contains(node)) {
             let done = match wish {
                 Wish::Read => Done::Read(Some(held.clone())),
                 Wish::Write(_) => Done::Written(held.timestamp),
@@ -317,7 +330,8 @@ impl Register {
                 (Held { timestamp, value }, BTreeSet::new())
             }
         };
-        let is_enough = stored.len() >= write || (is_read && mutant!(ReadsDoNotWriteBack));
+        let is_enough =
+            self.is_quorum(write, |node| stored.contains(node)) || (is_read && mutant!(ReadsDoNotWriteBack));
         if !is_enough {
             // In this node's own copy first, so that the timestamp is never reused.
             self.store(name.clone(), held.clone(), out);
@@ -405,6 +419,21 @@ impl Steps for Register {
         }
     }
 
+    /// A copy that a node reported before it had the previous acceptors' must not count, so queries start again under new numbers.
+    fn set_acceptors(&mut self, acceptors: &Configuration, out: &mut Out) {
+        (self.members, self.acceptors, self.sizes) = (acceptors.nodes(), acceptors.clone(), None);
+        for (_, mut call) in std::mem::take(&mut self.calls) {
+            if let Phase::Querying(heard) = &mut call.phase {
+                heard.clear();
+                heard.extend((!self.forgetful).then(|| (self.id, self.memory.registers.get(&call.name).cloned())));
+            }
+            (call.sizes, call.again_at) = (self.sizes(), self.now_ticks);
+            self.next_call += 1;
+            self.calls.insert(self.next_call, call);
+            self.proceed(self.next_call, out);
+        }
+    }
+
     fn abandon(&mut self, out: &mut Out) {
         for (_, call) in std::mem::take(&mut self.calls) {
             end(call.request, Err(Failure::Restarted), out);
@@ -429,8 +458,6 @@ impl Steps for Register {
 impl Protocol for Register {
     const NAME: &'static str = "register";
     const ENDED: &'static str = "Finished";
-    // Like single values, registers stay with the nodes that founded the cluster.
-    const IS_FOUNDERS: bool = true;
     const IS_SEEDED_FIRST: bool = true;
     type Options = Options;
     type Message = Message;
@@ -444,6 +471,7 @@ impl Protocol for Register {
         let bytes = memory.registers.iter().map(|(name, held)| weight(name, held)).sum();
         Self {
             id,
+            acceptors: founders.clone().into(),
             members: founders.clone(),
             options,
             memory,
@@ -485,6 +513,10 @@ impl Protocol for Register {
             Message::Held(Answer { call, held }) => self.on_held(from, call, held, out),
             Message::Stored(Stored { call, timestamp }) => self.on_stored(from, call, timestamp, out),
         }
+    }
+
+    fn hears(&self, from: NodeId, _: &Members, _: &Members) -> bool {
+        self.members.contains(from)
     }
 
     fn ask(&mut self, request: RequestId, Ask { name, value }: Ask, deadline_ticks: u64, out: &mut Out) {

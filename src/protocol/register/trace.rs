@@ -32,6 +32,7 @@ pub(in crate::protocol) fn ended(result: &Result<Done, Failure>) -> String {
         Ok(Done::Read(None)) => "read that it was never written".to_owned(),
         Err(Failure::Unavailable { .. }) => "unavailable".to_owned(),
         Err(Failure::Unknown { timestamp, .. }) => format!("not known to be written in {timestamp}"),
+        Err(Failure::NoMember) => "no member".to_owned(),
         Err(Failure::Full) => "full".to_owned(),
         Err(Failure::NoRoom) => "no room on the disk".to_owned(),
         Err(Failure::Restarted) => "restarted".to_owned(),

@@ -7,7 +7,7 @@ use rand_pcg::Pcg64Mcg;
 use super::memory::Memory;
 use crate::protocol::Out;
 use crate::protocol::about::About;
-use crate::protocol::quorum::Members;
+use crate::protocol::quorum::{Configuration, Members};
 #[cfg(doc)]
 use crate::protocol::recovery::memory::Life;
 use crate::protocol::recovery::memory::{Memory as Recollection, Part};
@@ -19,7 +19,7 @@ use crate::protocol::types::{NodeId, RequestId, Value};
 pub struct Start<'a> {
     /// The node.
     pub id: NodeId,
-    /// The nodes that founded the cluster.
+    /// The initial members, or the node's contacts until it knows them.
     pub founders: &'a Members,
     /// The members of today, as far as this node knows.
     pub members: &'a Members,
@@ -35,6 +35,12 @@ pub trait Steps: fmt::Debug {
 
     /// These are the members of today: told before every tick, if the node has a replicated log.
     fn meet(&mut self, _members: &Members, _out: &mut Out) {}
+
+    /// The node has learned the initial members.
+    fn set_initial_members(&mut self, _initial: &Members) {}
+
+    /// These are the acceptors from now on: see [`crate::guide::membership`].
+    fn set_acceptors(&mut self, _acceptors: &Configuration, _out: &mut Out) {}
 
     /// The transport saw that a peer's process has ended.
     fn disconnected(&mut self, _peer: NodeId, _out: &mut Out) {}
@@ -98,7 +104,8 @@ pub trait Protocol: Losses + Sized {
     const NAME: &'static str;
     /// What the trace calls the end of a client's call.
     const ENDED: &'static str = "Ended";
-    /// Whether only the nodes that founded the cluster run it.
+    /// Has no effect: every node runs every protocol.
+    #[deprecated(since = "0.2.0", note = "implement `Steps::set_acceptors`")]
     const IS_FOUNDERS: bool = false;
     /// Whether its generator is seeded before that of the recovery. Those of the protocols that are older than this registry
     /// were, and a seed of the simulation must still give the same run.

@@ -31,7 +31,9 @@ use super::txn;
 use crate::protocol::types::NodeId;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 6;
+pub const VERSION: u8 = 7;
+/// The version in which clusters have an ID, and acceptors follow the members.
+pub(crate) const V7: u8 = 7;
 /// The version that adds tombstones of clients, idle marks of sessions and gaps of restores to the state, keeps history
 /// from the start, and lets things expire only after their deadline.
 pub(crate) const V6: u8 = 6;
@@ -354,6 +356,15 @@ pub enum Action<'a> {
         #[serde(borrow, with = "serde_bytes")]
         ids: &'a [u8],
     },
+    /// Assigns the acceptors of single values and registers. Only leaders propose this.
+    Acceptors {
+        /// The encoded membership of the acceptors.
+        #[serde(borrow, with = "serde_bytes")]
+        members: &'a [u8],
+        /// That of the acceptors that hand off; empty when they are retired.
+        #[serde(borrow, with = "serde_bytes")]
+        previous: &'a [u8],
+    },
 }
 
 /// Why bytes are not a command of this version.
@@ -502,6 +513,7 @@ impl<'a> Action<'a> {
             | Self::LockTakeFor { .. } => 3,
             Self::LockShare { .. } | Self::QueuePut { .. } | Self::QueueAck { .. } => 4,
             Self::TxnFor { .. } => 5,
+            Self::Acceptors { .. } => V7,
         }
     }
 
@@ -525,6 +537,7 @@ impl<'a> Action<'a> {
             | Self::SessionClose { .. }
             | Self::SessionsIdle
             | Self::SessionsRenewed { .. }
+            | Self::Acceptors { .. }
             | Self::SessionExpire { .. } => (None, None, None),
             Self::Txn { fence, .. } | Self::TxnFor { fence, .. } => (None, None, fence),
             Self::FileCreate { name, fence } | Self::FileDelete { name, fence } => {

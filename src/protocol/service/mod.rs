@@ -33,6 +33,7 @@
 //! | [`sessions`] | `session.*`: what ends when nothing is heard of a client |
 //! | [`answers`] | the last answer of each client |
 //! | `restored` | the first state of a cluster that is made from a backup |
+//! | [`acceptors`] | the nodes that hold single values and registers |
 //! | [`learners`] | nodes that get the log and have no vote |
 //! | [`journal`] | the latest events, for watchers |
 //! | [`snapshot`], [`pieces`] | the state as rows, for the disk and for other nodes |
@@ -49,6 +50,7 @@
 //! - A name is only a key in a map; the services open no files.
 //! - Nothing grows beyond [`Limits`] and [`KvLimits`](kv::limits::KvLimits), and no input causes a panic.
 
+pub mod acceptors;
 pub mod answers;
 pub mod board;
 pub mod calls;
@@ -81,6 +83,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use acceptors::Acceptors;
 use answers::{Answers, Request, Seen};
 use board::{Board, BoardEvent, Post};
 use command::{Action, Command, Lease, RequestKey, V6, fingerprint};
@@ -129,6 +132,9 @@ struct Later {
     version: u8,
     learners: Learners,
     sessions: Sessions,
+    /// Encoded after the parts of version 6.
+    #[serde(skip)]
+    acceptors: Acceptors,
 }
 
 impl Services {
@@ -318,6 +324,7 @@ impl Services {
             Action::Expire => Ok(Reply::Ticked),
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
             Action::Learner { node, address } => later.learners.set(at, node, address),
+            Action::Acceptors { members, previous } => later.acceptors.assign(at, members, previous),
         }
     }
 
@@ -356,6 +363,12 @@ impl Services {
     #[must_use]
     pub fn learners(&self) -> &Learners {
         &self.state.later.learners
+    }
+
+    /// The acceptors of single values and registers; see [`acceptors`].
+    #[must_use]
+    pub fn acceptors(&self) -> &Acceptors {
+        &self.state.later.acceptors
     }
 
     /// The log time.

@@ -145,6 +145,8 @@ pub struct Wrote {
     pub message: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub knows: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// An owner's status regarding a lock.

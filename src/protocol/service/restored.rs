@@ -8,6 +8,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Services;
+use super::acceptors::Acceptors;
 use super::command::VERSION;
 use super::learners::Learners;
 use super::locks::Now;
@@ -27,10 +28,11 @@ pub(super) struct Gap {
 }
 
 impl Services {
-    /// Ends all grants and waits, forgets the learners and skips the counters, for a backup of this age.
+    /// Ends all grants and waits, forgets the learners and acceptors, and skips the counters, for a backup of this age.
     pub(crate) fn start_new_cluster(&mut self, age_ms: u64) {
         self.raise(VERSION);
         self.state.later.learners = Learners::default();
+        self.state.later.acceptors = Acceptors::default();
         self.state.later.sessions.clear_marks();
         let mut settled = Vec::new();
         self.state.locks.expire(Now { time_ms: u64::MAX, ..self.now() }, u64::MAX, &mut settled);

@@ -23,8 +23,9 @@ use serde::Serialize;
 use serde_bytes::Bytes;
 use xxhash_rust::xxh64::Xxh64;
 
+use super::acceptors::Acceptors;
 use super::answers::{Answers, Earlier};
-use super::command::{V6, VERSION};
+use super::command::{V6, V7, VERSION};
 use super::kv::history::History;
 use super::kv::limits::KvLimits;
 use super::kv::lives::Lives;
@@ -77,6 +78,7 @@ enum Behind<'a> {
     Parts(KvLimits, Parts<'a>),
     Common(KvLimits, Parts<'a>, &'a Common),
     V6(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a Earlier, &'a [Gap])),
+    V7(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a Earlier, &'a [Gap]), &'a Acceptors),
 }
 
 /// What version 3 of the commands has added.
@@ -118,13 +120,12 @@ impl State {
             (version @ ..WITH_PARTS, _) => Behind::Version(self.kv.usage().limits, version),
             (version, _) => {
                 let (limits, parts) = (self.kv.usage().limits, (&self.later, &self.kv.lives, &self.kv.history));
-                if version < WITH_COMMON {
-                    Behind::Parts(limits, parts)
-                } else if version < V6 {
-                    Behind::Common(limits, parts, &self.locks.common)
-                } else {
-                    let added = (&self.later.sessions.idle, &self.answers.earlier, &self.kv.gaps[..]);
-                    Behind::V6(limits, parts, &self.locks.common, added)
+                let added = (&self.later.sessions.idle, &self.answers.earlier, &self.kv.gaps[..]);
+                match version {
+                    ..WITH_COMMON => Behind::Parts(limits, parts),
+                    WITH_COMMON..V6 => Behind::Common(limits, parts, &self.locks.common),
+                    V6 => Behind::V6(limits, parts, &self.locks.common, added),
+                    V7.. => Behind::V7(limits, parts, &self.locks.common, added, &self.later.acceptors),
                 }
             }
         }
@@ -198,6 +199,9 @@ impl Services {
             later.sessions.idle.digest(&mut hash);
             answers.earlier.digest(&mut hash);
             kv.gaps.iter().flat_map(|gap| [gap.after, gap.before]).for_each(|end| hash.update(&end.to_le_bytes()));
+        }
+        if later.version >= V7 {
+            later.acceptors.digest(&mut hash);
         }
         hash.digest()
     }
@@ -340,6 +344,9 @@ impl Services {
                 if later.version >= V6 {
                     ((later.sessions.idle, state.answers.earlier, state.kv.gaps), rest) =
                         postcard::take_from_bytes(rest)?;
+                }
+                if later.version >= V7 {
+                    (later.acceptors, rest) = postcard::take_from_bytes(rest)?;
                 }
                 if !rest.is_empty() {
                     return Err(postcard::Error::DeserializeBadEncoding.into());

@@ -93,6 +93,13 @@ pub enum Message {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         caller: Option<String>,
     },
+    /// A new acceptor has copied the state of the previous ones.
+    #[serde(rename = "log.copied")]
+    Copied {
+        /// The number of the assignment.
+        #[serde(rename = "slot")]
+        number: u64,
+    },
 }
 
 impl Message {
@@ -124,6 +131,7 @@ impl Message {
                 | Self::AskRead { .. }
                 | Self::Transfer { .. }
                 | Self::Renew { .. }
+                | Self::Copied { .. }
         )
     }
 }
@@ -407,6 +415,7 @@ impl Strong {
                     out.send(from, Message::ReadAt { id, slot: None });
                 }
             }
+            Message::Copied { number } => self.on_copied(from, number),
             Message::Transfer { node } => _ = self.log.hand_over(Some(node)),
             Message::ReadAt { id, slot } => self.on_read_at(from, RequestId(id), slot, out),
         }
@@ -551,9 +560,9 @@ impl Strong {
             done(request, Err(Failure::Unknown), out);
         }
         again.into_iter().for_each(|request| self.submit(request, out));
-        let now = self.now_ticks;
+        let (now, again_ticks) = (self.now_ticks, ASK_AGAIN_TICKS + 6 * self.log.latency_ticks());
         let stale = |read: &Read| {
-            let asked = read.asked.filter(|(epoch, at)| *epoch == leader && at + ASK_AGAIN_TICKS > now);
+            let asked = read.asked.filter(|(epoch, at)| *epoch == leader && at + again_ticks > now);
             read.slot.is_none() && asked.is_none()
         };
         let reads: Vec<RequestId> =

@@ -30,6 +30,9 @@ impl Strong {
         {
             return;
         }
+        if self.log.leads().is_some() && !self.log.memory().is_changing() && self.awaits_handoff() {
+            return self.defer(origin, change, out);
+        }
         match self.log.change(change, out) {
             Some(Ok(Begun::Entered { epoch, slot })) => _ = self.slots.insert(slot, (epoch, origin)),
             Some(Ok(Begun::Preparing)) => self.joining = Some(origin),

@@ -59,7 +59,8 @@ method! {
     /// up to date. Members change one at a time. Returns epoch, counter, message and knows (boolean: the new node was heard
     /// to know that it is a member; if not within a second, it will be told later). Options: deadline_ms (int, default
     /// 30000), learner (boolean: it gets the log and answers reads, but has no vote, until cluster.promote). Faults: 124,
-    /// 126, 127, 128 (not changed), 102 (unknown). Single values (propose) stay with the nodes that founded the cluster.
+    /// 126, 127, 128 (not changed), 102 (unknown). The result has a warning (string) while a member's start options name no
+    /// other node.
     admin(Node node) "cluster.add" as Add(node: NodeId, address: String; options: AddOptions) -> Wrote
 }
 
@@ -165,8 +166,22 @@ fn change_deadline(deadline_ms: Option<u32>) -> Result<u64, Fault> {
 fn change(place: &Place, change: Change, deadline_ms: Option<u32>) -> Result<Plan<Wrote>, Fault> {
     let deadline_ticks = change_deadline(deadline_ms)?;
     let (place, ask) = (*place, Ask::Change(change.clone()));
-    let then = move |_: Option<&Host>, done: Done| Plan::Answer(changed(&place, &change, done.applied()));
+    let then = move |host: Option<&Host>, done: Done| {
+        let alone = host.filter(|_| matches!(change, Change::Add { .. })).map(Host::members_without_contacts);
+        Plan::Answer(changed(&place, &change, done.applied()).map(|wrote| warned(wrote, &alone.unwrap_or_default())))
+    };
     Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
+}
+
+/// Adds a warning about members that would bootstrap a second cluster if they lost their disk.
+fn warned(wrote: Wrote, alone: &[NodeId]) -> Wrote {
+    let Some(node) = alone.first() else { return wrote };
+    let warning = format!(
+        "the start options of {node} name no other node, so after a disk loss it could bootstrap a second cluster; add \
+         --member for another member to them"
+    );
+    let message = wrote.message.as_ref().map(|message| format!("{message} Warning: {warning}."));
+    Wrote { message, warning: Some(warning), ..wrote }
 }
 
 fn changed(place: &Place, change: &Change, result: Result<Reply, Failure>) -> Result<Wrote, Fault> {

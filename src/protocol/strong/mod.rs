@@ -29,6 +29,7 @@ pub(crate) mod calls;
 mod clock;
 pub(crate) mod deadlines;
 pub(crate) mod forwarded;
+mod handoff;
 mod membership;
 pub mod methods;
 pub mod room;
@@ -61,6 +62,7 @@ use calls::{Call, Origin, Read};
 use clock::{CHECKPOINT_MS, Clock};
 use deadlines::Deadlines;
 use forwarded::Forwarded;
+use handoff::Master;
 use snapshots::Due;
 
 pub use calls::{Failure, Message};
@@ -131,6 +133,7 @@ pub struct Strong {
     expiring: Option<u64>,
     /// When sessions end, if this node leads.
     deadlines: Deadlines,
+    master: Master,
     changes: Vec<Notice>,
     /// What is left of [`BULK_CHANGES`] in this tick.
     bulk_left: usize,
@@ -189,6 +192,7 @@ impl Strong {
             wanted: None,
             expiring: None,
             deadlines: Deadlines::default(),
+            master: Master::default(),
             changes: Vec::new(),
             // The entries on disk are applied at once.
             bulk_left: usize::MAX,
@@ -241,6 +245,7 @@ impl Strong {
             self.expire();
             self.end_sessions();
         }
+        self.tick_master(out);
         self.settle(out);
         self.answer_aware(true, out);
         self.tick_transfer(out);
@@ -290,10 +295,15 @@ impl Strong {
         self.log.renewed(node);
     }
 
-    /// Another node has reported the members; this node may have forgotten them, and asks these.
-    pub(super) fn meet(&mut self, members: Option<Arc<Membership>>, out: &mut Out) {
-        self.log.meet(members);
-        self.settle(out);
+    /// Sets the further nodes that this one must reach.
+    pub(super) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
+        self.log.set_contacts(contacts);
+    }
+
+    /// Extends the timeouts by multiples of the measured latency, in ticks.
+    pub(super) fn set_latency(&mut self, ticks: u64) {
+        self.bully.set_latency(ticks);
+        self.log.set_latency(ticks);
     }
 
     /// Enough other nodes have reported the state of their logs.
@@ -330,7 +340,7 @@ impl Strong {
     }
 
     /// Passes results between the election, the log and the services until there are no more.
-    fn settle(&mut self, out: &mut Out) {
+    pub(super) fn settle(&mut self, out: &mut Out) {
         loop {
             self.follow_members(out);
             let (epoch, length) = self.log.memory().rank();
@@ -343,7 +353,7 @@ impl Strong {
                 self.on_log_notice(notice, out);
             }
             if victory {
-                self.log.campaign(out);
+                self.campaign(out);
                 if let Some(epoch) = self.log.memory().promised.filter(|_| mutant!(VictoryIsAuthority)) {
                     self.bully.established(epoch, out);
                 }
@@ -376,7 +386,7 @@ impl Strong {
                 debug!("{} leads epoch {epoch}", self.id);
                 // Starts this epoch's clock.
                 self.time_ms();
-                self.expiring = None;
+                (self.expiring, self.master.pending) = (None, 0);
                 if !mutant!(SessionTimeKept) {
                     self.deadlines = Deadlines::after(self.log.memory().length());
                 }
@@ -405,7 +415,7 @@ impl Strong {
                 self.enroll();
             }
             LogNotice::Succeeds if self.yields() || self.is_too_old => {}
-            LogNotice::Succeeds => self.log.campaign(out),
+            LogNotice::Succeeds => self.campaign(out),
             LogNotice::NotJoined { why } => {
                 if let Some(origin) = self.joining.take() {
                     self.not_changed(origin, why, out);
@@ -437,6 +447,10 @@ impl Strong {
             let at = Position { epoch: epoch.round, counter: slot };
             let bytes: &[u8] = match &command {
                 Command::Noop | Command::Members(_) => &[],
+                Command::Identify(id) => {
+                    self.master.applied_id.get_or_insert(*id);
+                    &[]
+                }
                 Command::Service(bytes) => bytes,
             };
             if self.is_beyond(slot, bytes) {
@@ -478,7 +492,7 @@ impl Strong {
     fn answer_aware(&mut self, waits: bool, out: &mut Out) {
         let (Some((origin, at, since)), Some((node, ..))) = (self.unaware, self.added) else { return };
         let knows = self.log.is_aware(node, at.counter);
-        if waits && knows == Some(false) && self.now_ticks < since + AWARE_TICKS {
+        if waits && knows == Some(false) && self.now_ticks < since + AWARE_TICKS + 3 * self.log.latency_ticks() {
             return;
         }
         self.unaware = None;

@@ -12,6 +12,7 @@ impl Message {
             }
             Self::Change { id, change } => About::named(name, format!("call {id}: {change:?}")),
             Self::Unchanged { id, why } => About::named(name, format!("call {id}: {why:?}")),
+            Self::Copied { number } => About { counter: Some(*number), ..About::new(name, None) },
             Self::Transfer { node } => About::named(name, format!("to {node}")),
             Self::ReadAt { id, slot } => About { counter: *slot, call: Some(*id), ..About::new(name, None) },
         }
@@ -25,6 +26,7 @@ impl Message {
             Self::Change { id, change } => format!("Change({id}, {change:?})"),
             Self::Unchanged { id, why } => format!("Unchanged({id}, {why:?})"),
             Self::AskRead { id } => format!("AskRead({id})"),
+            Self::Copied { number } => format!("Copied({number})"),
             Self::Transfer { node } => format!("Transfer({node})"),
             Self::Renew { id, sessions, .. } => match sessions.as_slice() {
                 [session] => format!("Renew({id}, session {session})"),

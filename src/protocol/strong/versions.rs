@@ -68,7 +68,7 @@ impl Strong {
         for slot in 1..=memory.length() {
             match memory.entries.get(slot).map(|entry| &entry.command) {
                 Some(Command::Service(command)) => return First::Is(command),
-                Some(Command::Noop | Command::Members(_)) => {}
+                Some(Command::Noop | Command::Members(_) | Command::Identify(_)) => {}
                 None => return First::Forgotten,
             }
         }
@@ -131,7 +131,7 @@ impl Strong {
         let memory = self.log.memory();
         (self.applied + 1..=memory.length()).rev().filter_map(|slot| match &memory.entries.get(slot)?.command {
             Command::Service(command) => Some(&**command),
-            Command::Noop | Command::Members(_) => None,
+            Command::Noop | Command::Members(_) | Command::Identify(_) => None,
         })
     }
 

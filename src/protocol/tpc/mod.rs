@@ -411,6 +411,10 @@ impl Steps for Tpc {
         self.tick(out);
     }
 
+    fn set_initial_members(&mut self, initial: &Members) {
+        self.members = initial.clone();
+    }
+
     fn abandon(&mut self, out: &mut Out) {
         for (request, _) in std::mem::take(&mut self.clients).into_values() {
             out.done(request, Err::<Done, _>(Failure::Unknown).into());

@@ -66,6 +66,7 @@ kinds! {
     Message::Strong(Call::Answer { .. }),
     Message::Strong(Call::AskRead { .. }),
     Message::Strong(Call::Transfer { .. }),
+    Message::Strong(Call::Copied { .. }),
     Message::Strong(Call::Renew { .. }),
     Message::Strong(Call::ReadAt { .. }),
     Message::Registered(Registered::Eventual(Eventual::Spread(_))),

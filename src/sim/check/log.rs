@@ -151,7 +151,9 @@ impl Watch {
         let chosen = ledger.map_or(0, Ledger::chosen);
         let shelves = nodes.iter().filter_map(|node| self.shelves.get(node)).filter(|(its, _)| *its == generation);
         let open = shelves.filter_map(|(_, shelf)| shelf.members()).filter(|(slot, _)| *slot > chosen);
-        [ledger.map_or(&self.members, Ledger::members)].into_iter().chain(open.map(|(_, members)| members)).collect()
+        let settled =
+            [ledger.map_or(&self.members, Ledger::members)].into_iter().chain(ledger.and_then(Ledger::previous));
+        settled.chain(open.map(|(_, members)| members)).collect()
     }
 
     /// Whether a node's vote counts, by the state of its disk.

@@ -3,10 +3,12 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use super::{Event, Input, MAX_LATE_TICKS, World};
+use crate::protocol::Record;
+use crate::protocol::cluster::{Cluster, Stored};
 use crate::protocol::host::{Host, Options as HostOptions};
 use crate::protocol::paxos::Options as PaxosOptions;
 use crate::protocol::recovery::Beginning;
-use crate::protocol::recovery::memory::Part;
+use crate::protocol::recovery::memory::{Part, Record as RecoveryRecord};
 use crate::protocol::strong::Strong;
 use crate::sim::check::{Verdict, Who};
 use crate::sim::disk::{Disk, Harm, Recovered};
@@ -48,6 +50,11 @@ impl World {
         for record in node.disk.durable().begin(beginning) {
             node.disk.write(&record);
         }
+        if beginning.is_new {
+            let cluster = Cluster { initial: Some(self.members.clone()), ..Cluster::default() };
+            let stored = Stored { cluster, generation: 1, ..Stored::default() };
+            node.disk.write(&Record::Recovery(RecoveryRecord::Cluster(Box::new(stored))));
+        }
         let begun = node.disk.sync();
         self.subjects.check(|subject| subject.saved(id, &begun))?;
         let node = &mut self.nodes[at];
@@ -59,7 +66,7 @@ impl World {
         let registry = self.subjects[0].registry();
         let options = HostOptions { lab, paxos, strong, registry };
         let host = Host::new(node.id, self.members.clone(), options, node.disk.durable().clone(), hasher.finish());
-        node.lines = self.members.iter().collect();
+        node.lines = self.members.iter().chain(host.addresses().unwrap_or_default().into_keys()).collect();
         let (generation, incarnation) = (host.generation(), host.identity().life.incarnation);
         let who = Who { node: node.id, life: node.life, generation, incarnation };
         let again = node.life > 1;
@@ -171,6 +178,8 @@ impl World {
                     || others().all(|other| {
                         other.remembers(id).is_some_and(|(life, progress)| disk.shows(copy, life, progress))
                     });
+                // A node that finds itself the only member listens for a moment, but the others may be down just then.
+                let is_shown = is_shown && (is_unsaid || !self.changes || !disk.was_alone(copy, &self.members));
                 match fortune.within(0..=2) {
                     0 if is_shown => Harm::SetBack(copy),
                     0 | 1 => Harm::File(copy),

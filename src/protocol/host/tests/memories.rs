@@ -49,7 +49,7 @@ pub(crate) fn who_has_found_damage_does_not_say_that_it_has_no_memory() {
         let damage = Damage { table: "promises".to_owned(), what: "all".to_owned(), at: String::new() };
         let damages = damaged.then_some(damage).into_iter().collect();
         let answer = answered(Memory { damages, ..Memory::empty() }, Memories::Blank);
-        assert_eq!(answer, Some(Memories::Memory { blank: !damaged }));
+        assert!(matches!(answer, Some(Memories::Memory { blank, .. }) if blank != damaged), "{answer:?}");
     }
 }
 
@@ -121,7 +121,10 @@ pub(crate) fn nor_if_that_node_is_not_heard_itself() {
 fn in_life(host: &Host, (from, incarnation, tells): (u32, u64, bool)) -> Sender {
     let incarnations = tells.then_some((node(2), LOST)).into_iter().collect::<BTreeMap<_, _>>();
     let life = Life { incarnation, start: 1, ..Life::default() };
-    Sender { identity: Some(Arc::new(Identity { life, incarnations, restarts: 0 })), ..of(from, host.generation()) }
+    Sender {
+        identity: Some(Arc::new(Identity { life, incarnations, ..Identity::default() })),
+        ..of(from, host.generation())
+    }
 }
 
 /// The second node promises, and messages of these senders then show that it has lost its memory.
@@ -154,6 +157,7 @@ fn count_promises(news: &[(u32, u64, bool)]) {
 fn asking(nodes: u32, parts: &[Part]) -> (Host, Durable) {
     let mut durable = Durable::default();
     durable.recovery.forgotten.extend(parts);
+    durable.log.proven = !parts.contains(&Part::Log);
     let options = Options { strong: Some(strong::Options::default()), ..Options::default() };
     let mut host = Host::new(node(1), Members::new((1..=nodes).map(node)).unwrap(), options, durable.clone(), 7);
     effects(&mut host, Host::on_tick);
@@ -164,13 +168,18 @@ fn asking(nodes: u32, parts: &[Part]) -> (Host, Durable) {
 /// next vote would make a majority with one that the first node has forgotten, and that no answer has.
 #[test]
 pub(crate) fn answers_of_before_a_loss_do_not_count() {
-    let nothing =
-        Log { promised: None, holds: Holding { accepted: None, length: 0, committed: 0 }, hash: 0, members: None };
+    let nothing = Log {
+        promised: None,
+        holds: Holding { accepted: None, length: 0, committed: 0 },
+        hash: 0,
+        members: None,
+        previous: None,
+    };
     let pages =
         [(Part::Single, Page::Single { rows: Vec::new(), more: false }), (Part::Log, Page::Log(Box::new(nothing)))];
     for (part, page) in pages {
         let (mut host, _) = asking(5, &[part]);
-        let told = Memories::Told(Told { part, incarnation: 0, after: None, page: Some(page) });
+        let told = Memories::Told(Told { part, incarnation: 0, after: None, page: Some(page), referral: None });
         for (sender, is_enough) in
             [((2, 0, false), false), ((3, 0, true), false), ((4, 0, true), false), ((2, LOST, false), true)]
         {
@@ -190,8 +199,15 @@ pub(crate) fn a_repair_that_finds_no_room_asks_again() {
     let mut chain = Entries::default();
     (0..5).for_each(|_| chain.append(epoch, Command::Noop));
     let holds = Holding { accepted: Some(epoch), length: 5, committed: 0 };
-    let page = Some(Page::Log(Box::new(Log { promised: Some(epoch), holds, hash: chain.last_hash(), members: None })));
-    let told = Message::from(Memories::Told(Told { part: Part::Log, incarnation: 0, after: None, page }));
+    let page = Some(Page::Log(Box::new(Log {
+        promised: Some(epoch),
+        holds,
+        hash: chain.last_hash(),
+        members: None,
+        previous: None,
+    })));
+    let told =
+        Message::from(Memories::Told(Told { part: Part::Log, incarnation: 0, after: None, page, referral: None }));
     let accept = |count| {
         let (began, entries) = (Some(log::Beginning { accepted: None, length: 0, start: 1 }), chain.page(0, count, 99));
         Message::Log(log::Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 0 })
@@ -262,8 +278,8 @@ fn who_has_forgotten_its_log_asks_the_members_before_an_unknown_change_too() {
     for from in [2, 3] {
         assert!(host.recovery().is_forgotten(Part::Log), "the answer of {from} is needed");
         let holds = Holding { accepted: None, length: 0, committed: 0 };
-        let log = Box::new(Log { promised: None, holds, hash: 0, members: None });
-        let told = Told { part: Part::Log, incarnation: 0, after: None, page: Some(Page::Log(log)) };
+        let log = Box::new(Log { promised: None, holds, hash: 0, members: None, previous: None });
+        let told = Told { part: Part::Log, incarnation: 0, after: None, page: Some(Page::Log(log)), referral: None };
         effects(&mut host, |host, out| host.on_message(of(from, host.generation()), Memories::Told(told).into(), out));
     }
     assert!(!host.recovery().is_forgotten(Part::Log));
@@ -290,7 +306,13 @@ pub(crate) fn a_third_member_is_asked_until_its_removal_is_chosen() {
             let mut forgetful = host(1, has_itself, 1);
             (0..3).for_each(|_| _ = effects(&mut forgetful, Host::on_tick));
             let log = host(2, other_has, committed).strong().unwrap().log().tell().unwrap();
-            let told = Told { part: Part::Log, incarnation: 0, after: None, page: Some(Page::Log(Box::new(log))) };
+            let told = Told {
+                part: Part::Log,
+                incarnation: 0,
+                after: None,
+                page: Some(Page::Log(Box::new(log))),
+                referral: None,
+            };
             effects(&mut forgetful, |host, out| {
                 host.on_message(of(2, host.generation()), Memories::Told(told).into(), out)
             });

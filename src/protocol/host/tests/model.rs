@@ -45,30 +45,8 @@ enum Told {
 }
 
 /// A host without the log, the board and the overlays.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Whole(Host);
-
-impl Clone for Whole {
-    fn clone(&self) -> Self {
-        let Host { id, founding, options, generation, followed, paxos, strong, .. } = &self.0;
-        let Host { followed_restart, later, short, registered, recovery, rng, .. } = &self.0;
-        Self(Host {
-            id: *id,
-            founding: founding.clone(),
-            options: *options,
-            generation: *generation,
-            followed: *followed,
-            followed_restart: *followed_restart,
-            paxos: paxos.clone(),
-            strong: strong.clone(),
-            later: *later,
-            short: *short,
-            registered: Protocols { register: registered.register.clone(), ..Default::default() },
-            recovery: recovery.clone(),
-            rng: rng.clone(),
-        })
-    }
-}
 
 impl Hash for Whole {
     fn hash<H: Hasher>(&self, hasher: &mut H) {

@@ -64,7 +64,7 @@ impl One {
 
     pub(super) fn promise(&mut self, from: u32, holds: Holding, members: Option<Arc<Membership>>) {
         let epoch = self.log.memory().promised.unwrap();
-        self.hear(from, Message::Promise { epoch, holds, votes: true, members });
+        self.hear(from, Message::Promise { epoch, holds, votes: true, members, previous: None });
     }
 
     /// It leads, with promises from these nodes; nothing is committed in its epoch yet.
@@ -114,7 +114,9 @@ pub(crate) fn a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_c
     assert!(matches!(one.change(&remove(3)), Ok(Begun::Entered { slot: 2, .. })));
     assert_eq!(one.change(&add(4)), Err(Unchanged::Busy), "the change before is not committed");
     one.accepted(2);
-    assert_eq!(one.committed(), 2);
+    assert_eq!(one.change(&add(4)), Err(Unchanged::Busy), "nor is its repetition");
+    one.accepted(2);
+    assert_eq!(one.committed(), 3);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
     assert_eq!(one.change(&add(5)), Err(Unchanged::Busy), "a node is being brought up to date");
 }
@@ -126,7 +128,7 @@ fn a_newcomer_counts_only_once_its_entry_is_there() {
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
     assert_eq!(one.told(|message| matches!(message, Message::Prepare { .. })), [4].into());
     let epoch = one.log.leads().unwrap();
-    one.hear(4, Message::Promise { epoch, holds: nothing(), votes: false, members: None });
+    one.hear(4, Message::Promise { epoch, holds: nothing(), votes: false, members: None, previous: None });
     one.step(|log, _| _ = log.append(Command::Noop));
     one.step(Log::flush);
     // The new node has the log up to its announcement, but not the later entries: it becomes a member, by the entry in
@@ -139,8 +141,8 @@ fn a_newcomer_counts_only_once_its_entry_is_there() {
     assert_eq!(one.committed(), 2, "the entry that makes it a member leaves after that");
     one.accepted(4);
     assert_eq!(one.committed(), 2, "and needs three of four as well");
-    one.accepted(2);
-    assert_eq!(one.committed(), 3);
+    [2, 4, 2].into_iter().for_each(|from| one.accepted(from));
+    assert_eq!(one.committed(), 4);
     assert!(!one.log.memory().is_changing());
 }
 
@@ -167,8 +169,10 @@ pub(crate) fn a_leader_that_removes_itself_leads_on_without_counting_itself() {
     one.accepted(2);
     assert_eq!(one.committed(), 1, "one of two");
     assert!(one.log.leads().is_some());
+    [3, 2].into_iter().for_each(|from| one.accepted(from));
+    assert_eq!((one.committed(), one.log.leaving()), (1, Some(node(1))), "one of two has the repetition");
     one.accepted(3);
-    assert_eq!((one.committed(), one.log.leaving()), (2, None));
+    assert_eq!((one.committed(), one.log.leaving()), (3, None));
     // As a non-member it does not try to lead again.
     one.step(|log, _| log.resign());
     one.step(Log::campaign);
@@ -180,22 +184,22 @@ fn a_removed_node_is_told_until_it_knows() {
     let mut one = One::elected(3, &[2, 3]);
     [2, 3].into_iter().for_each(|from| one.accepted(from));
     assert!(one.change(&remove(3)).is_ok());
-    one.accepted(2);
-    assert_eq!(one.committed(), 2);
+    (0..2).for_each(|_| one.accepted(2));
+    assert_eq!(one.committed(), 3);
     one.step(Log::on_tick);
     assert!(one.log.correspondents().contains_key(&node(3)), "it does not know yet");
-    let accepts = |message: &Message| matches!(message, Message::Accept { .. });
-    assert!(one.told(accepts).contains(&3));
-    one.accepted(3);
-    one.step(Log::on_tick);
-    assert!(one.told(accepts).contains(&3), "that it is committed");
-    one.accepted(3);
-    one.step(Log::on_tick);
+    let mut is_told = false;
+    for _ in 0..4 {
+        is_told |= one.told(|message| matches!(message, Message::Accept { committed: 3, .. })).contains(&3);
+        assert!(is_told || one.log.correspondents().contains_key(&node(3)));
+        one.accepted(3);
+        one.step(Log::on_tick);
+    }
     assert!(!one.log.correspondents().contains_key(&node(3)));
     // Its later messages no longer count.
     one.step(|log, _| _ = log.append(Command::Noop));
     one.accepted(3);
-    assert_eq!(one.committed(), 2);
+    assert_eq!(one.committed(), 3);
 }
 
 #[test]
@@ -358,76 +362,48 @@ pub(crate) fn who_joined_later_is_asked_again_in_answer() {
     assert!(asked(&mut one));
 }
 
-/// Two members ask each other what they have forgotten: see [`crate::protocol::recovery`].
+/// Node 1 and a third node would be a majority of which the second knows nothing. If node 1 then lost its disk, it would
+/// recover from the second alone.
 #[test]
-pub(crate) fn a_change_of_two_members_waits_for_both() {
+pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
     let mut one = One::elected(2, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(3)), Ok(Begun::Preparing));
     one.promise(3, nothing(), None);
-    let sent = |one: &mut One| {
-        one.step(Log::on_tick);
-        one.step(Log::flush);
-        let through = |(to, message): (NodeId, Message)| match message {
-            Message::Accept { after, entries, .. } if to == node(3) => Some(after + entries.len() as u64),
-            _ => None,
-        };
-        one.said.drain(..).filter_map(through).max()
-    };
-    // The third member could lead with only this node's promise, and this node might forget it.
-    sent(&mut one);
-    let epoch = one.log.leads().unwrap();
-    one.hear(3, Message::Accepted { epoch, length: Some(1) });
-    assert_eq!(one.log.members().len(), 3);
-    assert!((0..5).filter_map(|_| sent(&mut one)).all(|through| through < 2), "the second member does not have it");
-    // Its acceptance does not count either, however it got the entries.
-    one.accepted(3);
-    assert_eq!(one.committed(), 1);
-    one.accepted(2);
-    assert!(one.committed() >= 2);
-    assert!((0..5).filter_map(|_| sent(&mut one)).any(|through| through >= 2));
-}
-
-/// With one of the two old members it also has a majority for the earlier entries.
-#[test]
-pub(crate) fn a_third_member_counts_when_both_others_know_of_it() {
-    let mut one = One::elected(2, &[2]);
-    one.accepted(2);
-    assert_eq!(one.change(&add(3)), Ok(Begun::Preparing));
-    one.promise(3, nothing(), None);
-    one.step(|log, _| _ = log.append(Command::Noop));
     one.step(Log::on_tick);
-    one.step(Log::flush);
-    let epoch = one.log.leads().unwrap();
-    one.hear(3, Message::Accepted { epoch, length: Some(2) });
-    assert_eq!((one.log.members().len(), one.committed()), (3, 1));
+    (0..3).for_each(|_| one.accepted(3));
+    assert_eq!((one.log.members().len(), one.log.memory().length(), one.committed()), (3, 2, 1));
     one.accepted(2);
-    assert!(one.committed() >= 2);
+    assert_eq!((one.log.memory().length(), one.committed()), (3, 1), "the change is chosen, and repeated");
+    one.accepted(3);
+    assert_eq!(one.committed(), 3, "the repetition needs only the new members");
 }
 
-/// The leader added a third member to two, and crashed. It had saved the change before it sent it, so it counts. If it may have
-/// forgotten that, the two others go on only if one of them knows that the change is chosen.
 #[test]
-fn who_appended_a_change_of_two_members_knows_of_it() {
-    for (has_forgotten, is_chosen) in [(false, false), (true, false), (true, true)] {
-        let founding = Members::new([2, 3].map(node)).unwrap();
-        let memory = Memory { proven: true, ..Memory::default() };
-        let mut one = One { log: Log::new(node(1), founding, Options::default(), memory), said: Vec::new() };
-        let first = Entry::after(0, epoch(1, 2), Command::Noop);
-        let second = Entry::after(first.hash, epoch(1, 2), Command::Members(members(&[1, 2, 3])));
-        let began = Some(Beginning { accepted: None, length: 0, start: 1 });
-        let entries = vec![first, second];
-        one.hear(2, Message::Accept { epoch: epoch(1, 2), began, after: 0, hash: 0, entries, committed: 1 });
-        if has_forgotten {
-            one.log.renewed(node(2));
-        }
-        one.step(Log::campaign);
-        let whole = Holding { accepted: Some(epoch(1, 2)), length: 2, committed: 2 };
-        one.promise(3, if is_chosen { whole } else { nothing() }, is_chosen.then(|| members(&[1, 2, 3])));
-        one.step(Log::on_tick);
-        one.accepted(3);
-        assert_eq!(one.committed(), if has_forgotten && !is_chosen { 1 } else { 3 });
-    }
+pub(crate) fn a_joint_configuration_elects_with_both_majorities() {
+    let mut one = One::of(3);
+    one.log.highest_round = 1;
+    one.step(Log::campaign);
+    let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
+    let (epoch, previous) = (one.log.campaigns().unwrap(), Some(members(&[1, 2, 3, 4])));
+    one.hear(2, Message::Promise { epoch, holds, votes: true, members: Some(members(&[1, 2, 3])), previous });
+    assert!(!one.log.is_fetching(), "two of three, but only two of four");
+    one.promise(4, nothing(), None);
+    assert!(one.log.is_fetching());
+}
+
+#[test]
+pub(crate) fn the_last_of_two_leads_alone_without_its_commit_index() {
+    let mut one = One::elected(2, &[2]);
+    one.accepted(2);
+    assert!(one.change(&remove(2)).is_ok());
+    one.accepted(2);
+    one.step(Log::flush);
+    assert!(!one.log.memory().is_changing());
+    let memory = Memory { committed: 0, ..one.log.memory().clone() };
+    one.log = Log::new(node(1), members(&[1, 2]).members().clone(), Options::default(), memory);
+    one.step(Log::campaign);
+    assert!(one.log.leads().is_some());
 }
 
 /// A leader lost its memory, and repaired its log from another epoch. It has promised its own epoch again, so it would

@@ -36,7 +36,7 @@ pub(crate) fn it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch(
     let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), Memory::default());
     log.set_forgetful(true);
     let holds = Holding { accepted: Some(epoch), length: 5, committed: 0 };
-    let told = Told { promised: Some(epoch), holds, hash: entries[4].hash, members: None };
+    let told = Told { promised: Some(epoch), holds, hash: entries[4].hash, members: None, previous: None };
     log.inherit([(node(2), &told), (node(3), &told)].into_iter(), &mut Out::default());
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     let accept = |through: usize| {
@@ -54,7 +54,11 @@ pub(crate) fn it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch(
 fn a_log_that_it_describes_without_a_vote_is_neither_adopted_nor_counted() {
     let (mut log, epoch) = candidate(Memory::default());
     let holds = Holding { accepted: Some(Ballot { round: 0, node: node(3) }), length: 25, committed: 0 };
-    log.on_message(node(3), Message::Promise { epoch, holds, votes: false, members: None }, &mut Out::default());
+    log.on_message(
+        node(3),
+        Message::Promise { epoch, holds, votes: false, members: None, previous: None },
+        &mut Out::default(),
+    );
     assert_eq!((log.campaigns(), log.is_fetching()), (Some(epoch), false), "it is no part of a majority");
     promise(&mut log, epoch, None, 0);
     assert_eq!((log.leads(), log.memory().length()), (Some(epoch), 1), "its log is not adopted");
@@ -84,7 +88,11 @@ pub(crate) fn its_vote_stands_with_its_log_in_any_order_of_its_promises() {
         let (mut log, epoch) = one_of_five(Vec::new());
         let of_second = order.iter().map(|&votes| (2, if votes { whole } else { empty }, votes));
         for (from, holds, votes) in of_second.chain([(3, empty, true)]) {
-            log.on_message(node(from), Message::Promise { epoch, holds, votes, members: None }, &mut Out::default());
+            log.on_message(
+                node(from),
+                Message::Promise { epoch, holds, votes, members: None, previous: None },
+                &mut Out::default(),
+            );
         }
         assert_eq!((log.leads(), log.is_fetching()), (None, true), "{order:?}");
     }
@@ -105,7 +113,11 @@ pub(crate) fn what_it_has_of_a_later_epoch_commits_nothing_for_an_earlier_one() 
     let holds = repaired.holding();
     assert!(holds.committed == 6 && repaired.votes() && repaired.memory().promised < Some(epoch));
 
-    log.on_message(node(3), Message::Promise { epoch, holds, votes: true, members: None }, &mut Out::default());
+    log.on_message(
+        node(3),
+        Message::Promise { epoch, holds, votes: true, members: None, previous: None },
+        &mut Out::default(),
+    );
     assert_eq!((log.leads(), log.memory().committed), (Some(epoch), 0));
 }
 
@@ -116,7 +128,7 @@ pub(crate) fn it_promises_again_what_the_others_promised() {
     let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), Memory::default());
     log.set_forgetful(true);
     let holds = Holding { accepted: None, length: 0, committed: 0 };
-    let told = Told { promised: Some(epoch(5)), holds, hash: 0, members: None };
+    let told = Told { promised: Some(epoch(5)), holds, hash: 0, members: None, previous: None };
     log.inherit([(node(2), &told), (node(3), &told)].into_iter(), &mut Out::default());
     assert_eq!(log.memory().promised, Some(epoch(5)));
     let mut out = Out::default();
@@ -145,6 +157,7 @@ fn what_it_has_itself_it_had_accepted() {
             holds: Holding { accepted: None, length: 0, committed: 0 },
             hash: 0,
             members: None,
+            previous: None,
         };
         log.inherit([(node(2), &told), (node(3), &told)].into_iter(), &mut Out::default());
         log.set_forgetful(false);

@@ -94,7 +94,7 @@ fn what_has_arrived_can_be_written_before_the_rest_comes() {
 
 /// Otherwise one slow sync of the other node would throw away all that has come.
 #[test]
-fn a_repair_goes_on_after_a_lost_piece_and_leaves_a_node_that_stays_silent() {
+fn a_repair_resumes_after_a_lost_piece() {
     let was = chain(Ballot { round: 1, node: node(2) }, 9);
     let (mut lender, mut log) = (lender(&was, 6, &"x".repeat(800_000)), damaged(&was[..4]));
     let mut question = Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) };
@@ -109,5 +109,5 @@ fn a_repair_goes_on_after_a_lost_piece_and_leaves_a_node_that_stays_silent() {
         question = said(&mut log, node(2), said(&mut lender, node(1), question).unwrap()).unwrap();
         (0..resends).for_each(|_| assert_eq!(after_silence(&mut log), question));
     }
-    assert!(matches!(after_silence(&mut log), Message::Fetch { offset: 0, .. }));
+    assert_eq!(after_silence(&mut log), question, "the next attempt resumes");
 }

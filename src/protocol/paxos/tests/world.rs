@@ -591,6 +591,7 @@ fn shown_outcome(outcome: &Outcome) -> String {
             format!("unknown since {ballot}, silent: {} ({})", who(silent), tries(attempts))
         }
         Outcome::Restarted => "restarted".to_owned(),
+        Outcome::NoMember => "no member".to_owned(),
         Outcome::Full => "full".to_owned(),
         Outcome::NoRoom => "no room".to_owned(),
     }

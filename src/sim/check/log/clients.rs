@@ -443,7 +443,11 @@ impl Clients {
                 // The leader's own. Those about learners are checked where administrators ask for them.
                 Ok(Command {
                     action:
-                        Action::Expire | Action::Learner { .. } | Action::SessionsIdle | Action::SessionsRenewed { .. },
+                        Action::Expire
+                        | Action::Learner { .. }
+                        | Action::Acceptors { .. }
+                        | Action::SessionsIdle
+                        | Action::SessionsRenewed { .. },
                     ..
                 }) => Ok(()),
                 Ok(Command { action: Action::SessionExpire { id }, author, .. }) => {

@@ -112,6 +112,11 @@ impl Shelf {
         self.members.last_key_value().map(|(slot, members)| (*slot, members))
     }
 
+    /// The members before the current ones; `None` for the founders.
+    fn previous(&self) -> Option<&Members> {
+        self.members.values().nth_back(1)
+    }
+
     pub(super) fn truncate(&mut self, last: u64) {
         self.members.split_off(&(last + 1));
         self.hashes.truncate(usize::try_from(last.saturating_sub(self.base)).unwrap_or(usize::MAX));
@@ -129,7 +134,7 @@ impl Shelf {
 fn members_in(entry: &Entry) -> Option<&Members> {
     match &entry.command {
         Command::Members(members) => Some(members.members()),
-        Command::Noop | Command::Service(_) => None,
+        Command::Noop | Command::Identify(_) | Command::Service(_) => None,
     }
 }
 
@@ -144,6 +149,8 @@ struct Epoch {
     began: Option<Shelf>,
     /// The leader's memberships by slot: the first one, and later changes.
     members: BTreeMap<u64, Members>,
+    /// The members before the first, if that change was not chosen when the epoch began.
+    joint_with: Option<Members>,
     /// The hash of each slot that any node has saved in this epoch.
     slots: BTreeMap<u64, u64>,
     /// The last slot that each node has accepted in this epoch.
@@ -156,22 +163,21 @@ struct Epoch {
 
 impl Epoch {
     /// The last slot that a majority has accepted. Before the next membership change a majority of the old members is
-    /// enough; from there on it takes one of the new members. The vote of a third member counts when both others know
-    /// of it. With `ever`, acceptances count even if their nodes have lost them since.
+    /// enough; from there on it takes one of the old and one of the new members, until the change is repeated. With `ever`, acceptances count even if their nodes have lost them since.
     fn accepted_by_majority(&self, ever: bool) -> u64 {
         let of = |node: NodeId| {
             let forgotten = self.forgotten.get(&node).filter(|_| ever);
             self.accepted.get(&node).max(forgotten).copied().unwrap_or(0)
         };
         let ends = self.members.keys().skip(1).map(|slot| slot - 1).chain([u64::MAX]);
-        let befores = [None].into_iter().chain(self.members.values().map(Some));
-        let through = self.members.iter().zip(befores).zip(ends).map(|(((&since, members), before), end)| {
-            if before.is_some_and(|before| before.len() == 2 && before.iter().any(|node| of(node) < since)) {
-                return 0;
-            }
-            let mut lengths: Vec<u64> = members.iter().map(of).collect();
-            lengths.sort_unstable_by(|a, b| b.cmp(a));
-            lengths[members.majority() - 1].min(end)
+        let befores = [self.joint_with.as_ref()].into_iter().chain(self.members.values().map(Some));
+        let through = self.members.iter().zip(befores).zip(ends).map(|(((_, members), before), end)| {
+            let by_majority = |members: &Members| {
+                let mut lengths: Vec<u64> = members.iter().map(of).collect();
+                lengths.sort_unstable_by(|a, b| b.cmp(a));
+                lengths[members.majority() - 1]
+            };
+            before.map_or(u64::MAX, by_majority).min(by_majority(members)).min(end)
         });
         through.max().unwrap_or(0)
     }
@@ -226,6 +232,12 @@ impl Ledger {
     /// The members by the last chosen change.
     pub(super) fn members(&self) -> &Members {
         self.members.last_key_value().map_or(&self.founders, |(_, members)| members)
+    }
+
+    /// The members before the last chosen change, until it is repeated.
+    pub(super) fn previous(&self) -> Option<&Members> {
+        let previous = self.members.values().nth_back(1).unwrap_or(&self.founders);
+        Some(previous).filter(|previous| *previous != self.members())
     }
 
     /// The members that the entry in this slot introduced, if it is chosen.
@@ -422,6 +434,10 @@ impl Ledger {
         // This log need not contain what is chosen in later epochs.
         let chosen = self.chosen_in(|earlier| earlier < epoch);
         let members = self.in_force(shelf).clone();
+        let joint_with = shelf
+            .members()
+            .filter(|(slot, _)| *slot > self.chosen())
+            .map(|_| shelf.previous().unwrap_or(&self.founders).clone());
         let hash = self.hash_at(chosen).unwrap_or(0);
         let run = self.epochs.entry(epoch).or_default();
         if epoch.node != node {
@@ -442,7 +458,7 @@ impl Ledger {
             format!("epoch {epoch} begins with a log of {}, and {chosen} slots are chosen otherwise", shelf.length())
         })?;
         run.members = [(shelf.members().map_or(0, |(slot, _)| slot), members)].into();
-        run.began = Some(shelf.clone());
+        (run.began, run.joint_with) = (Some(shelf.clone()), joint_with);
         Ok(())
     }
 

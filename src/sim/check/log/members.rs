@@ -192,7 +192,7 @@ impl Changes {
             .filter(|node| before.contains(**node) != after.contains(**node))
             .map(|node| (*node, after.contains(*node)))
             .collect();
-        let asked = matches!(&changed[..], [change] if self.asked.contains(change));
+        let asked = changed.is_empty() || matches!(&changed[..], [change] if self.asked.contains(change));
         ensure(asked, rule::ONE_STEP, || format!("after {before:?} come {after:?}"))
     }
 }

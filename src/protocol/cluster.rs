@@ -1,0 +1,175 @@
+//! A cluster's identity and its acceptor configuration, which every node stores and every message carries.
+//!
+//! The design is in [`crate::guide::membership`]. All three parts only ever become known or newer, so a node merges what it
+//! receives ([`Cluster::merged`]) and saves the result before it handles the message.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use super::quorum::{Configuration, Members};
+use super::types::{Malformed, NodeId, digits};
+
+/// The random ID of a cluster. Formatted as 16 hexadecimal digits, followed by `.GENERATION` unless that is 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ClusterId {
+    /// The random part.
+    pub random: u64,
+    /// The generation in which it was chosen.
+    pub generation: u64,
+}
+
+/// The acceptors of single values and registers, as one entry of the log assigned them.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct View {
+    /// The index of that entry.
+    pub number: u64,
+    /// The acceptors; joint during a handoff.
+    pub acceptors: Configuration,
+}
+
+/// What a node knows of its cluster. Formatted as `ID INITIAL NUMBER ACCEPTORS PREVIOUS`, as in
+/// `00c0ffee00c0ffee 1,2,3 17 1,2,4 1,2,3`; `-` is an unknown ID or list, and absent parts at the end are left out.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct Cluster {
+    /// Unknown until the entry that chooses it is committed.
+    pub id: Option<ClusterId>,
+    /// The initial members. Unknown on an empty node, and on one that joined with an earlier release.
+    pub initial: Option<Members>,
+    /// `None` as long as the initial members are the acceptors.
+    pub view: Option<View>,
+}
+
+impl Cluster {
+    /// The number of the view; 0 for the initial members.
+    #[must_use]
+    pub fn view_number(&self) -> u64 {
+        self.view.as_ref().map_or(0, |view| view.number)
+    }
+
+    /// This knowledge together with that of another node of the same cluster; `None` if the other adds nothing.
+    #[must_use]
+    pub fn merged(&self, other: &Self) -> Option<Self> {
+        let is_newer = other.view_number() > self.view_number();
+        let adds = (self.id.is_none() && other.id.is_some()) || (self.initial.is_none() && other.initial.is_some());
+        (adds || is_newer).then(|| Self {
+            id: self.id.or(other.id),
+            initial: self.initial.clone().or_else(|| other.initial.clone()),
+            view: if is_newer { other.view.clone() } else { self.view.clone() },
+        })
+    }
+}
+
+/// The persistent form of [`Cluster`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct Stored {
+    /// What messages carry.
+    pub cluster: Cluster,
+    /// The generation to which the view belongs.
+    pub generation: u64,
+    /// The addresses of the initial members, as far as known.
+    pub addresses: BTreeMap<NodeId, Arc<str>>,
+    /// Whether a peer has reported client data, so that the cluster is past its bootstrap.
+    pub is_used: bool,
+}
+
+impl Stored {
+    /// A lab's new generation keeps the identity, and starts again with the initial members as acceptors.
+    pub(crate) fn enter(&mut self, generation: u64) {
+        if self.generation != generation {
+            self.cluster.view = None;
+        }
+    }
+}
+
+impl fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.random)?;
+        if self.generation == 1 { Ok(()) } else { write!(f, ".{}", self.generation) }
+    }
+}
+
+impl FromStr for ClusterId {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Self, Malformed> {
+        let (random, generation) = text.split_once('.').unwrap_or((text, "1"));
+        let random = u64::from_str_radix(random, 16).ok().filter(|_| random.len() == 16);
+        let id = random.zip(digits(generation)).map(|(random, generation)| Self { random, generation });
+        id.ok_or_else(|| Malformed::new(text, "a cluster ID"))
+    }
+}
+
+fn write_members(members: &Members, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    members.iter().enumerate().try_for_each(|(at, node)| write!(f, "{}{node}", if at == 0 { ' ' } else { ',' }))
+}
+
+impl fmt::Display for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.id {
+            Some(id) => id.fmt(f)?,
+            None => f.write_str("-")?,
+        }
+        match &self.initial {
+            Some(initial) => write_members(initial, f)?,
+            None => f.write_str(" -")?,
+        }
+        let Some(View { number, acceptors }) = &self.view else { return Ok(()) };
+        write!(f, " {number}")?;
+        acceptors.sets().try_for_each(|members| write_members(members, f))
+    }
+}
+
+impl FromStr for Cluster {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Self, Malformed> {
+        let members = |word: &str| {
+            let nodes: Vec<NodeId> = word.split(',').map(|node| node.parse().ok()).collect::<Option<_>>()?;
+            Members::new(nodes).filter(|members| members.len() <= super::log::members::MAX_MEMBERS)
+        };
+        let parse = || {
+            let mut words = text.split(' ');
+            let id = match words.next()? {
+                "-" => None,
+                id => Some(id.parse().ok()?),
+            };
+            let initial = match words.next()? {
+                "-" => None,
+                initial => Some(members(initial)?),
+            };
+            let Some(number) = words.next() else { return Some(Self { id, initial, view: None }) };
+            let (number, current) = (digits(number)?, members(words.next()?)?);
+            let previous = words.next().map_or(Some(None), |previous| members(previous).map(Some))?;
+            let view = Some(View { number, acceptors: Configuration { members: current, previous } });
+            words.next().is_none().then_some(Self { id, initial, view })
+        };
+        parse().ok_or_else(|| Malformed::new(text, "a cluster's identity"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_form_round_trips() {
+        for text in ["- -", "- 1", "00c0ffee00c0ffee.7 1,2,3", "00c0ffee00c0ffee - 9 4", "- 1,2,3 17 1,2,4 1,2,3"] {
+            assert_eq!(text.parse::<Cluster>().unwrap().to_string(), text);
+        }
+        for text in ["", "-", "c0ffee 1", "- 0", "- 1,", "- 1 9", "- 1 x 1", "- 1 9 1 2 3"] {
+            assert!(text.parse::<Cluster>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn merging_keeps_what_is_known_and_takes_the_newer_view() {
+        let merged = |ours: &str, theirs: &str| {
+            ours.parse::<Cluster>().unwrap().merged(&theirs.parse().unwrap()).map(|cluster| cluster.to_string())
+        };
+        assert_eq!(merged("- 1 5 2", "00c0ffee00c0ffee - 3 4").unwrap(), "00c0ffee00c0ffee 1 5 2");
+        assert_eq!(merged("- 1 5 2", "- 9 6 3 2").unwrap(), "- 1 6 3 2");
+        assert_eq!(merged("- 1 5 2", "- 1"), None);
+    }
+}

@@ -1,0 +1,64 @@
+//! The acceptors of single values and registers, as the log assigns them: see `strong::handoff`.
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh64::Xxh64;
+
+use super::reply::{Position, Refusal, Reply};
+use crate::protocol::cluster::View;
+use crate::protocol::log::members::Membership;
+use crate::protocol::quorum::Configuration;
+
+/// The last assignment. Before the first one the initial members are the acceptors.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acceptors {
+    /// The index of its entry; 0 before the first.
+    number: u64,
+    /// An encoded [`Membership`]; empty before the first.
+    #[serde(with = "serde_bytes")]
+    members: Vec<u8>,
+    /// The same for the acceptors that hand off; empty outside a handoff.
+    #[serde(with = "serde_bytes")]
+    previous: Vec<u8>,
+}
+
+impl Acceptors {
+    /// The index of the entry that made the assignment; 0 before the first.
+    #[must_use]
+    pub const fn number(&self) -> u64 {
+        self.number
+    }
+
+    /// The acceptors; `None` before the first assignment.
+    #[must_use]
+    pub fn members(&self) -> Option<Membership> {
+        Membership::decode(&self.members)
+    }
+
+    /// The acceptors that hand off; `None` outside a handoff.
+    #[must_use]
+    pub fn previous(&self) -> Option<Membership> {
+        Membership::decode(&self.previous)
+    }
+
+    /// The assignment without addresses.
+    #[must_use]
+    pub fn view(&self) -> Option<View> {
+        let ids = |membership: Membership| membership.members().clone();
+        let acceptors = Configuration { members: ids(self.members()?), previous: self.previous().map(ids) };
+        Some(View { number: self.number, acceptors })
+    }
+
+    pub(super) fn assign(&mut self, at: Position, members: &[u8], previous: &[u8]) -> Result<Reply, Refusal> {
+        if Membership::decode(members).is_none() || !previous.is_empty() && Membership::decode(previous).is_none() {
+            return Err(Refusal::Malformed);
+        }
+        *self = Self { number: at.counter, members: members.to_vec(), previous: previous.to_vec() };
+        Ok(Reply::Members { at })
+    }
+
+    pub(super) fn digest(&self, hash: &mut Xxh64) {
+        for part in [&self.number.to_le_bytes()[..], &self.members, &[0; 4], &self.previous] {
+            hash.update(part);
+        }
+    }
+}
