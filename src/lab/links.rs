@@ -152,6 +152,12 @@ impl Links {
         }
     }
 
+    /// By how much the link to a node delays messages.
+    pub(crate) fn delay_to(&self, to: NodeId) -> Duration {
+        let delay = || self.state.lock().links.get(&to)?.delay.filter(|(_, until)| *until > Instant::now());
+        self.any.load(Ordering::Acquire).then(delay).flatten().map_or(Duration::ZERO, |(delay, _)| delay)
+    }
+
     /// Keeps a message until it is due; `false` if there are too many and it is lost.
     pub(crate) fn postpone(&self, late: Late, delay: Duration) -> bool {
         let mut state = self.state.lock();

@@ -68,6 +68,8 @@ pub(crate) struct BatchQueues {
     pub(crate) reads: BatchQueue,
     /// What this node may have forgotten, in words, as long as it therefore abstains from a protocol.
     pub(crate) missing: Mutex<Option<Arc<str>>>,
+    /// The cluster's ID, once this node knows it.
+    pub(crate) cluster_id: Mutex<Option<Arc<str>>>,
 }
 
 /// The kinds of calls that the driver can use at the moment.

@@ -128,8 +128,8 @@ impl Driver {
     /// The answer to a message that this node ignores.
     fn ignored(&self) -> Reaction {
         let (generation, clock) = (self.host.generation(), self.clocks.now().clone());
-        let identity = self.host.identity().clone();
-        Reaction { identity, generation, clock, message: None, ignored: Some(IGNORED), fate: Fate::Passes }
+        let (from, identity) = (self.host.id(), self.host.identity().clone());
+        Reaction { from, identity, generation, clock, message: None, ignored: Some(IGNORED), fate: Fate::Passes }
     }
 
     /// Handles an input while nothing can be saved.

@@ -16,6 +16,7 @@ use super::batch_queue::{BatchQueues, Uses};
 use super::decided_files::{FileWriter, Job, Task};
 use super::disk_space::DiskSpace;
 use super::input::{Action, Answering, Ending, Input, Reaction, Watch};
+use super::latency::Recent;
 use super::reports::Reports;
 use super::snapshot_writer::SnapshotWriter;
 use super::status::{CommitStall, Counters, MemoryStatus};
@@ -27,6 +28,7 @@ use crate::lab::trace::ring::Ring;
 use crate::protocol::about::About;
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::clock::{Clocks, Stamp};
+use crate::protocol::cluster::ClusterId;
 use crate::protocol::delivery::{Arrival, Outgoing};
 use crate::protocol::host::{Host, Sender};
 use crate::protocol::log::Log;
@@ -96,6 +98,10 @@ pub(crate) struct Driver {
     nearly_full: bool,
     /// What the log tells an operator.
     reports: Reports,
+    /// How long the last syncs took.
+    syncs: Recent,
+    /// The cluster ID that callers see.
+    cluster_id: Option<ClusterId>,
 }
 
 impl Driver {
@@ -106,7 +112,7 @@ impl Driver {
         (file_writer, snapshot_writer): (FileWriter, SnapshotWriter),
         (first_request, ring): (u64, Arc<Ring>),
     ) -> Self {
-        Self {
+        let mut driver = Self {
             clocks: Clocks::new(host.id()),
             tracer: Tracer::new(ring),
             host,
@@ -134,6 +140,18 @@ impl Driver {
             leader: None,
             nearly_full: false,
             reports: Reports::default(),
+            syncs: Recent::default(),
+            cluster_id: None,
+        };
+        driver.host.addresses().into_iter().for_each(|addresses| driver.peers.set_peers(addresses));
+        driver.publish_cluster_id();
+        driver
+    }
+
+    fn publish_cluster_id(&mut self) {
+        if self.host.cluster().id != self.cluster_id {
+            self.cluster_id = self.host.cluster().id;
+            *self.batch_queues.cluster_id.lock() = self.cluster_id.map(|id| id.to_string().into());
         }
     }
 
@@ -171,6 +189,7 @@ impl Driver {
         if !self.disk_space.is_exhausted() {
             self.pass(due);
         }
+        self.publish_cluster_id();
         self.perform(due > 0 || stopping)?;
         self.check_disk_space()?;
         if let Some(due) = self.host.strong_mut().and_then(Strong::take_due) {
@@ -206,6 +225,10 @@ impl Driver {
 
     /// Passes the ticks to the protocols, and ends the batch.
     fn pass(&mut self, ticks: u32) {
+        if ticks > 0 {
+            let latency = self.peers.round_trip() + self.syncs.typical();
+            self.host.set_latency(u64::try_from(latency.as_millis() / TICK.as_millis()).unwrap_or(u64::MAX));
+        }
         for _ in 0..ticks {
             self.host.on_tick(&mut self.out);
             self.collect(None);
@@ -371,7 +394,7 @@ impl Driver {
         let mut own = VecDeque::new();
         let (generation, clock, fate) = (self.host.generation(), self.clocks.now().clone(), Fate::Passes);
         let identity = self.host.identity().clone();
-        let mut reaction = Reaction { identity, generation, clock, message: None, ignored: None, fate };
+        let mut reaction = Reaction { from: me, identity, generation, clock, message: None, ignored: None, fate };
         loop {
             for effect in self.out.drain() {
                 match effect {
@@ -521,6 +544,7 @@ impl Driver {
                 self.host.set_progress(self.store.progress());
                 took = began.elapsed();
                 self.counters.syncs.observe(took);
+                self.syncs.add(took);
             }
         }
         later.into_iter().for_each(|action| self.act(action));

@@ -64,7 +64,9 @@ pub(crate) enum Input {
 /// What the receiver of a message answers to the sender that waits.
 #[derive(Debug)]
 pub(crate) struct Reaction {
-    /// The receiver, its incarnation and its start.
+    /// The receiver.
+    pub(crate) from: NodeId,
+    /// Its incarnation, its start and its cluster.
     pub(crate) identity: Arc<Identity>,
     /// The receiver's generation.
     pub(crate) generation: u64,

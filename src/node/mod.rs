@@ -18,6 +18,7 @@ pub(crate) mod decided_files;
 mod disk_space;
 pub mod driver;
 pub(crate) mod input;
+pub(crate) mod latency;
 pub mod measure;
 pub mod rate_limiter;
 mod reports;
@@ -34,6 +35,7 @@ pub use crate::compat::in_node::*;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::lab::links::Fate;
 use crate::protocol::delivery::Outgoing;
@@ -53,6 +55,9 @@ pub(crate) trait Transport: Send + Sync {
 
     /// Takes the nodes that this one has something to say to, and their addresses.
     fn set_peers(&self, addresses: BTreeMap<NodeId, Arc<str>>);
+
+    /// The typical round trip to the slowest peer that responds.
+    fn round_trip(&self) -> Duration;
 
     /// What the lab does to an answer to this node.
     fn fate(&self, to: NodeId) -> Fate;

@@ -11,6 +11,7 @@ use log::{info, warn};
 
 use super::rate_limiter::RateLimiter;
 use super::status::left_behind;
+use crate::protocol::cluster::Cluster;
 use crate::protocol::host::Host;
 use crate::protocol::strong::Strong;
 use crate::protocol::types::{Ballot, NodeId};
@@ -26,6 +27,8 @@ pub(super) struct Reports {
     leader: Option<(NodeId, Ballot)>,
     members: Addresses,
     later_generation: Option<u64>,
+    foreign: Option<(NodeId, Cluster)>,
+    foreign_heard: RateLimiter,
     leader_found: RateLimiter,
     leader_lost: RateLimiter,
     members_changed: RateLimiter,
@@ -39,6 +42,18 @@ impl Reports {
         if let Some(later) = host.later_generation().filter(|later| self.later_generation != Some(*later)) {
             warn!("{}", left_behind(host.id(), host.generation(), later));
             self.later_generation = Some(later);
+        }
+        if let Some((node, theirs)) = host.foreign()
+            && host.foreign() != self.foreign.as_ref()
+            && self.foreign_heard.allows(Instant::now())
+        {
+            warn!(
+                "node {node} belongs to another cluster ({}) than this node ({}), and is ignored: correct its address, or empty \
+                 the data directory of the node that is in the wrong cluster and start it with --join",
+                described(theirs),
+                described(host.cluster())
+            );
+            self.foreign = host.foreign().cloned();
         }
         let Some(strong) = host.strong() else { return };
         let (now, members) = (Instant::now(), strong.log().membership().addresses());
@@ -71,6 +86,13 @@ impl Reports {
             info!("a write to the disk took {} ms, and clients had to wait for it", took.as_millis());
         }
     }
+}
+
+fn described(cluster: &Cluster) -> String {
+    let initial: Vec<String> =
+        cluster.initial.iter().flat_map(|initial| initial.iter()).map(|node| node.to_string()).collect();
+    let id = cluster.id.map_or_else(|| "no ID yet".to_owned(), |id| format!("ID {id}"));
+    if initial.is_empty() { id } else { format!("{id}, initial members {}", initial.join(", ")) }
 }
 
 /// Who leads now; or why the node that did does no longer, as far as this node knows.

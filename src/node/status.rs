@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::driver::{Driver, TICK};
 use super::measure::Histogram;
 use crate::protocol::clock::Stamp;
+use crate::protocol::cluster::Cluster;
 use crate::protocol::durable::Remembered;
 use crate::protocol::host::Host;
 use crate::protocol::log::Log;
@@ -44,8 +45,14 @@ pub struct Snapshot {
     pub counters: Counters,
     /// The members according to the log, and where they listen.
     pub members: BTreeMap<NodeId, Arc<str>>,
-    /// The founders of the cluster, in order; they decide single values. Empty in a node that joined.
+    /// The acceptors of single values and registers, in order.
     pub founders: Vec<NodeId>,
+    /// What the node knows of its cluster.
+    pub cluster: Cluster,
+    /// Whether the acceptors are still catching up with the members.
+    pub handoff: bool,
+    /// The members whose start options name no other node.
+    pub members_without_contacts: Vec<NodeId>,
     /// The replicated log; absent in a node that has none.
     pub strong: Option<StrongStatus>,
     /// The larger of its read and write quorums; absent in a node without registers.
@@ -81,6 +88,8 @@ impl Driver {
         let all = paxos.instances();
         let first = from.cloned().map_or(std::ops::Bound::Unbounded, std::ops::Bound::Included);
         let instances = all.range((first, std::ops::Bound::Unbounded)).take(limit);
+        let (acceptors, cluster) = (self.host.acceptors(), self.host.cluster());
+        let are_known = cluster.view.is_some() || cluster.initial.is_some() || self.host.decides();
         Snapshot {
             generation: self.host.generation(),
             restarts: self.host.restarts(),
@@ -102,7 +111,11 @@ impl Driver {
                 || self.host.members().iter().map(|member| (member, Arc::from(""))).collect(),
                 |strong| strong.log().membership().addresses().clone(),
             ),
-            founders: self.host.members().iter().filter(|_| self.host.decides()).collect(),
+            founders: acceptors.members.iter().filter(|_| are_known).collect(),
+            cluster: self.host.cluster().clone(),
+            handoff: acceptors.previous.is_some()
+                || self.host.strong().is_some_and(|strong| *strong.log().members() != acceptors.members),
+            members_without_contacts: self.host.members_without_contacts(),
             strong: self.host.strong().map(StrongStatus::of),
             register_quorum: self.host.protocol().map(Register::sizes).map(|sizes| sizes.read.max(sizes.write)),
             memory: MemoryStatus::of(&self.host),
@@ -219,7 +232,7 @@ impl MemoryStatus {
         let mut parts: Vec<String> = Vec::new();
         if !self.blank_until.is_empty() {
             parts.push(format!(
-                "has an empty memory, and has yet to hear from {} whether the cluster is new",
+                "is empty, and has yet to hear from {} that they are empty too and have the same --member list",
                 names(&self.blank_until)
             ));
         }
@@ -232,6 +245,9 @@ impl MemoryStatus {
         }
         for GapRow { first, last } in &self.gaps {
             parts.push(format!("lacks the entries {first} to {last} of its log, which are damaged"));
+        }
+        if parts.is_empty() && host.strong().is_some_and(|strong| strong.log().members().len() == 1) {
+            return Some(format!("{me} has just started alone, and listens for former peers for a moment").into());
         }
         if parts.is_empty() {
             parts.push("is still taking over the log of another node".to_owned());

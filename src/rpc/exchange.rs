@@ -104,7 +104,7 @@ fn request(body: &str) -> Result<Request, Fault> {
 }
 
 fn speaker(envelope: Option<Envelope>) -> String {
-    let Some(Envelope { from, to, generation, clock, life }) = envelope else { return "a guest".to_owned() };
+    let Some(Envelope { from, to, generation, clock, life, .. }) = envelope else { return "a guest".to_owned() };
     let clock = clock.map_or_else(String::new, |clock| format!(", clock {clock}"));
     let life = life.map_or_else(String::new, |life| format!(", life {life}"));
     format!("{from} to {to}, generation {generation}{clock}{life}")
@@ -137,7 +137,7 @@ fn reaction(outcome: Outcome) -> Reaction {
     let generation = if ignored.is_some() { 4 } else { 3 };
     let identity = Arc::new("0.1.4712.90".parse().unwrap());
     let clock = "18 8000:12,8001:5".parse().unwrap();
-    Reaction { identity, generation, clock, message, ignored, fate }
+    Reaction { from: id(8001), identity, generation, clock, message, ignored, fate }
 }
 
 /// The messages that 8000 reads from the answer to the messages `asked`.

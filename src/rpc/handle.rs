@@ -86,6 +86,11 @@ impl EarlyEnd {
 }
 
 impl Handle {
+    /// The cluster's ID, once this node knows it.
+    pub(crate) fn cluster_id(&self) -> Option<Arc<str>> {
+        self.batch_queues.cluster_id.lock().clone()
+    }
+
     /// Hands over a message of a peer or of a guest. `reply` takes this node's answer.
     pub(crate) fn message(&self, Arrival { sender, message, clock }: Arrival, reply: Answering<Reaction>) {
         _ = self.inputs.send(Input::Call { sender, message, clock, reply });

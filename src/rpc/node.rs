@@ -33,7 +33,8 @@ methods! {
 }
 
 method! {
-    /// How this node is: node, address, members, founders (who decide single values; none if it joined), mode,
+    /// How this node is: node, address, members, founders (the acceptors of single values and registers),
+    /// handoff (whether they still differ from the members), cluster_id, initial_members, members_without_contacts, mode,
     /// generation, restarts, resets, uptime_ms, counters, log (what bully.status returns), disk (only if that is full: 'reserve' while
     /// writes are refused, 'full' while nothing can be saved), certificate_expiry_s (only with TLS: the seconds until
     /// its certificate expires), register_quorum (the larger of its read and write quorums, if it has registers),
@@ -67,10 +68,21 @@ pub struct Status {
     pub address: String,
     /// The members according to the node's log.
     pub members: Vec<Member>,
-    /// The founders of the cluster, which decide single values. Empty on a node that joined, because it does not know
-    /// them.
+    /// The acceptors of single values and registers, which follow the members. Empty while the node does not know them.
     #[serde(default)]
     pub founders: Vec<NodeId>,
+    /// Whether the acceptors are still catching up with the members.
+    #[serde(default)]
+    pub handoff: bool,
+    /// The cluster's ID; absent until the node knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// The members with which the cluster was bootstrapped; empty until the node knows them.
+    #[serde(default)]
+    pub initial_members: Vec<NodeId>,
+    /// The members whose start options name no other node, as far as this node has heard.
+    #[serde(default)]
+    pub members_without_contacts: Vec<NodeId>,
     /// `lab` or `service`.
     pub mode: String,
     /// Counts how often the lab was wiped; the first generation is 1.
@@ -200,6 +212,10 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         address: handle.place.address.to_string(),
         members,
         founders: snapshot.founders,
+        handoff: snapshot.handoff,
+        cluster_id: snapshot.cluster.id.map(|id| id.to_string()),
+        initial_members: snapshot.cluster.initial.iter().flat_map(|initial| initial.iter()).collect(),
+        members_without_contacts: snapshot.members_without_contacts,
         mode: if handle.place.lab { "lab" } else { "service" }.to_owned(),
         generation: snapshot.generation,
         restarts: snapshot.restarts,

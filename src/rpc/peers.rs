@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use log::{debug, info, warn};
 use parking_lot::{Mutex, RwLock};
@@ -29,9 +30,8 @@ use crate::protocol::types::NodeId;
 pub(crate) struct Peers {
     shared: Shared,
     gates: Gates,
-    /// The other founders of the cluster, and where they listen. They decide single values, whichever nodes are members
-    /// now.
-    founding: BTreeMap<NodeId, String>,
+    /// The other nodes in the start options, and where they listen.
+    contacts: BTreeMap<NodeId, String>,
     /// The address of this node in the list of members; `None` until the node has seen it there.
     own: RwLock<Option<Arc<str>>>,
     connections: RwLock<BTreeMap<NodeId, Connections>>,
@@ -68,18 +68,18 @@ impl Peers {
         inputs: Arc<CombiningQueue>,
         (seed, ring): (u64, Arc<Ring>),
     ) -> io::Result<Self> {
-        let founding: BTreeMap<NodeId, String> =
+        let contacts: BTreeMap<NodeId, String> =
             addresses.iter().filter(|(peer, _)| **peer != me).map(|(peer, address)| (*peer, address.clone())).collect();
         let (links, calling) = (Arc::new(Links::new(seed)), calling.clone());
         let peers = Self {
             shared: Shared { me, calling, links, ring, inputs },
             gates: Gates::default(),
-            founding: founding.clone(),
+            contacts: contacts.clone(),
             own: RwLock::default(),
             connections: RwLock::default(),
             threads: Mutex::default(),
         };
-        for (peer, address) in founding {
+        for (peer, address) in contacts {
             let connections = peers.open(peer, address)?;
             peers.connections.write().insert(peer, connections);
         }
@@ -235,11 +235,12 @@ impl Transport for Peers {
         self.connections.read().values().for_each(|connections| connections.others.flush());
     }
 
-    /// Opens connections to these nodes and to the founders, and closes all others together with their queues. An
-    /// address in `addresses` replaces that of the same founder.
-    fn set_peers(&self, addresses: BTreeMap<NodeId, Arc<str>>) {
+    /// Opens connections to these nodes and to the contacts, and closes all others together with their queues. An
+    /// address in `addresses` replaces that of the same contact; an empty one is unknown.
+    fn set_peers(&self, mut addresses: BTreeMap<NodeId, Arc<str>>) {
+        addresses.retain(|_, address| !address.is_empty());
         *self.own.write() = addresses.get(&self.shared.me).cloned();
-        let mut wanted = self.founding.clone();
+        let mut wanted = self.contacts.clone();
         wanted.extend(addresses.into_iter().map(|(peer, address)| (peer, address.to_string())));
         wanted.remove(&self.shared.me);
         let mut connections = self.connections.write();
@@ -263,6 +264,13 @@ impl Transport for Peers {
         }
     }
 
+    fn round_trip(&self) -> Duration {
+        let of = |(node, connections): (&NodeId, &Connections)| {
+            Some(connections.peer.round_trip()? + self.links().delay_to(*node))
+        };
+        self.connections.read().iter().filter_map(of).max().unwrap_or_default()
+    }
+
     fn fate(&self, to: NodeId) -> Fate {
         self.links().fate(to)
     }
@@ -278,7 +286,6 @@ mod tests {
     use std::io::Read;
     use std::net::TcpListener;
     use std::sync::mpsc::channel;
-    use std::time::Duration;
 
     use super::*;
     use crate::protocol::bully::{self, Election, Rank};

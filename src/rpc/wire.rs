@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::compat::in_rpc_wire::*;
 pub use crate::protocol::answer::Answer; // public for compatibility: see `compat`
 use crate::protocol::clock::Stamp;
+use crate::protocol::cluster::Cluster;
 use crate::protocol::host::Sender;
 use crate::protocol::recovery::Identity;
 use crate::protocol::types::NodeId;
@@ -34,14 +35,39 @@ pub struct Envelope {
     /// version leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub life: Option<Arc<Identity>>,
+    /// What the sender knows of its cluster. A node of an earlier release leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<Cluster>,
+    /// Whether the sender's start options name no other node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub alone: bool,
 }
 
 impl Envelope {
     /// The sender, as the protocols see it.
     #[must_use]
     pub fn sender(&self) -> Sender {
-        Sender { from: self.from, generation: Some(self.generation), identity: self.life.clone() }
+        self.clone().into_sender()
     }
+
+    /// The same without copying.
+    pub(super) fn into_sender(self) -> Sender {
+        let Self { from, generation, life, cluster, alone, .. } = self;
+        Sender { from, generation: Some(generation), identity: identity(life, cluster, alone) }
+    }
+}
+
+/// Puts together the parts of an identity, which travel as separate members.
+pub(super) fn identity(life: Option<Arc<Identity>>, cluster: Option<Cluster>, alone: bool) -> Option<Arc<Identity>> {
+    let mut identity = life?;
+    let whole = Arc::make_mut(&mut identity);
+    (whole.cluster, whole.lacks_contacts) = (cluster.unwrap_or_default(), alone);
+    Some(identity)
+}
+
+/// The member `cluster` of an envelope or an answer.
+pub(super) fn cluster_of(identity: &Identity) -> Option<Cluster> {
+    Some(identity.cluster.clone()).filter(|cluster| *cluster != Cluster::default())
 }
 
 /// The parameters of a message that is a call.

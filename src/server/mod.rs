@@ -1,6 +1,6 @@
 //! Puts a node together: its store, its driver, its connections to peers and its HTTP server; and stops it.
 
-mod founders;
+mod identity;
 mod local;
 
 use std::collections::BTreeMap;
@@ -62,8 +62,8 @@ const MAX_LOCAL: usize = 256;
 pub struct Settings {
     /// The node's id.
     pub id: NodeId,
-    /// The founders of the cluster, this node included, and where they listen, as `HOST:PORT`. For a node that joins:
-    /// the members that it knows.
+    /// The contacts and where they listen, as `HOST:PORT`; this node too, unless it joins. At bootstrap they become the
+    /// initial members.
     pub members: BTreeMap<NodeId, String>,
     /// Whether the node joins a cluster that exists. It does not count itself as a member until the log says so.
     pub join: bool,
@@ -141,9 +141,11 @@ impl Node {
         // Clients and members call a joining node by its listen name before it is a member.
         let known_hosts = members.values().chain(&listen).filter_map(|address| host_of(address));
         let known_hosts = known_hosts.chain(hosts).collect();
+        // For a node with state the list is only addresses. An empty one must say that it does not bootstrap.
+        let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
         let members: BTreeMap<NodeId, String> =
             members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();
-        let founding = founding(id, &members, join)?;
+        let contacts = contacts(id, &members, join)?;
         let io = |doing| move |source| NodeError::Io { doing, source };
         let address = listener.local_addr().map_err(io("asking for the address that was bound"))?;
 
@@ -159,9 +161,7 @@ impl Node {
         let mut durable = store.load()?;
         let mut begun = entry(generation, &durable, &data)?;
         begun.iter().for_each(|record| durable.apply(record));
-        // A lab can begin anew with other nodes, and a node without a memory may have been told wrong.
-        let may_change = lab || durable.is_blank();
-        founders::keep(&data, (!join).then(|| founding.members()), may_change)?;
+        let (was_empty, is_owned_lab) = (durable.recovery.is_empty(), lab && parent.is_some());
         let random = || {
             getrandom::u64().map_err(|error| NodeError::Io {
                 doing: "asking for a random number",
@@ -172,7 +172,10 @@ impl Node {
         let begins = durable.begin(beginning);
         begins.iter().for_each(|record| durable.apply(record));
         begun.extend(begins);
+        let start = identity::Start { contacts: &contacts, joins: join, was_empty, is_owned_lab };
+        begun.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
         store.write(&begun, "", true)?;
+        let contacts = identity::without_claim(id, contacts, &durable);
         debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
         let files = DecidedFiles::open(&data.join("decided")).map_err(io("making the directory of decided files"))?;
         let line =
@@ -183,7 +186,7 @@ impl Node {
 
         let seed = random()?;
         let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
-        let host = Host::new(id, founding, options, durable, seed);
+        let host = Host::new(id, contacts, options, durable, seed);
         let inputs = Arc::new(CombiningQueue::default());
         let ring = Arc::new(Ring::new(trace));
         let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()));
@@ -195,7 +198,7 @@ impl Node {
         let ways: (_, Arc<dyn Transport>) = (batch_queues.clone(), peers.clone());
         let driver = Driver::new(host, Box::new(store), ways, helpers, (random()?, ring.clone()));
         let since = Instant::now();
-        let place = Place { id, process: random()?, address, lab, joined: join };
+        let place = Place { id, process: random()?, address, lab };
         let handle = Arc::new(Handle {
             place,
             access,
@@ -328,10 +331,12 @@ fn entry(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<
     })
 }
 
-/// The founders of the cluster, as far as the node was told.
-fn founding(id: NodeId, members: &BTreeMap<NodeId, String>, join: bool) -> Result<Membership, NodeError> {
+/// The nodes in the start options.
+fn contacts(id: NodeId, members: &BTreeMap<NodeId, String>, join: bool) -> Result<Membership, NodeError> {
     if !join && !members.contains_key(&id) {
-        return Err(NodeError::Settings(format!("node {id} is not among the members it was given")));
+        return Err(NodeError::Settings(format!(
+            "node {id} is not among the members it was given; add it, or pass --join"
+        )));
     }
     if members.is_empty() {
         return Err(NodeError::Settings(format!("node {id} joins, and was given no member of the cluster to join")));

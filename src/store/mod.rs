@@ -32,6 +32,7 @@
 //! an unknown format, and a migration that it cannot verify: each with a reason, and without any change.
 
 pub mod backup;
+pub(crate) mod cluster_file;
 pub mod decided_files;
 mod digest;
 mod files;

@@ -65,7 +65,7 @@ fn copy_of(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<TempDir, S
     let _lock = if dir.join("lock").exists() { Some(sqlite::lock(dir, Duration::ZERO)?) } else { None };
     let copy = tempfile::tempdir().map_err(io(&std::env::temp_dir()))?;
     let same = |name: &str| (dir.join(name), copy.path().join(name));
-    let mut files = ["node.db", "node.db-wal", "node.db.new", "seal"].map(same).to_vec();
+    let mut files = ["node.db", "node.db-wal", "node.db.new", "seal", super::cluster_file::FILE].map(same).to_vec();
     for (_, state) in states::files(dir).map_err(io(dir))? {
         files.extend(state.file_name().map(|name| (state.clone(), copy.path().join(name))));
     }

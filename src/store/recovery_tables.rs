@@ -14,6 +14,8 @@ pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Resul
     let own = read_own(writer)?;
     match record {
         Record::Start { life } => write_life(writer, *life, own.1),
+        // It has a file of its own.
+        Record::Cluster(_) => Ok(()),
         Record::Found => write_life(writer, own.0, true),
         Record::Renew { incarnation } => write_life(writer, Life { incarnation: *incarnation, ..own.0 }, own.1),
         Record::Forget { parts } => forget(writer, parts.iter().copied()),
@@ -52,7 +54,7 @@ fn drop_notes(connection: &Connection, part: Part) -> rusqlite::Result<()> {
     if left == 0 {
         // With the last part recovered, the notes that put everything in doubt go too.
         let all = Table::all().filter(|table| table.parts() == Part::ALL);
-        for name in all.map(|table| table.name()).chain([DATABASE]) {
+        for name in all.map(|table| table.name()).chain([DATABASE, super::cluster_file::FILE]) {
             drop.execute([name])?;
         }
     }

@@ -46,7 +46,7 @@ use super::restarts;
 use super::schema::{INHERITED, Table, text};
 use super::seal::{Found, Line, More, Seal};
 use super::states::{Location, States};
-use super::{Decision, StateWriter, Store, StoreError, log_tables, quarantine, recovery_tables};
+use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
 use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 use crate::protocol::log;
@@ -232,6 +232,23 @@ impl Sqlite {
         kept.map(Some)
     }
 
+    /// Writes the last identity of the cluster among the records.
+    fn keep_cluster(&mut self, records: &[Record]) -> Result<(), StoreError> {
+        let last = records.iter().rev().find_map(|record| match record {
+            Record::Recovery(recovery::Record::Cluster(stored)) => Some(stored),
+            _ => None,
+        });
+        let Some(stored) = last else { return Ok(()) };
+        match cluster_file::write(self.dir(), stored) {
+            Err(StoreError::NoRoom { why, .. }) if self.reserve.spend() => {
+                warn!("{}: {why}: {SHORT}", self.file.display());
+                self.is_short = true;
+                cluster_file::write(self.dir(), stored)
+            }
+            written => written,
+        }
+    }
+
     fn transact<T>(&self, write: impl FnOnce(&Self) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
         let perform = |words: &str| self.connection.prepare_cached(words)?.execute([]).map(|_| ());
         perform("BEGIN")?;
@@ -328,6 +345,10 @@ impl Sqlite {
     fn look(&mut self) -> Result<Durable, StoreError> {
         let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref());
         let mut inspection = inspected.map_err(|source| self.failed(source))?;
+        let cluster = cluster_file::read(self.dir())?;
+        if cluster.is_none() {
+            self.notes.push(Note::lasting(cluster_file::FILE, "the file is corrupt".to_owned()));
+        }
         inspection.add(std::mem::take(&mut self.notes));
         (self.log, self.counts) = (inspection.batches, inspection.counts);
         let at = Zoned::now().strftime("%Y-%m-%d %H:%M:%S").to_string();
@@ -341,6 +362,15 @@ impl Sqlite {
             })?;
             self.since_checkpoint += CHECKPOINT_RECORDS;
         }
+        match cluster {
+            Some(cluster) => inspection.durable.recovery.cluster = cluster,
+            // The database has the note now, and the peers have the content.
+            None => {
+                let file = self.dir().join(cluster_file::FILE);
+                fs::rename(&file, file.with_extension("corrupt")).map_err(super::files::io_error(&file))?;
+            }
+        }
+        inspection.durable.recovery.cluster.enter(inspection.durable.generation);
         self.end = log_tables::end(&self.connection).map_err(|source| self.failed(source))?;
         let location = log_tables::state_location(&self.connection).map_err(|source| self.failed(source))?;
         if let (Some(location), Some(snapshot)) = (location, &inspection.durable.log.snapshot) {
@@ -536,7 +566,7 @@ impl Store for Sqlite {
             mode(&self.connection, "NORMAL").map_err(|source| self.failed(source))?;
         }
         let was_short = self.is_short;
-        let written = self.keep_state(records).and_then(|location| {
+        let written = self.keep_cluster(records).and_then(|()| self.keep_state(records)).and_then(|location| {
             let state = location.map_or_else(Vec::new, Location::encode);
             self.with_reserve(|store| store.commit(records, at, sync, &state))?;
             if let Some(location) = location.filter(|_| sync) {

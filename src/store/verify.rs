@@ -105,6 +105,9 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     let _lock = if dir.join("lock").exists() { Some(sqlite::lock(dir, Duration::ZERO)?) } else { None };
     let mut report = Report { dir: dir.to_owned(), id: seal::owner(&own_seal), ..Report::default() };
     let copy = tempfile::tempdir().map_err(io(&std::env::temp_dir()))?;
+    if super::cluster_file::read(dir)?.is_none() {
+        report.damages.push("cluster: the file is corrupt".to_owned());
+    }
     if !file.exists() {
         report.damages.push("node.db is gone".to_owned());
         report.seal = seal_in_words(&seal_of(&report, dir, seal_dir)?);

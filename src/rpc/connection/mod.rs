@@ -38,6 +38,7 @@ use crate::protocol::Message;
 use crate::protocol::answer::Answer;
 use crate::protocol::delivery::{Arrival, Kind, Outgoing};
 use crate::protocol::host::Sender;
+use crate::protocol::recovery::Identity;
 use crate::protocol::restart_count::RestartCount;
 use crate::protocol::types::NodeId;
 use crate::xmlrpc::{EncodeError, Fault, to_call};
@@ -216,7 +217,9 @@ impl PeerConnection {
     fn call<'a>(&self, outgoing: &'a Outgoing) -> Option<(&'static str, wire::Params<'a>)> {
         let Outgoing { generation, clock, identity, .. } = outgoing;
         let (generation, clock, life) = (*generation, Some(clock.clone()), Some(identity.clone()));
-        wire::call(&outgoing.message, Envelope { from: self.shared.me, to: self.peer.peer(), generation, clock, life })
+        let (from, to, cluster, alone) =
+            (self.shared.me, self.peer.peer(), wire::cluster_of(identity), identity.lacks_contacts);
+        wire::call(&outgoing.message, Envelope { from, to, generation, clock, life, cluster, alone })
     }
 
     /// The peer's messages in the answer to a call.
@@ -236,16 +239,25 @@ impl PeerConnection {
     }
 
     /// The answer to one message, as a message of the peer. If the answer says only that the peer lives in another
-    /// generation, that is a message, too. If the peer's link delays the answer, it is kept until the delay is over.
+    /// generation, view or cluster, that is a message, too. If the peer's link delays the answer, it is kept until the delay is over.
     fn understand(&self, asked: &Outgoing, mut answer: Answer) -> Option<Arrival> {
-        let (generation, clock, identity) = (answer.generation?, answer.clock.take(), answer.life.take());
+        let (generation, clock) = (answer.generation?, answer.clock.take());
+        if answer.from.is_some_and(|from| from != self.peer.peer()) {
+            return None;
+        }
+        let identity = wire::identity(answer.life.take(), answer.cluster.take(), false);
         let late = answer.late_ms.map(|ms| Duration::from_millis(ms.into()));
+        self.peer.note_delay(late.unwrap_or_default());
         if let Some(reason) = &answer.ignored {
             debug!("{} ignored a message: {reason}", self.peer.peer());
         }
         let ours = RestartCount::from(asked.identity.restarts);
-        let was_restarted = identity.as_ref().is_some_and(|theirs| RestartCount::from(theirs.restarts) > ours);
-        let elsewhere = (generation != asked.generation || was_restarted).then_some(Message::Elsewhere);
+        let is_news = |theirs: &Arc<Identity>| {
+            RestartCount::from(theirs.restarts) > ours
+                || answer.ignored.is_some() && theirs.cluster != asked.identity.cluster
+        };
+        let elsewhere =
+            (generation != asked.generation || identity.as_ref().is_some_and(is_news)).then_some(Message::Elsewhere);
         let message = answer.understood(&asked.message).or(elsewhere)?;
         let sender = Sender { from: self.peer.peer(), generation: Some(generation), identity };
         let arrival = Arrival { sender, message, clock };
@@ -317,6 +329,7 @@ impl Thread<'_> {
             is_used = true;
             connection.peer.traffic().received.fetch_add(answer.body.len() as u64, Ordering::Relaxed);
             connection.peer.traffic().round_trips.lock().observe(asked.since.elapsed());
+            connection.peer.note_round_trip(asked.since.elapsed());
             match connection.decode(&asked.messages, &answer.body) {
                 Ok(arrived) => self.deliver(arrived)?,
                 Err(error) => self.fails(&asked.messages, &error)?,
@@ -369,6 +382,7 @@ impl Thread<'_> {
         let mut body = Vec::with_capacity(512 * asked.messages.len());
         let arrived = self.connection.encode(&asked.messages, &mut body).map_err(CallError::from).and_then(|()| {
             let answer = client.post(&body, !once(&asked.messages))?;
+            self.connection.peer.note_round_trip(asked.since.elapsed());
             self.connection.decode(&asked.messages, &answer)
         });
         match arrived {

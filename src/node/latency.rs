@@ -1,0 +1,39 @@
+//! Estimates a latency from recent samples.
+
+use std::time::Duration;
+
+/// The last few samples.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct Recent {
+    samples: [Duration; 5],
+    next: usize,
+}
+
+impl Recent {
+    pub(crate) const fn add(&mut self, sample: Duration) {
+        self.samples[self.next] = sample;
+        self.next = (self.next + 1) % self.samples.len();
+    }
+
+    /// The second highest sample: one stall does not count, and two slow calls do.
+    pub(crate) fn typical(&self) -> Duration {
+        let mut sorted = self.samples;
+        sorted.sort_unstable();
+        sorted[sorted.len() - 2]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn follows_a_lasting_change_and_ignores_one_outlier() {
+        let mut recent = Recent::default();
+        let estimates = [1, 1, 900, 1, 500, 500, 1, 1, 1, 1].map(|ms| {
+            recent.add(Duration::from_millis(ms));
+            recent.typical().as_millis()
+        });
+        assert_eq!(estimates, [0, 1, 1, 1, 500, 500, 500, 500, 500, 1]);
+    }
+}

@@ -1,0 +1,96 @@
+//! Decides at a start whether the node's member list becomes the cluster's initial members. Mostly it does not: see
+//! [`crate::guide::membership`].
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use crate::node::NodeError;
+use crate::protocol::Record;
+use crate::protocol::cluster::Stored;
+use crate::protocol::durable::Durable;
+use crate::protocol::log::members::{Change, Membership};
+use crate::protocol::quorum::Members;
+use crate::protocol::recovery::memory::Record as RecoveryRecord;
+use crate::protocol::types::NodeId;
+
+/// The file in which the previous release kept the initial members, or the word `joined`.
+const LEGACY_FILE: &str = "founders";
+
+/// How the node was started.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Start<'a> {
+    pub(super) contacts: &'a Membership,
+    pub(super) joins: bool,
+    /// Whether the disk was empty before this start.
+    pub(super) was_empty: bool,
+    /// Whether a shell started it as a node of its own lab, which may have another size than last time.
+    pub(super) is_owned_lab: bool,
+}
+
+/// The record that updates the stored identity, if it changes. `durable` has the other records of the start.
+pub(super) fn at_start(dir: &Path, durable: &Durable, start: Start<'_>) -> Result<Option<Record>, NodeError> {
+    let (recovery, listed) = (&durable.recovery, Some(start.contacts.members().clone()).filter(|_| !start.joins));
+    // What an emptied database has left behind is void.
+    let mut stored = if start.was_empty { Stored::default() } else { recovery.cluster.clone() };
+    let is_resized = start.is_owned_lab && listed.is_some() && durable.log.members_at(u64::MAX).is_none();
+    if is_resized && recovery.is_founded || start.was_empty && recovery.is_founded {
+        stored.cluster.initial = listed;
+    } else if stored.cluster.initial.is_none() && recovery.is_founded {
+        // A directory of an earlier release, or a restored one. The list of a node that has lost state proves nothing.
+        let trusted = listed.filter(|_| recovery.forgotten.is_empty());
+        stored.cluster.initial = legacy_members(dir)?.unwrap_or(trusted);
+    }
+    if let Some(initial) = &stored.cluster.initial {
+        stored.addresses.extend(start.contacts.addresses().clone());
+        stored.addresses.retain(|node, _| initial.contains(*node));
+        stored.generation = durable.generation;
+    }
+    Ok((stored != recovery.cluster).then(|| Record::Recovery(RecoveryRecord::Cluster(Box::new(stored)))))
+}
+
+/// The contacts, without the node itself if it holds intact state and yet does not know the initial members. It joined with an
+/// earlier release, and must not count itself among them.
+pub(super) fn without_claim(id: NodeId, contacts: Membership, durable: &Durable) -> Membership {
+    let recovery = &durable.recovery;
+    let has_joined = recovery.is_founded && recovery.forgotten.is_empty() && recovery.cluster.cluster.initial.is_none();
+    contacts.after(&Change::Remove { node: id }).ok().filter(|_| has_joined).unwrap_or(contacts)
+}
+
+/// The content of [`LEGACY_FILE`]: `Some(None)` for a node that joined, `None` if the file is missing or corrupt.
+fn legacy_members(dir: &Path) -> Result<Option<Option<Members>>, NodeError> {
+    let text = match fs::read_to_string(dir.join(LEGACY_FILE)) {
+        Ok(text) => text,
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidData) => return Ok(None),
+        Err(source) => return Err(NodeError::Io { doing: "reading the initial members", source }),
+    };
+    let ids: Option<Vec<_>> = text.trim().split(' ').map(|id| id.parse().ok()).collect();
+    Ok(if text.trim() == "joined" { Some(None) } else { ids.and_then(Members::new).map(Some) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The initial members after a start with the list 1, 2.
+    fn initial(mut durable: Durable, legacy: Option<&str>, joins: bool) -> String {
+        let dir = tempfile::tempdir().unwrap();
+        legacy.into_iter().for_each(|text| fs::write(dir.path().join(LEGACY_FILE), text).unwrap());
+        let contacts = Members::new(["1", "2"].map(|id| id.parse().unwrap())).unwrap().into();
+        let start = Start { contacts: &contacts, joins, was_empty: durable.recovery.is_empty(), is_owned_lab: false };
+        at_start(dir.path(), &durable, start).unwrap().iter().for_each(|record| durable.apply(record));
+        durable.recovery.cluster.cluster.to_string()
+    }
+
+    #[test]
+    fn the_list_counts_only_if_nothing_better_is_known() {
+        let mut known = Durable::default();
+        known.recovery.cluster.cluster = "- 7,8".parse().unwrap();
+        assert_eq!(initial(known, Some("3\n"), false), "- 7,8");
+        assert_eq!(initial(Durable::default(), Some("1 2 3\n"), true), "- 1,2,3");
+        assert_eq!(initial(Durable::default(), Some("joined\n"), false), "- -");
+        assert_eq!(initial(Durable::default(), Some("1 2,3"), false), "- 1,2");
+        assert_eq!(initial(Durable::default(), None, true), "- -");
+        assert_eq!(initial(Durable::empty(), Some("1\n"), false), "- -");
+    }
+}

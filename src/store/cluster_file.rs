@@ -1,0 +1,104 @@
+//! The file `cluster`: the cluster's identity and acceptors, as one node knows them.
+//!
+//! It stands beside the database, so that a node can return to an earlier release during an upgrade. It is replaced atomically,
+//! before the transaction of its batch. The last line is the CRC-32 of the others:
+//!
+//! ```text
+//! synod cluster 1
+//! cluster 00c0ffee00c0ffee 1,2,3 17 1,2,4
+//! generation 1
+//! used
+//! address 1 10.0.0.1:8000
+//! crc 5d41402a
+//! ```
+
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write as _};
+use std::path::Path;
+
+use super::files::io_error;
+use super::reserve::is_want_of_room;
+use super::{StoreError, sync_directory};
+use crate::protocol::cluster::Stored;
+
+pub(super) const FILE: &str = "cluster";
+/// The version of the format.
+pub(crate) const VERSION: u32 = 1;
+
+/// Reads the file, which may be missing; `None` if it is corrupt.
+pub(super) fn read(dir: &Path) -> Result<Option<Stored>, StoreError> {
+    let file = dir.join(FILE);
+    match fs::read(&file) {
+        Ok(bytes) => Ok(str::from_utf8(&bytes).ok().and_then(decode)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Some(Stored::default())),
+        Err(error) => Err(io_error(&file)(error)),
+    }
+}
+
+pub(super) fn write(dir: &Path, stored: &Stored) -> Result<(), StoreError> {
+    let (file, new) = (dir.join(FILE), dir.join("cluster.new"));
+    let replace = || -> io::Result<()> {
+        let mut writer = File::create(&new)?;
+        writer.write_all(encode(stored).as_bytes())?;
+        writer.sync_all()?;
+        fs::rename(&new, &file)
+    };
+    match replace() {
+        Ok(()) => sync_directory(dir),
+        Err(error) if is_want_of_room(&error) => Err(StoreError::NoRoom { file, why: error.to_string() }),
+        Err(error) => Err(io_error(&file)(error)),
+    }
+}
+
+fn encode(Stored { cluster, generation, addresses, is_used }: &Stored) -> String {
+    let used = if *is_used { "used\n" } else { "" };
+    let mut text = format!("synod cluster {VERSION}\ncluster {cluster}\ngeneration {generation}\n{used}");
+    for (node, address) in addresses.iter().filter(|(_, address)| !address.contains(['\n', '\r'])) {
+        _ = writeln!(text, "address {node} {address}");
+    }
+    format!("{text}crc {:08x}\n", crc32fast::hash(text.as_bytes()))
+}
+
+fn decode(text: &str) -> Option<Stored> {
+    let (body, crc) = text.split_at(text.rfind("crc ")?);
+    if crc != format!("crc {:08x}\n", crc32fast::hash(body.as_bytes())) {
+        return None;
+    }
+    let mut stored = Stored::default();
+    for line in body.strip_prefix(&format!("synod cluster {VERSION}\n"))?.lines() {
+        match line.split_once(' ').unwrap_or((line, "")) {
+            ("cluster", cluster) => stored.cluster = cluster.parse().ok()?,
+            ("generation", generation) => stored.generation = generation.parse().ok()?,
+            ("used", "") => stored.is_used = true,
+            ("address", rest) => {
+                let (node, address) = rest.split_once(' ')?;
+                stored.addresses.insert(node.parse().ok()?, address.into());
+            }
+            _ => return None,
+        }
+    }
+    Some(stored)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_flipped_bit_is_detected() {
+        let (cluster, addresses) =
+            ("00c0ffee00c0ffee 1,2 17 1,4 1,2".parse().unwrap(), [("1".parse().unwrap(), "a:1".into())]);
+        let stored = Stored { cluster, generation: 3, addresses: addresses.into(), is_used: true };
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(read(dir.path()).unwrap(), Some(Stored::default()));
+        write(dir.path(), &stored).unwrap();
+        assert_eq!(read(dir.path()).unwrap().as_ref(), Some(&stored));
+        let bytes = encode(&stored).into_bytes();
+        for bit in 0..8 * bytes.len() {
+            let mut flipped = bytes.clone();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(str::from_utf8(&flipped).ok().and_then(decode), None, "bit {bit}");
+        }
+    }
+}
