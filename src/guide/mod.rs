@@ -70,6 +70,7 @@ chapters! {
     reference: "every command, method, fault and limit",
     machines: "three machines in ten minutes, and a year with them",
     operating: "nodes for service: members, access, disks, monitoring",
+    membership: "bootstrap, membership changes and recovery: the design",
     upgrading: "releases, formats, migration, and what changed",
     simulation: "how Synod is tested and measured, and how to do it yourself",
     protocols: "how a protocol is built, and how to add one",
