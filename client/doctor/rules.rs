@@ -79,7 +79,7 @@ const SLOW_PART: f64 = 0.01;
 const REFUSED_A_SECOND: f64 = 0.1;
 
 /// All that can be wrong.
-pub(crate) const RULES: [Rule; 21] = [
+pub(crate) const RULES: [Rule; 22] = [
     Rule {
         name: "no_leader",
         severity: Severity::Error,
@@ -161,6 +161,13 @@ pub(crate) const RULES: [Rule; 21] = [
         meaning: "a member's start options name only itself, so it could start a second cluster after a disk loss",
         check: no_contacts,
         advice: "add --member ID=HOST:PORT for another member to its options, and restart it",
+    },
+    Rule {
+        name: "handoff",
+        severity: Severity::Warning,
+        meaning: "single values and registers have not moved to the present members yet",
+        check: handoff,
+        advice: "if this lasts, start a majority of the former members, with this release",
     },
     Rule {
         name: "cut_off",
@@ -303,6 +310,13 @@ fn no_contacts(seen: &Seen) -> Vec<String> {
     let nodes: BTreeSet<_> = answering(seen).flat_map(|(_, said)| &said.status.members_without_contacts).collect();
     let risk = "so it could start a second cluster after a disk loss";
     nodes.into_iter().map(|node| format!("the start options of member {node} name only itself, {risk}")).collect()
+}
+
+fn handoff(seen: &Seen) -> Vec<String> {
+    let waiting = answering(seen).find(|(_, said)| said.status.handoff);
+    let finding =
+        |(node, _): (&Node, _)| format!("node {} waits for the single values and registers of former members", node.id);
+    waiting.map(finding).into_iter().collect()
 }
 
 fn even_members(seen: &Seen) -> Vec<String> {

@@ -129,6 +129,7 @@ const CASES: &[Case] = &[
         &["no_contacts"],
         "member 1 name only itself, so it could start a second cluster after a disk loss: add --member",
     ),
+    (|seen| said(seen, 1).status.handoff = true, &["handoff"], "node 2 waits for the single values"),
     (|seen| said(seen, 0).status.disk = Some("reserve".to_owned()), &["disk_full"], "node 1 refuses writes"),
     (
         |seen| {

@@ -49,7 +49,7 @@ impl Reports {
         {
             warn!(
                 "node {node} belongs to another cluster ({}) than this node ({}), and is ignored: correct its address, or empty \
-                 the data directory of the node that is in the wrong cluster and start it with --join",
+                 the data directory of the node that is in the wrong cluster and start it with --join, not --new",
                 described(theirs),
                 described(host.cluster())
             );

@@ -115,6 +115,7 @@ pub struct Host {
     without_contacts: BTreeSet<NodeId>,
     /// The last node of another cluster that has sent a message, and its cluster.
     foreign: Option<(NodeId, Cluster)>,
+    running: BTreeMap<NodeId, identity::Running>,
     /// For how many more ticks the only member listens for former peers before it votes.
     listening_ticks: u64,
     /// The random part of the ID that this node would propose.
@@ -187,6 +188,7 @@ impl Host {
             referred: BTreeMap::new(),
             without_contacts: BTreeSet::new(),
             foreign: None,
+            running: BTreeMap::new(),
             listening_ticks: if listens { LISTEN_TICKS } else { 0 },
             candidate_id: xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes()),
             assigned: 0,
@@ -354,6 +356,7 @@ impl Host {
 
     /// The transport saw that a peer's process has ended.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
+        self.running.remove(&peer);
         self.registered.each_mut().for_each(|protocol| protocol.disconnected(peer, out));
         if let Some(strong) = &mut self.strong {
             strong.disconnected(peer, out);

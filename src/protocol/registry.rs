@@ -251,6 +251,13 @@ macro_rules! registry {
                 [$(self.$module.as_mut().map(|protocol| -> &mut dyn Losses { protocol }),)*].into_iter().flatten()
             }
 
+            /// The part of the persistent state that the protocol of a message keeps.
+            pub(super) fn part_of(&self, message: &Message) -> Option<Part> {
+                match message {
+                    $(Message::$Name(_) => self.$module.as_ref().and_then(Losses::part),)*
+                }
+            }
+
             /// Whether the protocol of a message listens to this node.
             pub(super) fn hears(&self, from: NodeId, message: &Message, founders: &Members, members: &Members) -> bool {
                 match message {

@@ -28,16 +28,16 @@ pub(super) struct Start<'a> {
     pub(super) is_owned_lab: bool,
 }
 
-/// The record that updates the stored identity, if it changes. `durable` has the other records of the start.
+/// The record that updates the stored identity, if that is needed. `durable` has the other records of the start.
 pub(super) fn at_start(dir: &Path, durable: &Durable, start: Start<'_>) -> Result<Option<Record>, NodeError> {
     let (recovery, listed) = (&durable.recovery, Some(start.contacts.members().clone()).filter(|_| !start.joins));
     // What an emptied database has left behind is void.
     let mut stored = if start.was_empty { Stored::default() } else { recovery.cluster.clone() };
-    let is_resized = start.is_owned_lab && listed.is_some() && durable.log.members_at(u64::MAX).is_none();
+    let is_resized = start.is_owned_lab && listed.is_some();
     if is_resized && recovery.is_founded || start.was_empty && recovery.is_founded {
         stored.cluster.initial = listed;
     } else if stored.cluster.initial.is_none() && recovery.is_founded {
-        // A directory of an earlier release, or a restored one. The list of a node that has lost state proves nothing.
+        // A directory of an earlier release. The list of a node that has lost state proves nothing.
         let trusted = listed.filter(|_| recovery.forgotten.is_empty());
         stored.cluster.initial = legacy_members(dir)?.unwrap_or(trusted);
     }
@@ -46,7 +46,9 @@ pub(super) fn at_start(dir: &Path, durable: &Durable, start: Start<'_>) -> Resul
         stored.addresses.retain(|node, _| initial.contains(*node));
         stored.generation = durable.generation;
     }
-    Ok((stored != recovery.cluster).then(|| Record::Recovery(RecoveryRecord::Cluster(Box::new(stored)))))
+    // The file must exist before the log depends on it.
+    Ok((stored != recovery.cluster || stored == Stored::default())
+        .then(|| Record::Recovery(RecoveryRecord::Cluster(Box::new(stored)))))
 }
 
 /// The contacts, without the node itself if it holds intact state and yet does not know the initial members. It joined with an

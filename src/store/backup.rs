@@ -26,7 +26,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::sqlite::Sqlite;
 use super::{Store, StoreError, sync_directory};
 use crate::protocol::Record;
+use crate::protocol::cluster::{Cluster, Stored};
 use crate::protocol::log::memory::{Record as LogRecord, Snapshot};
+use crate::protocol::quorum::Members;
 use crate::protocol::recovery::memory::Record as RecoveryRecord;
 use crate::protocol::service::Services;
 use crate::protocol::service::pieces::{self, Place};
@@ -235,8 +237,10 @@ pub fn restore(path: &Path, dirs: &[PathBuf], random: u64) -> Result<(u64, Vec<N
     let snapshot = Snapshot { slot: state.applied().counter, hash: state.state_hash(), state, members: None };
     // All have accepted the same log, in an epoch of which none is the leader any more.
     let epoch = Ballot { round: head.at.epoch, node: ids[0] };
+    let cluster = Cluster { initial: Members::new(ids.iter().copied()), ..Cluster::default() };
     let records = [
         Record::Generation { generation, followed: false },
+        Record::Recovery(RecoveryRecord::Cluster(Box::new(Stored { cluster, generation, ..Stored::default() }))),
         Record::Recovery(RecoveryRecord::Found),
         Record::Log(LogRecord::Install { epoch, snapshot, entries: Vec::new() }),
     ];

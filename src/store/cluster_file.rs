@@ -21,6 +21,9 @@ use super::files::io_error;
 use super::reserve::is_want_of_room;
 use super::{StoreError, sync_directory};
 use crate::protocol::cluster::Stored;
+use crate::protocol::durable::Durable;
+use crate::protocol::log::entries::Command;
+use crate::protocol::service::command::V7;
 
 pub(super) const FILE: &str = "cluster";
 /// The version of the format.
@@ -34,6 +37,16 @@ pub(super) fn read(dir: &Path) -> Result<Option<Stored>, StoreError> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Some(Stored::default())),
         Err(error) => Err(io_error(&file)(error)),
     }
+}
+
+/// Whether the file is missing although the log shows that this node has written it.
+pub(super) fn is_lost(dir: &Path, durable: &Durable) -> bool {
+    let log = &durable.log;
+    let identifies = |slot| log.entries.get(slot).is_some_and(|entry| matches!(entry.command, Command::Identify(_)));
+    !dir.join(FILE).exists()
+        && durable.recovery.life.start > 0
+        && (log.snapshot.as_ref().is_some_and(|snapshot| snapshot.state.version() >= V7)
+            || (log.entries.base() + 1..=log.length()).any(identifies))
 }
 
 pub(super) fn write(dir: &Path, stored: &Stored) -> Result<(), StoreError> {

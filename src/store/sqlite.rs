@@ -345,9 +345,11 @@ impl Sqlite {
     fn look(&mut self) -> Result<Durable, StoreError> {
         let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref());
         let mut inspection = inspected.map_err(|source| self.failed(source))?;
-        let cluster = cluster_file::read(self.dir())?;
+        let is_lost = cluster_file::is_lost(self.dir(), &inspection.durable);
+        let cluster = cluster_file::read(self.dir())?.filter(|_| !is_lost);
         if cluster.is_none() {
-            self.notes.push(Note::lasting(cluster_file::FILE, "the file is corrupt".to_owned()));
+            let what = if is_lost { "the file is missing" } else { "the file is corrupt" };
+            self.notes.push(Note::lasting(cluster_file::FILE, what.to_owned()));
         }
         inspection.add(std::mem::take(&mut self.notes));
         (self.log, self.counts) = (inspection.batches, inspection.counts);
@@ -367,7 +369,10 @@ impl Sqlite {
             // The database has the note now, and the peers have the content.
             None => {
                 let file = self.dir().join(cluster_file::FILE);
-                fs::rename(&file, file.with_extension("corrupt")).map_err(super::files::io_error(&file))?;
+                if !is_lost {
+                    fs::rename(&file, file.with_extension("corrupt")).map_err(super::files::io_error(&file))?;
+                }
+                cluster_file::write(self.dir(), &inspection.durable.recovery.cluster)?;
             }
         }
         inspection.durable.recovery.cluster.enter(inspection.durable.generation);

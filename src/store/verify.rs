@@ -154,6 +154,9 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
     let inspection = Inspection::of(&connection, dir, id, found.line().as_ref()).map_err(failed)?;
     fill(&mut report, &inspection);
+    if super::cluster_file::is_lost(dir, &inspection.durable) {
+        report.damages.push("cluster: the file is missing".to_owned());
+    }
     Ok(report)
 }
 

@@ -95,3 +95,17 @@ fn the_last_of_two_members_continues_after_an_immediate_restart() {
         assert_eq!(cluster.get(stays, "k").as_deref(), Some("old"));
     }
 }
+
+#[test]
+fn a_lost_cluster_file_does_not_make_the_contacts_the_members() {
+    let mut cluster = Cluster::bootstrap(3, &THREE);
+    cluster.put(1, "k", "old");
+    assert_eq!(cluster.get(1, "k").as_deref(), Some("old"));
+    cluster.kill(&THREE);
+    std::fs::remove_file(cluster.data(1).join("cluster")).unwrap();
+    cluster.start(&[1], &[1], &[]);
+    cluster.assert_no_read(1, "k", std::time::Duration::from_millis(1500));
+    cluster.start(&[2, 3], &THREE, &[]);
+    cluster.wait_until_voting(&[1]);
+    assert_eq!(cluster.status(1)["initial_members"], json!(THREE));
+}

@@ -10,13 +10,26 @@ use super::{Host, Message, Out, Sender};
 use crate::protocol::cluster::{Cluster, ClusterId, Stored};
 use crate::protocol::log::members::Membership;
 use crate::protocol::quorum::Configuration;
+use crate::protocol::recovery::Identity;
+use crate::protocol::recovery::memory::{Life, Part};
 use crate::protocol::recovery::message::Message as Recovery;
-use crate::protocol::registry;
 use crate::protocol::strong::Strong;
 use crate::protocol::types::NodeId;
 
 /// How often a new acceptor reports that it has copied the state, in ticks.
 const REPORT_TICKS: u64 = 3;
+
+/// How long after its last message a member counts as running, in ticks.
+const RUNNING_TICKS: u64 = 30;
+
+/// A node with the cluster's ID that this one has heard.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Running {
+    life: Life,
+    heard_ticks: u64,
+    /// When another node first used its id.
+    claimed_ticks: Option<u64>,
+}
 
 /// The initial members, or else the contacts. An address in the start options replaces the stored one.
 pub(super) fn initial_members(stored: &Stored, contacts: &Membership) -> Membership {
@@ -73,6 +86,10 @@ impl Host {
         if sender.generation != Some(self.generation) {
             return true;
         }
+        let is_guarded = !self.options.lab && !mutant!(ClustersMix);
+        if is_guarded && (self.is_duplicate(sender, out) || !self.is_vouched_for(sender, message, out)) {
+            return false;
+        }
         if self.recovery.is_blank() {
             if !self.is_former_peer(from, theirs, message) {
                 return true;
@@ -98,7 +115,8 @@ impl Host {
             }
         }
         let is_for_acceptors = match message {
-            Message::Paxos(_) | Message::Registered(registry::Message::Register(_)) => true,
+            Message::Paxos(_) => true,
+            Message::Registered(message) => self.registered.part_of(message).is_some_and(Part::is_founders),
             Message::Recovery(Recovery::Told(told)) => told.part.is_founders(),
             _ => false,
         };
@@ -108,6 +126,60 @@ impl Host {
             return false;
         }
         true
+    }
+
+    /// Whether a node without an ID uses the id of a member that is still running. Otherwise it would be taken for that member after
+    /// a disk loss, and the member for a rolled-back copy.
+    fn is_duplicate(&mut self, sender: &Sender, out: &mut Out) -> bool {
+        let (from, now, Some(theirs)) = (sender.from, self.now_ticks, &sender.identity) else { return false };
+        if theirs.cluster.id.is_some() {
+            if self.recovery.counts(from, theirs) {
+                let known = self.running.get(&from).filter(|known| known.life == theirs.life);
+                let claimed_ticks = known.and_then(|known| known.claimed_ticks);
+                self.running.insert(from, Running { life: theirs.life, heard_ticks: now, claimed_ticks });
+            }
+            return false;
+        }
+        let patience = RUNNING_TICKS + 3 * self.latency_ticks;
+        let is_other = |known: &&mut Running| known.life != theirs.life && now < known.heard_ticks + patience;
+        let Some(known) = self.running.get_mut(&from).filter(is_other) else { return false };
+        if *known.claimed_ticks.get_or_insert(now) + patience < known.heard_ticks {
+            self.foreign = Some((from, theirs.cluster.clone()));
+        }
+        out.ignore(from, "a running member has the sender's id");
+        true
+    }
+
+    /// A new cluster has no ID before its first commit, and its node ids may be those of an established one. So between a node
+    /// with an ID and one without, only known lives count. A voting node without an ID asks a node that it does not know, and
+    /// takes over the ID if that node accepts its life.
+    fn is_vouched_for(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> bool {
+        let (from, Some(theirs)) = (sender.from, &sender.identity) else { return true };
+        let (memory, life) = (self.recovery.memory(), self.identity().life);
+        let is_known = memory.heard.get(&from).is_some_and(|heard| heard.life == theirs.life);
+        let reminds = matches!(message, Message::Recovery(Recovery::Remember { .. }))
+            || theirs.incarnations.get(&self.id).is_some_and(|known| *known > life.incarnation);
+        let is_foreign = match (self.cluster().id, theirs.cluster.id) {
+            (Some(_), None) => {
+                reminds && !self.recovery.counts(from, &Identity { life: theirs.life, ..Identity::default() })
+            }
+            (None, Some(_)) if !is_known && memory.is_founded && memory.forgotten.is_empty() => match message {
+                // A node that has just bootstrapped has no past. A later start may have been rolled back.
+                _ if reminds => life.start == 1,
+                Message::Recovery(Recovery::Memory { life: accepted, .. }) if *accepted == Some(life) => false,
+                _ => {
+                    out.send(from, Recovery::Blank);
+                    out.ignore(from, "the sender may belong to another cluster");
+                    return false;
+                }
+            },
+            _ => false,
+        };
+        if is_foreign {
+            self.foreign = Some((from, theirs.cluster.clone()));
+            out.ignore(from, "the sender belongs to another cluster");
+        }
+        !is_foreign
     }
 
     /// Without IDs the initial members tell clusters apart, as long as they are this node's configuration.

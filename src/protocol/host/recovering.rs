@@ -151,9 +151,7 @@ impl Host {
     /// A recovering node may have no address of the present members. It can still ask one that calls it, in its response.
     pub(super) fn ask_caller(&mut self, from: NodeId, message: &Message, out: &mut Out) {
         let is_response = matches!(message, Message::Recovery(Memories::Told(_)));
-        let lacks_address =
-            || self.addresses().is_some_and(|all| all.get(&from).is_none_or(|address| address.is_empty()));
-        if self.recovery.memory().forgotten.contains(&Part::Log) && !is_response && lacks_address() {
+        if self.recovery.memory().forgotten.contains(&Part::Log) && !is_response && !self.reachable().contains(from) {
             self.recovery.inquire(Part::Log, from, out);
         }
     }
@@ -168,7 +166,8 @@ impl Host {
         let page = (*part == Part::Board || !self.recovery.is_forgotten(*part) || mutant!(ForgetfulTells))
             .then(|| self.page(*part, after.as_deref()))
             .flatten();
-        let referral = (*part == Part::Log).then(|| {
+        // A new acceptor may lack the addresses of the initial members, too.
+        let referral = matches!(part, Part::Log | Part::Single).then(|| {
             let members = self.strong.as_ref().and_then(|strong| strong.log().memory().members_at(u64::MAX).cloned());
             Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
         });
@@ -213,14 +212,14 @@ impl Host {
             }
             None => {}
         }
-        if told.part == Part::Log {
+        if told.part == Part::Log || told.referral.is_some() {
             self.follow_referral(from, &told, out);
         }
         self.recovery.take_page(from, told, out);
         self.recover(out);
     }
 
-    /// Notes the nodes that an answer about the log names, and whether the cluster has been used.
+    /// Notes the nodes that an answer names, and whether the cluster has been used.
     fn follow_referral(&mut self, from: NodeId, told: &Told, out: &mut Out) {
         let Referral { members, initial, is_unused } = told.referral.as_deref().cloned().unwrap_or_default();
         let of_log = if let Some(Page::Log(log)) = &told.page { [&log.previous, &log.members] } else { [&None, &None] };
@@ -310,9 +309,10 @@ impl Host {
 
     /// All nodes whose address this one has.
     fn reachable(&self) -> Members {
-        self.addresses()
-            .and_then(|addresses| Members::new(addresses.into_keys()))
-            .unwrap_or_else(|| self.members().clone())
+        // Simulated nodes need none.
+        let needs_address = self.contacts.addresses().values().any(|address| !address.is_empty());
+        let known = self.addresses().into_iter().flatten().filter(|(_, address)| !needs_address || !address.is_empty());
+        Members::new(known.map(|(node, _)| node)).unwrap_or_else(|| self.members().clone())
     }
 
     /// Sends the questions that are due in this tick.

@@ -114,8 +114,8 @@ pub fn committed(value: &str) -> String {
 /// The fault of a node that holds no single values and registers.
 pub(in crate::protocol) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     NO_MEMBER.fault(format!(
-        "{me} is no member, or it joined and some member still runs an earlier release; {outcome}; call a node that status() \
-         lists under founders"
+        "{me} is no member, or it joined and the upgrade of the members and of the initial members is not complete; {outcome}; \
+         call a node that status() lists under founders, or see 'synod help upgrading'"
     ))
 }
 

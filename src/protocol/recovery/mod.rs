@@ -517,7 +517,7 @@ impl Recovery {
         }
         let (after, asked) = asking.under_way.entry(to).or_insert((None, 0));
         if *asked == 0 || *asked + AGAIN_TICKS + 3 * self.latency_ticks <= now {
-            *asked = now;
+            *asked = now.max(1);
             out.send(to, Message::Inquire(Inquiry { part, incarnation, after: after.clone() }));
         }
     }

@@ -121,6 +121,51 @@ pub(crate) fn nodes_of_different_clusters_ignore_each_other() {
 }
 
 #[test]
+fn a_node_of_a_new_cluster_does_not_take_the_place_of_a_member() {
+    let mut network = Network::of(&THREE, 1);
+    assert!(network.put(1, "ours"));
+    network.run(50);
+    let own = network.disks.remove(&3).unwrap();
+    network.start_as(true, 3, &THREE);
+    network.run(300);
+    assert!(network.hosts[&3].foreign().is_some());
+    assert_eq!((network.hosts[&3].cluster().id, network.disks[&3].log.length()), (None, 0));
+    network.disks.insert(3, own);
+    network.start(3, &THREE);
+    network.run(100);
+    assert!(network.hosts.values().all(|host| host.identity().life.incarnation == 0));
+}
+
+#[test]
+fn an_empty_node_is_not_taken_for_a_running_member() {
+    let mut network = Network::of(&THREE, 1);
+    let mut other = Network::empty(2);
+    other.start(3, &THREE);
+    let sender = Sender { identity: Some(other.hosts[&3].identity().clone()), ..of(3, 1) };
+    let (leader, _) = network.hosts[&1].strong().unwrap().leader().unwrap();
+    for _ in 0..20 {
+        network.run(5);
+        for id in [1, 2] {
+            let mut out = Out::default();
+            let blank = crate::protocol::recovery::Message::Blank.into();
+            network.hosts.get_mut(&id).unwrap().on_message(sender.clone(), blank, &mut out);
+            assert!(!out.drain().any(|effect| matches!(effect, Effect::Send { .. })), "{id} under {leader}");
+        }
+    }
+    assert!(network.hosts[&1].foreign().is_some());
+}
+
+#[test]
+fn an_initial_member_that_starts_late_gets_the_id() {
+    let mut network = Network::empty(1);
+    [1, 2].into_iter().for_each(|id| network.start_as(true, id, &THREE));
+    assert!(network.put(1, "early"));
+    network.start_as(true, 3, &THREE);
+    network.until("catch-up", |network| network.hosts[&3].strong().unwrap().services().keys() == 1);
+    assert_eq!(network.hosts[&3].cluster(), network.hosts[&1].cluster());
+}
+
+#[test]
 fn bootstrap_completes_whatever_is_emptied_before_the_first_write() {
     for (ticks, emptied) in [1, 3, 8, 100].into_iter().flat_map(|ticks| (1..8).map(move |emptied| (ticks, emptied))) {
         let mut network = Network::empty(ticks);

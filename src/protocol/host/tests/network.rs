@@ -55,8 +55,13 @@ impl Network {
 
     /// Starts a node; it joins unless it is among its contacts.
     pub(super) fn start(&mut self, id: u32, contacts: &[u32]) {
+        self.start_as(false, id, contacts);
+    }
+
+    /// The same, with or without `--new`.
+    pub(super) fn start_as(&mut self, is_new: bool, id: u32, contacts: &[u32]) {
         let disk = self.disks.entry(id).or_insert_with(Durable::empty);
-        let how = Beginning { joins: !contacts.contains(&id), random: self.rng.random(), ..Beginning::default() };
+        let how = Beginning { is_new, joins: !contacts.contains(&id), random: self.rng.random(), progress: 0 };
         disk.begin(how).iter().for_each(|record| disk.apply(record));
         let registry = registry::Options { register: Some(Default::default()), ..Default::default() };
         let (paxos, strong) = (paxos::Options::default().for_service(), Some(strong::Options::default().for_service()));
