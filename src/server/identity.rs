@@ -34,7 +34,7 @@ pub(super) fn at_start(dir: &Path, durable: &Durable, start: Start<'_>) -> Resul
     // What an emptied database has left behind is void.
     let mut stored = if start.was_empty { Stored::default() } else { recovery.cluster.clone() };
     let is_resized = start.is_owned_lab && listed.is_some();
-    if is_resized && recovery.is_founded || start.was_empty && recovery.is_founded {
+    if recovery.is_founded && (is_resized || start.was_empty) {
         stored.cluster.initial = listed;
     } else if stored.cluster.initial.is_none() && recovery.is_founded {
         // A directory of an earlier release. The list of a node that has lost state proves nothing.

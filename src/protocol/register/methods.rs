@@ -132,9 +132,9 @@ pub(crate) struct SetQuorum {
 impl Definition for SetQuorum {
     const NAME: &'static str = "register.quorum";
     const HELP: &'static str = "How many nodes the reads and the writes of this node ask; with two numbers, sets that until \
-                                the node is started again. In service both are at least a majority; a lab's node takes any. \
-                                Returns read, write, nodes and intersect (boolean: no read misses a write, if all nodes have \
-                                these sizes).";
+                                the node restarts or the members change. In production both are at least a majority; a \
+                                lab's node takes any. Returns read, write, nodes and intersect (boolean: no read misses a \
+                                write, if all nodes have these sizes).";
     const ROLE: Role = Role::Admin;
     const LAB: bool = false;
     const IS_AUDITED: bool = true;
