@@ -34,6 +34,12 @@ fn directories_of_1429ac8_open_whole() {
     directories_open_whole("1429ac8", false);
 }
 
+/// The same for version 7, and for the file `cluster`.
+#[test]
+fn directories_of_eb0803e_open_whole() {
+    directories_open_whole("eb0803e", false);
+}
+
 fn directories_open_whole(release: &str, is_migrated: bool) {
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
         let fixture = Fixture::unpack(release, name);
