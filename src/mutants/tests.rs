@@ -124,7 +124,7 @@ const TABLES: &[(&str, fn())] = &[
     ("rolled_back_alone", lifecycle::a_member_rolled_back_to_when_it_was_alone_does_not_lead),
     ("two_clusters", lifecycle::nodes_of_different_clusters_ignore_each_other),
     ("back_off", lifecycle::elections_back_off_until_responses_arrive_in_time),
-    ("handoff", lifecycle::decisions_and_registers_outlive_all_members),
+    ("handoff", lifecycle::old_acceptors_retire_only_after_their_state_is_copied),
 ];
 
 /// The same for elections.

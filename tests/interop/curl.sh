@@ -636,8 +636,8 @@ done
 for overlay in dht flood index; do
   fault -32602 'lacks a member' "$overlay.message" "$(struct)" "$envelope"
 done
-for method in accept accepted answer change confirm confirmed fetch fetched forward lead prepare promise read readable \
-    reject renew transfer unchanged; do
+for method in accept accepted answer change confirm confirmed copied fetch fetched forward lead prepare promise read \
+    readable reject renew transfer unchanged; do
   fault -32602 'lacks a member' "log.$method" "$(struct)" "$envelope"
 done
 for method in eventual.ask eventual.have eventual.spread eventual.tell recovery.inquire recovery.memory \

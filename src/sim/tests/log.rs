@@ -89,7 +89,7 @@ fn a_trace_of_the_log_replays_from_its_own_header() {
 #[test]
 fn seeds_that_failed_once_hold() {
     let seeds =
-        [4, 42, 54, 89, 118, 156, 169, 218, 828, 871, 1031, 2136, 3856, 17_471, 47_551, 275_043, 5_002_405, 5_021_007];
+        [4, 42, 54, 89, 118, 156, 169, 218, 784, 828, 871, 1031, 2136, 3856, 17_471, 47_551, 275_043, 5_002_405, 5_021_007];
     seeds.into_par_iter().for_each(|seed| {
         held(seed, Protocol::Log.options());
     });

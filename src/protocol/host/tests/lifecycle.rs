@@ -230,7 +230,7 @@ pub(crate) fn elections_back_off_until_responses_arrive_in_time() {
 }
 
 #[test]
-pub(crate) fn decisions_and_registers_outlive_all_members() {
+fn decisions_and_registers_outlive_all_members() {
     let mut network = Network::of(&THREE, 1);
     network.stop(&[3]);
     network.call(1, register(Some("old"))).of::<Register>().unwrap().unwrap();
@@ -251,6 +251,18 @@ pub(crate) fn decisions_and_registers_outlive_all_members() {
     assert_eq!(chosen(network.call(5, propose(1, "new"))), Some(Value::new("new")));
     let read = network.call(6, register(None)).of::<Register>().unwrap();
     assert!(matches!(&read, Ok(register::Done::Read(Some(held))) if held.value.as_str() == "last"), "{read:?}");
+}
+
+#[test]
+pub(crate) fn old_acceptors_retire_only_after_their_state_is_copied() {
+    let mut network = Network::of(&THREE, 1);
+    network.is_lost = |message| matches!(message, Message::Recovery(crate::protocol::recovery::Message::Told(_)));
+    network.remove(3, 1);
+    network.run(200);
+    assert!(network.hosts[&1].acceptors().previous.is_some());
+    network.is_lost = |_| false;
+    network.until("handoff", |network| network.hosts[&1].acceptors().previous.is_none());
+    assert!(!network.hosts[&1].acceptors().contains(node(3)));
 }
 
 /// Proposals and register calls on any node, under membership changes, crashes, one lost disk at a time, and late duplicates.

@@ -23,6 +23,8 @@ pub(super) struct Network {
     pub(super) delay: (u64, u64),
     /// The share of messages that are lost, and of those that are duplicated much later.
     pub(super) faults: f64,
+    /// Messages that are all lost.
+    pub(super) is_lost: fn(&Message) -> bool,
     pub(super) rng: Pcg64Mcg,
     in_flight: VecDeque<InFlight>,
     now: u64,
@@ -46,6 +48,7 @@ impl Network {
             results,
             delay: (0, 0),
             faults: 0.0,
+            is_lost: |_| false,
             rng: Pcg64Mcg::seed_from_u64(seed),
             in_flight,
             now: 0,
@@ -89,6 +92,7 @@ impl Network {
                 Effect::Save(record) | Effect::Note(record) => self.disks.get_mut(&id).unwrap().apply(&record),
                 Effect::Notify(Event::Done { request, done }) => _ = self.results.insert(request.0, done),
                 Effect::Notify(_) => {}
+                Effect::Send { message, .. } if (self.is_lost)(&message) => {}
                 Effect::Send { to, message } => {
                     let identity = Some(host.identity().clone()).filter(|_| to != node(id));
                     let sender = Sender { identity, ..of(id, host.generation()) };

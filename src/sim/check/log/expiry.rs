@@ -129,7 +129,9 @@ impl Expiry {
             return Ok(());
         }
         let sessions = services.sessions_list(0, usize::MAX).entries;
-        let deadline = |id, ttl_ms| Some(self.idle.get(&id).copied()?? + ttl_ms);
+        // A leader counts the TTL of a session that it has opened from when it applies that, even if its own mark follows.
+        let is_own = |id| memory.entries.get(id).map(|entry| entry.epoch) == strong.log().leads();
+        let deadline = |id, ttl_ms| Some(self.idle.get(&id).copied().filter(|_| !is_own(id))?? + ttl_ms);
         let overdue = sessions.iter().find(|row| deadline(row.id, row.session.ttl_ms).is_some_and(|due| due < reached));
         ensure(overdue.is_none(), rule::LATE, || format!("{} keeps the idle {overdue:?} until {reached} ms", who.node))
     }
