@@ -63,6 +63,13 @@ impl Recorded {
     #[track_caller]
     pub(super) fn replay(&self, client: &Client, wanted: impl Fn(&str) -> bool) {
         for (method, params, expected) in self.calls.iter().filter(|(method, ..)| wanted(method)) {
+            // An overlay may miss a key while its nodes are still finding each other.
+            if ["dht.get", "flood.get", "index.get"].contains(&method.as_str()) {
+                until_so(&format!("{method}{params} to return {expected}"), || {
+                    contains(&call(client, method, params), expected)
+                });
+                continue;
+            }
             let found = call(client, method, params);
             assert!(contains(&found, expected), "{method}{params}\n recorded: {expected}\n found: {found}");
         }

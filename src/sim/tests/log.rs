@@ -88,8 +88,10 @@ fn a_trace_of_the_log_replays_from_its_own_header() {
 /// generation that had ended (17471), and took the promise of a node without a vote for one that counts (47551).
 #[test]
 fn seeds_that_failed_once_hold() {
-    let seeds =
-        [4, 42, 54, 89, 118, 156, 169, 218, 784, 828, 871, 1031, 2136, 3856, 17_471, 47_551, 275_043, 5_002_405, 5_021_007];
+    let seeds = [
+        4, 42, 54, 89, 118, 156, 169, 218, 784, 828, 871, 1031, 2136, 3856, 17_471, 47_551, 275_043, 5_002_405,
+        5_021_007,
+    ];
     seeds.into_par_iter().for_each(|seed| {
         held(seed, Protocol::Log.options());
     });
