@@ -10,7 +10,7 @@ use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command};
 use crate::protocol::service::kv::lives::Life;
 use crate::protocol::strong::Strong;
-use crate::protocol::types::NodeId;
+use crate::protocol::types::{Ballot, NodeId};
 use crate::sim::check::{Verdict, Who, ensure};
 
 /// What rounding to milliseconds may add to a deadline.
@@ -58,6 +58,8 @@ pub(super) struct Expiry {
     /// The last slot that `idle` reflects.
     slot: u64,
     views: BTreeMap<NodeId, View>,
+    /// The last slot before each epoch.
+    starts: BTreeMap<Ballot, u64>,
 }
 
 /// What a node has applied, and since when.
@@ -104,6 +106,11 @@ impl Expiry {
     pub(super) fn stepped(&mut self, who: Who, strong: &Strong, now_ms: u64) -> Verdict {
         let (memory, services) = (strong.log().memory(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
+        if let Some(epoch) = strong.log().leads() {
+            let is_of_epoch = |slot: &u64| memory.entries.get(*slot).is_some_and(|entry| entry.epoch == epoch);
+            let start = || (1..=memory.length()).rev().find(|slot| !is_of_epoch(slot)).unwrap_or(0);
+            self.starts.entry(epoch).or_insert_with(start);
+        }
         let before = self.views.get(&who.node).copied().filter(|view| view.life == who.life && view.ticks <= ticks);
         let has_time =
             |slot| memory.entries.get(slot).is_none_or(|entry| matches!(entry.command, LogCommand::Service(_)));
@@ -130,7 +137,8 @@ impl Expiry {
         }
         let sessions = services.sessions_list(0, usize::MAX).entries;
         // A leader counts the TTL of a session that it has opened from when it applies that, even if its own mark follows.
-        let is_own = |id| memory.entries.get(id).map(|entry| entry.epoch) == strong.log().leads();
+        let is_own =
+            |id| strong.log().leads().and_then(|epoch| self.starts.get(&epoch)).is_some_and(|start| id > *start);
         let deadline = |id, ttl_ms| Some(self.idle.get(&id).copied().filter(|_| !is_own(id))?? + ttl_ms);
         let overdue = sessions.iter().find(|row| deadline(row.id, row.session.ttl_ms).is_some_and(|due| due < reached));
         ensure(overdue.is_none(), rule::LATE, || format!("{} keeps the idle {overdue:?} until {reached} ms", who.node))
