@@ -1,9 +1,6 @@
 //! What the program says about itself, as `tests/record/help.txt` has it: `--help` of every subcommand, and the shell's
 //! `help` of every command; and the tables of the README and the guide that repeat its definitions. How to write all of
-//! it anew stands in `src/record.rs`.
-
-#[path = "../src/record/golden.rs"]
-mod golden;
+//! it anew stands in `src/server/record/mod.rs`.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +33,7 @@ fn help_says_what_it_said() {
     let subcommands = helps(&Args::command(), &[]);
     let commands = COMMANDS.iter().map(|command| format!("== help {}\n{}\n", command.name(), details(command)));
     let shell = commands.collect::<String>();
-    golden::golden(
+    synod_testkit::golden(
         "help.txt",
         &format!("{}{subcommands}== help\n{}\n{shell}", answer(&["-h"]), overview() + &everything()),
     );
@@ -44,7 +41,7 @@ fn help_says_what_it_said() {
 
 #[test]
 fn tables_say_what_the_definitions_say() {
-    golden::golden_tables("client/", |path, wanted| match path {
+    synod_testkit::golden_tables("client/", |path, wanted| match path {
         "client/args/variables.rs" => variables(),
         "client/command/mod.rs" => commands(wanted),
         "client/command/races/" => races(),

@@ -84,26 +84,16 @@
 //!
 //! A test (`tests/tidy.rs`) keeps the first and the last one true. The threads of a node are listed in [`node`].
 
-#[macro_use]
-pub mod mutants;
-
-pub mod api;
 mod compat;
-pub mod control;
-pub mod formats;
-pub mod guide;
-pub mod history;
-pub mod lab;
-pub mod node;
-pub mod protocol;
-#[cfg(test)]
-mod record;
-pub mod rpc;
-pub mod server;
-pub mod sim;
-pub mod store;
-mod sync;
-mod web;
-pub mod xmlrpc;
+
+#[doc(inline)]
+pub use synod_protocol::mutants;
+#[doc(inline)]
+pub use synod_server::{api, control, formats, guide, node, rpc, startup as server};
+#[doc(inline)]
+pub use {
+    synod_history as history, synod_lab as lab, synod_protocol as protocol, synod_sim as sim, synod_store as store,
+    synod_xmlrpc as xmlrpc,
+};
 
 pub use crate::compat::in_root::*;

@@ -18,7 +18,7 @@ use crate::support::process::{Process, Ran};
 
 /// The metrics that a file names.
 fn metrics_in(file: &str) -> BTreeSet<String> {
-    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("data/packaging").join(file)).unwrap();
+    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging").join(file)).unwrap();
     let words = text.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_'));
     words.filter(|word| word.starts_with("synod_") || word.starts_with("process_")).map(str::to_owned).collect()
 }

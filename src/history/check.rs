@@ -109,7 +109,7 @@ pub fn check(history: &History, options: Options) -> Result<Report, CheckError> 
 }
 
 /// Checks every object on the calling thread, with this budget for each.
-pub(crate) fn check_alone(history: &History, budget: u64) -> Report {
+pub fn check_alone(history: &History, budget: u64) -> Report {
     let trials = history.objects().iter().map(|(object, operations)| try_object(history, object, operations, budget));
     Report { trials: trials.collect() }
 }

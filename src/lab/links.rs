@@ -48,7 +48,8 @@ struct Link {
 
 /// A delayed message.
 #[derive(Debug)]
-pub(crate) enum Late {
+#[doc(hidden)]
+pub enum Late {
     /// A message that this node sends.
     Leaves(Outgoing),
     /// An answer to a call of this node.
@@ -153,13 +154,15 @@ impl Links {
     }
 
     /// By how much the link to a node delays messages.
-    pub(crate) fn delay_to(&self, to: NodeId) -> Duration {
+    #[doc(hidden)]
+    pub fn delay_to(&self, to: NodeId) -> Duration {
         let delay = || self.state.lock().links.get(&to)?.delay.filter(|(_, until)| *until > Instant::now());
         self.any.load(Ordering::Acquire).then(delay).flatten().map_or(Duration::ZERO, |(delay, _)| delay)
     }
 
     /// Keeps a message until it is due; `false` if there are too many and it is lost.
-    pub(crate) fn postpone(&self, late: Late, delay: Duration) -> bool {
+    #[doc(hidden)]
+    pub fn postpone(&self, late: Late, delay: Duration) -> bool {
         let mut state = self.state.lock();
         if state.late.len() >= MAX_LATE {
             return false;
@@ -173,7 +176,8 @@ impl Links {
 
     /// Returns the messages that are due, ordered by due time.
     #[must_use]
-    pub(crate) fn due(&self) -> Vec<Late> {
+    #[doc(hidden)]
+    pub fn due(&self) -> Vec<Late> {
         if !self.any.load(Ordering::Acquire) {
             return Vec::new();
         }

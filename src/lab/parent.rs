@@ -34,7 +34,8 @@ impl Parent {
     }
 
     /// Waits until the parent has done it, or says why not. The outer error means that the parent has ended.
-    pub(crate) fn ask(&self, request: Request) -> io::Result<Result<(), String>> {
+    #[doc(hidden)]
+    pub fn ask(&self, request: Request) -> io::Result<Result<(), String>> {
         let mut socket = self.0.lock();
         write(socket.get_ref(), &request)?;
         read(&mut socket)

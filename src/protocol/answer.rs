@@ -25,14 +25,16 @@ pub(crate) fn is_sound(message: &Message) -> bool {
 }
 
 /// Builds the message of a method from its members, which were read as an untyped value before.
-pub(crate) fn message(method: &str, members: xmlrpc::Value) -> Result<Message, String> {
+#[doc(hidden)]
+pub fn message(method: &str, members: xmlrpc::Value) -> Result<Message, String> {
     let message = Message::read(method, members)
         .map_err(|error| format!("{method} lacks a member, or has one that cannot be meant: {error}"))?;
     if is_sound(&message) { Ok(message) } else { Err(format!("{method} brings a value that is none, or too large")) }
 }
 
 /// Reads the members of a method as its message, without an untyped value between.
-pub(crate) struct MessageOf<'a>(pub(crate) &'a str);
+#[doc(hidden)]
+pub struct MessageOf<'a>(pub &'a str);
 
 impl<'de> DeserializeSeed<'de> for MessageOf<'_> {
     type Value = Message;
@@ -63,19 +65,25 @@ pub struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub learned: Option<learner::Answer>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) instance: Option<Instance>,
+    #[doc(hidden)]
+    pub instance: Option<Instance>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) said: Option<Said>,
+    #[doc(hidden)]
+    pub said: Option<Said>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) clock: Option<Stamp>,
+    #[doc(hidden)]
+    pub clock: Option<Stamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) life: Option<Arc<Identity>>,
+    #[doc(hidden)]
+    pub life: Option<Arc<Identity>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) cluster: Option<Cluster>,
+    #[doc(hidden)]
+    pub cluster: Option<Cluster>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) from: Option<NodeId>,
+    #[doc(hidden)]
+    pub from: Option<NodeId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<String>,
     /// In a lab: the delay after which the answer takes effect.
@@ -85,7 +93,8 @@ pub struct Answer {
 
 /// A message that answers another, as a struct of its method and its members; `None` if this version does not know it.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Said(Option<Message>);
+#[doc(hidden)]
+pub struct Said(Option<Message>);
 
 impl Serialize for Said {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -133,7 +142,8 @@ impl<'de> Deserialize<'de> for Said {
 
 impl Answer {
     /// A protocol's answer.
-    pub(crate) fn of(message: &Message) -> Self {
+    #[doc(hidden)]
+    pub fn of(message: &Message) -> Self {
         match message {
             Message::Paxos(message) => message.answer(),
             _ => Self { said: message.method().map(|_| Said(Some(message.clone()))), ..Self::default() },
@@ -141,7 +151,8 @@ impl Answer {
     }
 
     /// The message that this answer to `asked` stands for; `None` if the receiver ignored `asked`.
-    pub(crate) fn understood(self, asked: &Message) -> Option<Message> {
+    #[doc(hidden)]
+    pub fn understood(self, asked: &Message) -> Option<Message> {
         match (self, asked) {
             (Self { said: Some(Said(message)), .. }, _) => message,
             (answer, Message::Paxos(asked)) => asked.understand(answer).map(Message::from),
@@ -151,10 +162,12 @@ impl Answer {
 }
 
 /// Adds the member that says no, if the acceptor refused.
-pub(crate) type Refusal = fn(&mut Answer);
+#[doc(hidden)]
+pub type Refusal = fn(&mut Answer);
 
 /// The member that says no in the answer to this message.
-pub(crate) const fn refusal(asked: &Message) -> Refusal {
+#[doc(hidden)]
+pub const fn refusal(asked: &Message) -> Refusal {
     match asked {
         Message::Paxos(asked) => asked.refusal(),
         _ => |_| {},

@@ -99,7 +99,8 @@ impl Done {
     }
 
     /// The end of a call of this protocol of the registry; `None` for any other call.
-    pub(crate) fn of<P: Registered>(self) -> Option<P::Done> {
+    #[doc(hidden)]
+    pub fn of<P: Registered>(self) -> Option<P::Done> {
         if let Self::Registered(done) = self { P::done(done) } else { None }
     }
 
@@ -110,12 +111,14 @@ impl Done {
     }
 
     /// The end of an [`Ask::Command`] or an [`Ask::Change`].
-    pub(crate) fn applied(self) -> Result<Reply, strong::Failure> {
+    #[doc(hidden)]
+    pub fn applied(self) -> Result<Reply, strong::Failure> {
         if let Self::Applied { result, .. } = self { result } else { Err(strong::Failure::Restarted) }
     }
 
     /// The end of an [`Ask::Read`] or an [`Ask::ReadWithin`].
-    pub(crate) fn readable(self) -> Result<(), strong::Failure> {
+    #[doc(hidden)]
+    pub fn readable(self) -> Result<(), strong::Failure> {
         if let Self::Readable(result) = self { result } else { Err(strong::Failure::Restarted) }
     }
 }

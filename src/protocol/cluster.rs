@@ -76,7 +76,8 @@ pub struct Stored {
 
 impl Stored {
     /// A lab's new generation keeps the identity, and starts again with the initial members as acceptors.
-    pub(crate) fn enter(&mut self, generation: u64) {
+    #[doc(hidden)]
+    pub fn enter(&mut self, generation: u64) {
         if self.generation != generation {
             self.cluster.view = None;
         }

@@ -85,9 +85,10 @@ impl Outgoing {
 
 /// A message that was sent to this node.
 #[derive(Debug)]
-pub(crate) struct Arrival {
-    pub(crate) sender: Sender,
-    pub(crate) message: Message,
+#[doc(hidden)]
+pub struct Arrival {
+    pub sender: Sender,
+    pub message: Message,
     /// The sender's logical clocks when it sent the message; absent if the message carried none.
-    pub(crate) clock: Option<Stamp>,
+    pub clock: Option<Stamp>,
 }

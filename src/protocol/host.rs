@@ -390,12 +390,14 @@ impl Host {
     }
 
     /// A protocol of the registry; absent in a node that does not run them.
-    pub(crate) fn protocol<P: Registered>(&self) -> Option<&P> {
+    #[doc(hidden)]
+    pub fn protocol<P: Registered>(&self) -> Option<&P> {
         P::of(&self.registered)
     }
 
     /// The same, for clients' calls.
-    pub(crate) fn protocol_mut<P: Registered>(&mut self) -> Option<&mut P> {
+    #[doc(hidden)]
+    pub fn protocol_mut<P: Registered>(&mut self) -> Option<&mut P> {
         P::of_mut(&mut self.registered)
     }
 

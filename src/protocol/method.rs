@@ -38,6 +38,7 @@
 pub mod limits;
 
 use core::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -81,7 +82,8 @@ pub enum Role {
 }
 
 /// The definition of a method. `method!` implements it.
-pub(crate) trait Definition: Sized + Send + 'static {
+#[doc(hidden)]
+pub trait Definition: Sized + Send + 'static {
     /// The method's name.
     const NAME: &'static str;
     /// The documentation.
@@ -119,7 +121,8 @@ pub(crate) trait Definition: Sized + Send + 'static {
 }
 
 /// A method that can be called.
-pub(crate) trait Method: Definition {
+#[doc(hidden)]
+pub trait Method: Definition {
     /// The data about the node that the method needs.
     type Node;
 
@@ -135,31 +138,38 @@ pub(crate) trait Method: Definition {
 
 /// The data about a node that the protocols' methods need.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Place {
+#[doc(hidden)]
+pub struct Place {
     /// The node's id.
-    pub(crate) id: NodeId,
+    #[doc(hidden)]
+    pub id: NodeId,
     /// A random number drawn when the process started, for unique names.
-    pub(crate) process: u64,
+    #[doc(hidden)]
+    pub process: u64,
     /// The address on which it listens.
-    pub(crate) address: SocketAddr,
+    #[doc(hidden)]
+    pub address: SocketAddr,
     /// Whether it belongs to a lab.
-    pub(crate) lab: bool,
+    #[doc(hidden)]
+    pub lab: bool,
 }
 
 /// The caller of a method.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Caller<'a> {
+#[doc(hidden)]
+pub struct Caller<'a> {
     /// The name in its credentials; `None` if callers have no credentials.
-    pub(crate) name: Option<&'a str>,
+    pub name: Option<&'a str>,
     /// The names that it may use; `None` if it may use all.
-    pub(crate) rules: Option<&'a Arc<[Rule]>>,
+    pub rules: Option<&'a Arc<[Rule]>>,
 }
 
 /// Continues a plan after an [`Ask`], with the host's present state; after [`Ask::Propose`] there is no host.
 pub(crate) type Then<A> = Box<dyn FnOnce(Option<&Host>, Done) -> Plan<A> + Send>;
 
 /// The steps of a call, until there is an answer.
-pub(crate) enum Plan<A> {
+#[doc(hidden)]
+pub enum Plan<A> {
     /// The answer.
     Answer(Result<A, Fault>),
     /// Makes a request that involves other nodes, with a deadline in ticks, and continues with its result.
@@ -179,7 +189,8 @@ pub(crate) enum Plan<A> {
 
 /// The changes that a call waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Topic {
+#[doc(hidden)]
+pub enum Topic {
     /// Keys that begin with one of these texts.
     Keys(Vec<String>),
     /// The strong board.
@@ -195,7 +206,8 @@ pub(crate) enum Topic {
 impl Topic {
     /// Whether a call that waits for it can be answered early. Then the client learns that nothing has happened, and where to
     /// go on; all others wait for a result.
-    pub(crate) const fn is_followed(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_followed(&self) -> bool {
         matches!(self, Self::Keys(_) | Self::Board | Self::Registry)
     }
 }
@@ -227,7 +239,8 @@ impl<A> Plan<A> {
 }
 
 /// The fault for a call that had no effect because a node's disk is full.
-pub(crate) fn disk_full(node: NodeId, nothing: &str) -> Fault {
+#[doc(hidden)]
+pub fn disk_full(node: NodeId, nothing: &str) -> Fault {
     DISK_FULL.fault(format!(
         "disk full: the disk of {node} takes no more; {nothing}; free space there, and it goes on by itself"
     ))
@@ -268,7 +281,8 @@ pub struct Parameter {
 
 impl Parameter {
     /// The parameter of this name and type.
-    pub(crate) const fn of<T: Typed>(name: &'static str) -> Self {
+    #[doc(hidden)]
+    pub const fn of<T: Typed>(name: &'static str) -> Self {
         Self { name, places: 1, types: T::TYPES, is_optional: T::IS_OPTIONAL }
     }
 
@@ -279,7 +293,8 @@ impl Parameter {
 }
 
 /// The type of a parameter.
-pub(crate) trait Typed {
+#[doc(hidden)]
+pub trait Typed {
     /// See [`Parameter::types`].
     const TYPES: &'static [&'static str];
     /// See [`Parameter::is_optional`].
@@ -326,14 +341,17 @@ impl Typed for Bytes {
 }
 
 /// Defines the names of types in signatures.
-macro_rules! typed {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __typed {
     ($($($name:expr),+ => $type:ty;)*) => {$(
         impl $crate::protocol::method::Typed for $type {
             const TYPES: &'static [&'static str] = &[$($name),+];
         }
     )*};
 }
-pub(crate) use typed;
+#[doc(hidden)]
+pub use __typed as typed;
 
 typed! {
     "int" => u32;
@@ -343,10 +361,16 @@ typed! {
     "string" => Instance;
     ANY => Value;
     BALLOT => Ballot;
+    "int" => i64;
+    "double" => f64;
+    "dateTime.iso8601" => crate::xmlrpc::DateTime;
+    "struct" => BTreeMap<String, crate::xmlrpc::Value>;
+    ANY => crate::xmlrpc::Value;
 }
 
 /// The last argument of a method: a struct of options.
-pub(crate) trait Options: Default {
+#[doc(hidden)]
+pub trait Options: Default {
     /// Checks the strings and arrays among the options.
     fn check(&self, _checker: Checker) -> Result<(), Fault> {
         Ok(())
@@ -379,7 +403,9 @@ impl Options for AnswerOptions {
 }
 
 /// Defines a method; see the module's documentation. The struct of its options follows a semicolon.
-macro_rules! method {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __method {
     ($(#[doc = $help:literal])+ $($flag:ident $(($($of:tt)*))?)* $name:literal as $Type:ident
         ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> [$Answer:ty]
     ) => {
@@ -406,7 +432,7 @@ macro_rules! method {
     ) => {
         $(#[doc = $help])+
         #[derive(Debug)]
-        pub(crate) struct $Type {
+        #[doc(hidden)] pub struct $Type {
             $(pub(crate) $field: $kind,)*
             $(pub(crate) $options: $Options,)?
         }
@@ -503,32 +529,46 @@ macro_rules! method {
         Concerns::objects($of, Space::$space, Use::$usage)
     }};
 }
-pub(crate) use method;
+#[doc(hidden)]
+pub use __method as method;
 
 /// The definition of a method as a value.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Entry {
-    pub(crate) name: &'static str,
-    pub(crate) help: &'static str,
-    pub(crate) role: Role,
-    pub(crate) lab: bool,
-    pub(crate) is_audited: bool,
-    pub(crate) parameters: &'static [Parameter],
-    pub(crate) returns: &'static str,
-    pub(crate) shapes: fn() -> Shapes,
+#[doc(hidden)]
+pub struct Entry {
+    #[doc(hidden)]
+    pub name: &'static str,
+    #[doc(hidden)]
+    pub help: &'static str,
+    #[doc(hidden)]
+    pub role: Role,
+    #[doc(hidden)]
+    pub lab: bool,
+    #[doc(hidden)]
+    pub is_audited: bool,
+    #[doc(hidden)]
+    pub parameters: &'static [Parameter],
+    #[doc(hidden)]
+    pub returns: &'static str,
+    #[doc(hidden)]
+    pub shapes: fn() -> Shapes,
 }
 
 /// What is known of the types of a method beyond their names.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Shapes {
+#[doc(hidden)]
+pub struct Shapes {
     /// An array with an element for each position.
-    pub(crate) parameters: Shape,
-    pub(crate) answer: Shape,
+    #[doc(hidden)]
+    pub parameters: Shape,
+    #[doc(hidden)]
+    pub answer: Shape,
 }
 
 impl Shapes {
     /// Nothing is known.
-    pub(crate) const fn unknown() -> Self {
+    #[doc(hidden)]
+    pub const fn unknown() -> Self {
         Self { parameters: Shape::Any, answer: Shape::Any }
     }
 
@@ -538,7 +578,8 @@ impl Shapes {
 }
 
 impl Entry {
-    pub(crate) const fn of<D: Definition>() -> Self {
+    #[doc(hidden)]
+    pub const fn of<D: Definition>() -> Self {
         Self {
             name: D::NAME,
             help: D::HELP,
@@ -553,7 +594,8 @@ impl Entry {
 }
 
 /// All methods of a protocol: a value is one of them with its parameters.
-pub(crate) trait Methods: Sized + Send + 'static {
+#[doc(hidden)]
+pub trait Methods: Sized + Send + 'static {
     /// The data about the node that these methods need.
     type Node;
     /// All of them.
@@ -576,7 +618,8 @@ pub(crate) trait Methods: Sized + Send + 'static {
 }
 
 /// Runs plans with any type of answer.
-pub(crate) trait Runner {
+#[doc(hidden)]
+pub trait Runner {
     /// The immediate result.
     type Started;
 
@@ -585,11 +628,13 @@ pub(crate) trait Runner {
 }
 
 /// Lists the methods of a protocol, and the type of the data about their node.
-macro_rules! methods {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __methods {
     ($(#[$about:meta])* $Name:ident for $Node:ty: $($Method:ident),+ $(,)?) => {
         $(#[$about])*
         #[derive(Debug)]
-        pub(crate) enum $Name {
+        #[doc(hidden)] pub enum $Name {
             $($Method($Method),)+
         }
 
@@ -645,4 +690,5 @@ macro_rules! methods {
         }
     };
 }
-pub(crate) use methods;
+#[doc(hidden)]
+pub use __methods as methods;

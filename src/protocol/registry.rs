@@ -25,7 +25,8 @@ pub use contract::{Losses, Protocol, Start, Steps};
 use memory::{Field, Memory, Table, Writer};
 
 /// The methods of a protocol that clients call.
-pub(crate) trait Callable: Protocol {
+#[doc(hidden)]
+pub trait Callable: Protocol {
     /// All of them.
     type Methods: Methods<Node = Place>;
 }
@@ -71,7 +72,7 @@ macro_rules! registry {
 
         /// A call of one of their methods.
         #[derive(Debug)]
-        pub(crate) enum ProtocolMethods {
+        #[doc(hidden)] pub enum ProtocolMethods {
             $($Name(<$Name as Callable>::Methods),)*
         }
 
@@ -162,7 +163,7 @@ macro_rules! registry {
             }
 
             /// Takes over a row of a table; `None` if it is not valid.
-            pub(crate) fn read(&mut self, table: &str, row: &[Field<'_>]) -> Option<()> {
+            #[doc(hidden)] pub fn read(&mut self, table: &str, row: &[Field<'_>]) -> Option<()> {
                 let taken = None;
                 $(let taken = taken.or_else(|| {
                     self.$module.read(<$Name as Protocol>::NAME, table, row)
@@ -171,7 +172,7 @@ macro_rules! registry {
             }
 
             /// These parts are forgotten: see [`Memory::forget`].
-            pub(crate) fn forget(&mut self, parts: &BTreeSet<Part>) {
+            #[doc(hidden)] pub fn forget(&mut self, parts: &BTreeSet<Part>) {
                 $(if has_table_of::<$Name>(parts) {
                     self.$module.forget();
                 })*
@@ -187,7 +188,7 @@ macro_rules! registry {
             }
 
             /// Puts back the tables of this part as they were.
-            pub(crate) fn put_back(&mut self, old: &Self, part: Part) {
+            #[doc(hidden)] pub fn put_back(&mut self, old: &Self, part: Part) {
                 $(if has_table_of::<$Name>(&[part].into()) {
                     self.$module.put_back(&old.$module);
                 })*
@@ -195,7 +196,7 @@ macro_rules! registry {
         }
 
         /// Writes what [`Memories::forget`] changes.
-        pub(crate) fn write_forgetting<W: Writer>(parts: &BTreeSet<Part>, writer: &mut W) -> Result<(), W::Error> {
+        #[doc(hidden)] pub fn write_forgetting<W: Writer>(parts: &BTreeSet<Part>, writer: &mut W) -> Result<(), W::Error> {
             $(if has_table_of::<$Name>(parts) {
                 <$Name as Protocol>::Memory::write_forgetting(writer)?;
             })*
@@ -204,14 +205,14 @@ macro_rules! registry {
 
         impl Record {
             /// Writes its rows.
-            pub(crate) fn write<W: Writer>(&self, writer: &mut W) -> Result<(), W::Error> {
+            #[doc(hidden)] pub fn write<W: Writer>(&self, writer: &mut W) -> Result<(), W::Error> {
                 match self {
                     $(Self::$Name(record) => <$Name as Protocol>::Memory::write(record, writer),)*
                 }
             }
 
             /// How many bytes of values it has, about, where that can be many.
-            pub(crate) fn weight(&self) -> usize {
+            #[doc(hidden)] pub fn weight(&self) -> usize {
                 match self {
                     $(Self::$Name(record) => <$Name as Protocol>::Memory::weight(record),)*
                 }
@@ -373,7 +374,7 @@ macro_rules! registry {
             }
 
             /// What the trace calls it, and says of it.
-            pub(crate) fn about(&self) -> (&'static str, String) {
+            #[doc(hidden)] pub fn about(&self) -> (&'static str, String) {
                 match self {
                     $(Self::$Name(done) => {
                         ($Name::ENDED, <$Name as Protocol>::about_done(done))
@@ -436,12 +437,14 @@ fn has_table_of<P: Protocol>(parts: &BTreeSet<Part>) -> bool {
 }
 
 /// The tables of all protocols, in the order in which databases have them.
-pub(crate) fn tables() -> impl Iterator<Item = &'static Table> {
+#[doc(hidden)]
+pub fn tables() -> impl Iterator<Item = &'static Table> {
     TABLES.iter().copied().flatten()
 }
 
 /// How many that are.
-pub(crate) const TABLE_COUNT: usize = {
+#[doc(hidden)]
+pub const TABLE_COUNT: usize = {
     let (mut at, mut count) = (0, 0);
     while at < TABLES.len() {
         count += TABLES[at].len();

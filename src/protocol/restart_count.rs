@@ -6,7 +6,8 @@
 /// database format. To a release without resets such a number is an implausible restart count: its nodes do not follow
 /// it, and exchange no Paxos messages with the nodes that were reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RestartCount {
+#[doc(hidden)]
+pub struct RestartCount {
     /// Restarts, each of which deletes all instances.
     pub(crate) restarts: u32,
     /// Resets since the last restart, each of which deletes the instance `default`.
@@ -30,7 +31,8 @@ impl RestartCount {
     }
 
     /// Whether the last step to this count was a reset.
-    pub(crate) const fn is_reset(self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_reset(self) -> bool {
         self.resets > 0
     }
 

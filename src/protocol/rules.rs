@@ -88,7 +88,8 @@ pub struct Object<'a> {
 }
 
 impl Object<'_> {
-    pub(crate) fn into_owned(self) -> Object<'static> {
+    #[doc(hidden)]
+    pub fn into_owned(self) -> Object<'static> {
         Object { space: self.space, name: Cow::Owned(self.name.into_owned()), usage: self.usage }
     }
 
@@ -123,7 +124,8 @@ fn shown(name: &str) -> impl Display + '_ {
 
 /// A parameter that says which names a call concerns. A method about several names has a parameter type with an
 /// implementation of its own.
-pub(crate) trait Concerns {
+#[doc(hidden)]
+pub trait Concerns {
     /// The names, each with its use.
     fn objects(&self, space: Space, usage: Use) -> Vec<Object<'_>>;
 }
@@ -236,7 +238,8 @@ impl From<Rule> for String {
 }
 
 /// Whether a caller with these rules may use the object.
-pub(crate) fn allows(rules: &Rules, object: &Object<'_>) -> bool {
+#[doc(hidden)]
+pub fn allows(rules: &Rules, object: &Object<'_>) -> bool {
     rules.as_ref().is_none_or(|rules| rules.iter().any(|rule| rule.allows(object)))
 }
 
@@ -249,7 +252,8 @@ pub(crate) fn may_read_lock(rules: &Rules, name: &str) -> bool {
 ///
 /// # Errors
 /// What is missing, and how the caller gets it.
-pub(crate) fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<&[Object<'_>]>) -> Result<(), String> {
+#[doc(hidden)]
+pub fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<&[Object<'_>]>) -> Result<(), String> {
     let Some(objects) = objects else {
         return Err(format!("{method} is for callers without rules, and '{caller}' may use only what its rules name"));
     };

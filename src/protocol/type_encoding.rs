@@ -120,7 +120,8 @@ impl<'de> Deserialize<'de> for Value {
 }
 
 /// The codec limits the depth of values, so the recursion is bounded.
-pub(crate) fn holds_nil(value: &xmlrpc::Value) -> bool {
+#[doc(hidden)]
+pub fn holds_nil(value: &xmlrpc::Value) -> bool {
     match value {
         xmlrpc::Value::Nil => true,
         xmlrpc::Value::Array(items) => items.iter().any(holds_nil),

@@ -16,7 +16,8 @@ pub const MAX_VALUE_BYTES: usize = 1 << 20;
 ///
 /// The form counts, and not the value as the caller sees it: all nodes store and send the form, and nodes of earlier
 /// versions refuse a longer one, as would the limit of a body. So the fault names both lengths.
-pub(crate) fn check_size(value: &types::Value, nothing: &str) -> Result<(), Fault> {
+#[doc(hidden)]
+pub fn check_size(value: &types::Value, nothing: &str) -> Result<(), Fault> {
     let bytes = value.as_str().len();
     if bytes <= MAX_VALUE_BYTES {
         return Ok(());

@@ -454,7 +454,7 @@ mod tests {
     use super::*;
     use crate::protocol::log::entries::{Command, Entry};
     use crate::protocol::log::memory::{Record as LogRecord, Snapshot};
-    use crate::protocol::service::snapshot::tests::state;
+    use crate::protocol::service::sample::state;
     use crate::protocol::types::{Ballot, Instance};
 
     fn promise(round: u64) -> Record {

@@ -6,8 +6,11 @@ use super::*;
 
 mod elections;
 mod log;
+#[cfg(feature = "testing")]
+mod mutants;
 mod overlays;
 mod planted;
+mod record;
 mod traces;
 pub(crate) mod weak;
 

@@ -39,7 +39,8 @@ use crate::protocol::types::{Ballot, NodeId};
 /// The first bytes of a backup: its type and version.
 const MAGIC: [u8; 8] = *b"synodBK\x01";
 /// The version of the format.
-pub(crate) const VERSION: u8 = MAGIC[7];
+#[doc(hidden)]
+pub const VERSION: u8 = MAGIC[7];
 /// The length of the head: these bytes, six numbers, and a checksum, all little-endian.
 const HEAD_BYTES: usize = 64;
 
@@ -311,7 +312,7 @@ mod tests {
     use super::*;
     use crate::protocol::service::command::{Action, Command, RequestKey};
     use crate::protocol::service::reply::Reply;
-    use crate::protocol::service::snapshot::tests::state;
+    use crate::protocol::service::sample::state;
 
     fn backup(dir: &Path, state: &Services) -> PathBuf {
         let (path, mut from) = (dir.join("backup"), Some(Vec::new()));

@@ -27,7 +27,8 @@ use crate::protocol::service::command::V7;
 
 pub(super) const FILE: &str = "cluster";
 /// The version of the format.
-pub(crate) const VERSION: u32 = 1;
+#[doc(hidden)]
+pub const VERSION: u32 = 1;
 
 /// Reads the file, which may be missing; `None` if it is corrupt.
 pub(super) fn read(dir: &Path) -> Result<Option<Stored>, StoreError> {

@@ -159,12 +159,12 @@ impl registry::memory::Writer for Writer<'_> {
     type Error = rusqlite::Error;
 
     fn put(&mut self, table: &str, row: &[Field<'_>]) -> rusqlite::Result<()> {
-        let row: Vec<ValueRef<'_>> = row.iter().copied().map(ValueRef::from).collect();
+        let row: Vec<ValueRef<'_>> = row.iter().copied().map(super::schema::from_field).collect();
         self.put(Table::named(table)?, &row)
     }
 
     fn remove(&mut self, table: &str, key: &[Field<'_>]) -> rusqlite::Result<()> {
-        let key: Vec<ValueRef<'_>> = key.iter().copied().map(ValueRef::from).collect();
+        let key: Vec<ValueRef<'_>> = key.iter().copied().map(super::schema::from_field).collect();
         self.remove(Table::named(table)?, &key)
     }
 

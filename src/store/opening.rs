@@ -13,8 +13,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use ::log::warn;
 use rusqlite::{Connection, ErrorCode};
+use synod_base::warn;
 
 use super::digest::Counts;
 use super::files::{build_database, io_error, remove};

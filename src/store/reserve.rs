@@ -12,11 +12,11 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use log::warn;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::retry_on_intr;
+use synod_base::warn;
 
 /// How much the write-ahead log may grow until the next checkpoint, and the database with it.
 const BYTES: u64 = 8 << 20;

@@ -15,9 +15,9 @@ use crate::protocol::registry::memory::Field;
 
 /// Format 7 moved the state of the snapshot to a file of its own, 6 added a table, 5 digests and a checksum per row, 4 the
 /// eventual board and the registers, 3 the number of batches of the log.
-pub(crate) const FORMAT: i64 = 7;
+pub const FORMAT: i64 = 7;
 /// The oldest format that can be migrated.
-pub(crate) const OLDEST_FORMAT: i64 = 2;
+pub const OLDEST_FORMAT: i64 = 2;
 
 /// The tables that come first. Numbers of 64 bits are stored as text, or as signed integers with the same bits, because
 /// SQLite's integers are signed.
@@ -299,13 +299,12 @@ impl fmt::Display for Cell {
     }
 }
 
-impl<'a> From<Field<'a>> for ValueRef<'a> {
-    fn from(field: Field<'a>) -> Self {
-        match field {
-            Field::Null => Self::Null,
-            Field::Int(number) => int(number),
-            Field::Text(content) => text(content),
-        }
+/// A protocol's field as an SQLite value.
+pub(super) fn from_field(field: Field<'_>) -> ValueRef<'_> {
+    match field {
+        Field::Null => ValueRef::Null,
+        Field::Int(number) => int(number),
+        Field::Text(content) => text(content),
     }
 }
 

@@ -29,7 +29,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use log::warn;
+use synod_base::warn;
 
 use super::schema::{self, bits, int, text};
 use super::{StoreError, sync_directory};

@@ -31,10 +31,10 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ::log::warn;
 use jiff::Zoned;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ffi};
+use synod_base::warn;
 
 use super::digest::{Counts, Writer};
 use super::folder::{self, Folder};

@@ -19,7 +19,7 @@ use crate::protocol::recovery::Beginning;
 use crate::protocol::recovery::memory::{Part, Record as Recovery};
 use crate::protocol::registry::Registered;
 use crate::protocol::registry::memory::Change;
-use crate::protocol::service::snapshot::tests::state;
+use crate::protocol::service::sample::state;
 use crate::protocol::tpc::Tpc;
 use crate::protocol::types::{Ballot, NodeId};
 

@@ -13,7 +13,9 @@ use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 pub(super) const FLATTENED: &str = "$synod::xmlrpc::flattened";
 
 /// Defines a struct with a `flat` member, whose own members count as members of the struct.
-macro_rules! flattened {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __flattened {
     ($(#[$about:meta])* $vis:vis struct $Name:ident {
         $($(#[$about_a:meta])* pub $a:ident: $A:ty,)*
         flat $rest:ident: $Rest:ty,
@@ -38,7 +40,7 @@ macro_rules! flattened {
 
         const _: () = {
             #[derive(serde::Deserialize)]
-            pub(crate) struct Own {
+            #[doc(hidden)] pub struct Own {
                 $($(#[$about_a])* $a: $A,)*
                 $($(#[$about_b])* $b: $B,)*
             }
@@ -64,10 +66,12 @@ macro_rules! flattened {
         };
     };
 }
-pub(crate) use flattened;
+#[doc(hidden)]
+pub use __flattened as flattened;
 
 /// What [`flattened`] defines.
-pub(crate) trait Flattened<'de>: Sized {
+#[doc(hidden)]
+pub trait Flattened<'de>: Sized {
     /// The struct's own members.
     type Own: Deserialize<'de>;
     /// The others.
@@ -80,7 +84,8 @@ pub(crate) trait Flattened<'de>: Sized {
 }
 
 /// Reads such a struct: from a map, or from the two values that a [`Probe`](super::Probe) gives.
-pub(crate) fn read<'de, T: Flattened<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
+#[doc(hidden)]
+pub fn read<'de, T: Flattened<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     struct Parts<T>(PhantomData<T>);
 
     impl<'de, T: Flattened<'de>> Visitor<'de> for Parts<T> {

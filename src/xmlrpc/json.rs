@@ -44,7 +44,7 @@ pub fn to_json(value: &Value) -> Vec<u8> {
 
 /// Like [`to_json`], but [`from_json`] restores the content of members with these names exactly: there a whole double
 /// keeps its point, and a struct that looks like bytes or a date gets the member `"struct": null`.
-pub(crate) fn to_json_preserving(value: &Value, members: &[&str]) -> Vec<u8> {
+pub fn to_json_preserving(value: &Value, members: &[&str]) -> Vec<u8> {
     // All names of members are strings, so this cannot fail.
     serde_json::to_vec(&Shown { value, preserved: members, is_exact: false }).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Exhaustive models of the design in `src/guide/membership.md`, explored with Stateright.
+//! Exhaustive models of the design in `docs/membership.md`, explored with Stateright.
 //!
 //! | model | covers | checks |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-# What promtool checks of data/packaging/alerts.yml: in a healthy cluster nothing fires, and each alert fires when it should.
+# What promtool checks of packaging/alerts.yml: in a healthy cluster nothing fires, and each alert fires when it should.
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:

@@ -1,9 +1,5 @@
 //! The races step by step: in the shell, and as the guide and the README print them.
 
-#[path = "../../src/record/golden.rs"]
-#[allow(dead_code, reason = "only its tables are used here")]
-mod golden;
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::{Duration, Instant};
@@ -27,7 +23,7 @@ fn recorded(case: Case) -> (Trace, Picture, Vec<Step>) {
 
 #[test]
 fn the_guide_walks_through_the_recorded_races() {
-    golden::golden_tables("tests/races/", |_, wanted| match Case::named(wanted) {
+    synod_testkit::golden_tables("tests/races/", |_, wanted| match Case::named(wanted) {
         Some(case) => walk(case),
         None => LECTURE.iter().zip(1..).map(|(title, number)| format!("{number}. {title}.\n")).collect(),
     });
@@ -65,7 +61,7 @@ fn the_readme_and_the_guide_print_what_the_shell_says() {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     // The command before each race, and the number of lines that it prints.
     let (decide, restart) = ((format!("set value 5 on {p1}"), 1), ("restart".to_owned(), 6));
-    for (file, (before, lines), race) in [("README.md", decide, "BB_wins"), ("src/guide/races.md", restart, "B_wins")] {
+    for (file, (before, lines), race) in [("README.md", decide, "BB_wins"), ("docs/races.md", restart, "B_wins")] {
         let command = format!("{race} {p1} {p2} red blue");
         let ran = place.shell().commands([&before, &command]);
         let said = with_usual_ports(&format!("synod> {command}\n{}\n```", ran.good()[lines..].join("\n")), p1);

@@ -3,10 +3,10 @@
 //! The stand-in for the driver has the part of the real one that matters here: it takes no command while the log writes
 //! a batch, and a follower's answer ends that.
 
-#[path = "../../src/node/batch_queue.rs"]
+#[path = "../../src/server/node/batch_queue.rs"]
 #[allow(dead_code, reason = "nothing here abstains")]
 mod batch_queue;
-#[path = "../../src/node/combining_queue.rs"]
+#[path = "../../src/server/node/combining_queue.rs"]
 #[allow(dead_code, reason = "one function is for tests without a driver")]
 mod combining_queue;
 

@@ -3,20 +3,20 @@
 //! The sockets and the connections are stand-ins.
 
 mod connection;
-#[path = "../../src/rpc/http/connections.rs"]
+#[path = "../../src/http/connections.rs"]
 #[allow(dead_code, reason = "nothing here refuses a client")]
 mod connections;
-#[path = "../../src/rpc/http/deferred.rs"]
+#[path = "../../src/http/deferred.rs"]
 #[allow(dead_code, unreachable_pub, unused_imports, reason = "other files of the library use it")]
 mod deferred;
-#[path = "../../src/rpc/http/parked.rs"]
+#[path = "../../src/http/parked.rs"]
 mod parked;
-#[path = "../../src/rpc/http/poller.rs"]
+#[path = "../../src/http/poller.rs"]
 #[allow(dead_code, reason = "nothing here blocks")]
 mod poller;
-#[path = "../../src/rpc/http/pool.rs"]
+#[path = "../../src/http/pool.rs"]
 mod pool;
-#[path = "../../src/rpc/http/shutdown.rs"]
+#[path = "../../src/http/shutdown.rs"]
 #[allow(dead_code, reason = "nothing here waits for a real socket")]
 mod shutdown;
 pub(crate) mod socket;

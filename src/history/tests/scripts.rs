@@ -13,8 +13,8 @@ use goldenscript::{Command, Context, Runner};
 
 use super::*;
 
-const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/histories");
-const HISTORIES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/histories");
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scripts/histories");
+const HISTORIES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/histories");
 
 #[derive(Debug, Default)]
 struct Checking {

@@ -90,7 +90,8 @@ pub fn wrap(paragraph: &str, width: usize) -> Vec<String> {
 }
 
 /// `8000`, `8000 and 8001`, `8000, 8001 and 8002`; `no node`.
-pub(crate) fn list(nodes: &[u32]) -> String {
+#[doc(hidden)]
+pub fn list(nodes: &[u32]) -> String {
     Names::default().list(nodes)
 }
 

@@ -71,7 +71,7 @@ pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
 }
 
 /// What the promises of a ballot reported: `8003 had accepted 'red' in 1.8000.`
-pub(in crate::lab) fn tell_reports(ballot: &Ballot, names: &Names) -> Vec<String> {
+pub(crate) fn tell_reports(ballot: &Ballot, names: &Names) -> Vec<String> {
     let reports = ballot.reports().into_iter().map(|((number, value), nodes)| {
         format!("{} had accepted {} in {}.", names.list(&nodes), quoted(value), names.ballot(*number))
     });
@@ -79,7 +79,7 @@ pub(in crate::lab) fn tell_reports(ballot: &Ballot, names: &Names) -> Vec<String
 }
 
 /// Explains what the promises contained, and which value the proposer therefore had to take.
-pub(in crate::lab) fn tell_value(story: &Story, ballot: &Ballot, names: &Names) -> String {
+pub(crate) fn tell_value(story: &Story, ballot: &Ballot, names: &Names) -> String {
     let (proposer, value) = (names.node(ballot.proposer()), quoted(ballot.value.as_deref().unwrap_or_default()));
     let mut told = tell_reports(ballot, names);
     told.push(match story.reason(ballot) {

@@ -331,14 +331,14 @@ impl Story {
 }
 
 /// Collects the nodes that have the same key.
-pub(in crate::lab) fn grouped<K: Ord>(pairs: impl Iterator<Item = (K, u32)>) -> BTreeMap<K, Vec<u32>> {
+pub(crate) fn grouped<K: Ord>(pairs: impl Iterator<Item = (K, u32)>) -> BTreeMap<K, Vec<u32>> {
     let mut groups: BTreeMap<K, Vec<u32>> = BTreeMap::new();
     pairs.for_each(|(key, node)| groups.entry(key).or_default().push(node));
     groups
 }
 
 /// Builds the stories of all instances of a trace, event by event.
-pub(in crate::lab) struct Replay<'a> {
+pub(crate) struct Replay<'a> {
     events: &'a [Event],
     is_simulated: bool,
     unsynced: BTreeSet<usize>,
@@ -348,7 +348,7 @@ pub(in crate::lab) struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    pub(in crate::lab) fn new(trace: &'a Trace) -> Self {
+    pub(crate) fn new(trace: &'a Trace) -> Self {
         let story =
             |name: &str| Story { nodes: trace.header.nodes.clone(), instance: name.to_owned(), ..Story::default() };
         let stories = trace.instances().into_iter().map(|name| (name, story(name))).collect();
@@ -362,12 +362,12 @@ impl<'a> Replay<'a> {
     }
 
     /// The story of an instance so far.
-    pub(in crate::lab) fn story(&self, instance: &str) -> Option<&Story> {
+    pub(crate) fn story(&self, instance: &str) -> Option<&Story> {
         self.stories.get(instance)
     }
 
     /// The instance that the next event concerns.
-    pub(in crate::lab) fn instance_of(&self, event: &'a Event) -> Option<&'a str> {
+    pub(crate) fn instance_of(&self, event: &'a Event) -> Option<&'a str> {
         if event.is(Kind::Tell, "Answered") && (event.about.value.is_some() || self.stories.len() == 1) {
             return self.answering.get(&event.node?).copied();
         }
@@ -375,7 +375,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Takes the event with this index. Each node's events must come in their order.
-    pub(in crate::lab) fn event(&mut self, at: usize) {
+    pub(crate) fn event(&mut self, at: usize) {
         let Some(event @ &Event { node: Some(node), .. }) = self.events.get(at) else { return };
         if matches!(event.kind, Kind::Crash | Kind::Start | Kind::Quarantine) || event.is(Kind::Tell, "Restarted") {
             for story in self.stories.values_mut() {
@@ -399,6 +399,6 @@ impl<'a> Replay<'a> {
 }
 
 /// Whether an answer has another value than its client asked for.
-pub(in crate::lab) fn is_overruled(answer: &Event) -> bool {
+pub(crate) fn is_overruled(answer: &Event) -> bool {
     answer.about.note.as_ref().is_some_and(|note| note.ends_with(": another's"))
 }

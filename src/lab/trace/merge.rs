@@ -57,7 +57,8 @@ pub fn merge(nodes: Vec<u32>, parts: Vec<Part>) -> Trace {
 }
 
 /// A node's row as an event, with a clock in the order of `nodes`.
-pub(crate) fn event(nodes: &[u32], node: u32, offset_us: i64, row: Row) -> Event {
+#[doc(hidden)]
+pub fn event(nodes: &[u32], node: u32, offset_us: i64, row: Row) -> Event {
     let vector: VectorClock = row.clock.parse().unwrap_or_default();
     let count = |&node: &u32| NodeId::new(node).map_or(0, |node| vector.of(node));
     Event {

@@ -29,9 +29,9 @@ use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::protocol::about::Facts;
 use crate::protocol::clock::{Relation, Stamp};
 use crate::protocol::types::NodeId;
-use crate::xmlrpc::any_u64;
 
 /// Identifies a message by its sender and the sender's event count at the send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -145,44 +145,6 @@ pub struct Event {
     pub about: Facts,
     /// The full description, for people.
     pub text: String,
-}
-
-/// The details of an event.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Facts {
-    /// The instance, for single-decree Paxos.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub instance: Option<String>,
-    /// The ballot or epoch: `3.8000`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ballot: Option<String>,
-    /// The value as shown to people, cut after some hundred bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: Option<String>,
-    /// In a Promise: the ballot in which the acceptor accepted the value or the log.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub accepted: Option<String>,
-    /// In a Reject: the ballot that the acceptor has promised instead.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub promised: Option<String>,
-    /// The counter of the last log entry concerned.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
-    pub counter: Option<u64>,
-    /// The number of entries.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
-    pub entries: Option<u64>,
-    /// The sender's commit index.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
-    pub committed: Option<u64>,
-    /// The entry of the eventual board: `7.8000`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub entry: Option<String>,
-    /// The stamp of the operation on that entry.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stamp: Option<String>,
-    /// A short remark.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub note: Option<String>,
 }
 
 /// The first line of a trace.

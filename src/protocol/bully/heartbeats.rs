@@ -43,7 +43,7 @@ impl Bully {
     }
 
     /// A member that does not know commands of this version, or has not said so since it started.
-    pub(in crate::protocol) fn older_than(&self, version: u8) -> Option<NodeId> {
+    pub(crate) fn older_than(&self, version: u8) -> Option<NodeId> {
         let knows = |node: &NodeId| match self.peers.get(node) {
             Some(peer) => peer.version,
             None => VERSION,
@@ -52,12 +52,12 @@ impl Bully {
     }
 
     /// The newest version of commands that a peer knows; `None` before its first heartbeat.
-    pub(in crate::protocol) fn version_of(&self, node: NodeId) -> Option<u8> {
+    pub(crate) fn version_of(&self, node: NodeId) -> Option<u8> {
         self.peers.get(&node).filter(|peer| peer.rank.is_some()).map(|peer| peer.version)
     }
 
     /// Whether a member has said that it knows fewer commands than this node.
-    pub(in crate::protocol) fn has_heard_older(&self) -> bool {
+    pub(crate) fn has_heard_older(&self) -> bool {
         self.peers.values().any(|peer| peer.rank.is_some() && peer.version < VERSION)
     }
 

@@ -46,7 +46,7 @@ pub enum Message {
 
 impl Message {
     /// Whether it is periodic maintenance.
-    pub(in crate::protocol) const fn is_upkeep(&self) -> bool {
+    pub(crate) const fn is_upkeep(&self) -> bool {
         matches!(self, Self::Heartbeat(_))
     }
 }
@@ -121,7 +121,7 @@ pub struct LogTime {
 
 impl Message {
     /// The log time that it carries.
-    pub(in crate::protocol) const fn log_time(&self) -> Option<LogTime> {
+    pub(crate) const fn log_time(&self) -> Option<LogTime> {
         if let Self::Heartbeat(beat) = self { beat.time } else { None }
     }
 }

@@ -84,9 +84,9 @@ mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use log::debug;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_base::debug;
 
 use super::Out;
 use super::quorum::Members;
@@ -268,7 +268,7 @@ impl Bully {
 
     /// Extends the timeouts by multiples of the measured latency, in ticks. A message may wait for the call before it, and so may
     /// its response, so one exchange takes up to three round trips.
-    pub(in crate::protocol) fn set_latency(&mut self, ticks: u64) {
+    pub(crate) fn set_latency(&mut self, ticks: u64) {
         let (base, assumed) = (self.base_options, ticks.max(self.backoff_ticks));
         self.latency_ticks = ticks;
         self.options = Options {
@@ -287,7 +287,7 @@ impl Bully {
     }
 
     /// Sets the log time that heartbeats carry.
-    pub(in crate::protocol) const fn set_time(&mut self, time: Option<LogTime>) {
+    pub(crate) const fn set_time(&mut self, time: Option<LogTime>) {
         self.time = time;
     }
 

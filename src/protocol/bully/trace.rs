@@ -7,7 +7,7 @@ use crate::protocol::about::About;
 use crate::protocol::log::trace::shown;
 
 impl Message {
-    pub(in crate::protocol) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> About {
         match self {
             Self::Election(election) => About {
                 counter: Some(election.rank.counter),
@@ -31,7 +31,7 @@ impl Message {
         }
     }
 
-    pub(in crate::protocol) fn in_full(&self) -> String {
+    pub(crate) fn in_full(&self) -> String {
         match self {
             Self::Election(election) => {
                 let forced = if election.forced { ", by hand" } else { "" };

@@ -65,7 +65,7 @@ impl Eventual {
 
     /// Whether other nodes must first send this one the board. A forgetful node without other members waits for a
     /// person's decision.
-    pub(in crate::protocol) fn is_newcomer(&self) -> bool {
+    pub(crate) fn is_newcomer(&self) -> bool {
         self.newcomer.is_some() && (self.leaps > 0 || self.members.len() > 1)
     }
 

@@ -82,7 +82,7 @@ pub struct Tell {
 
 impl Message {
     /// The approximate size of its texts, in bytes.
-    pub(in crate::protocol) fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         let text = |operation: &Operation| operation.text.as_ref().map_or(0, |text| text.len());
         match self {
             Self::Spread(spread) => text(&spread.operation),

@@ -8,7 +8,7 @@ use crate::protocol::about::About;
 const MAX_TEXT_CHARS: usize = 60;
 
 impl Message {
-    pub(in crate::protocol) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> About {
         match self {
             Self::Spread(spread) => operation(name, &spread.operation),
             Self::Have(have) => About::named(name, format!("covers {}", have.versions)),
@@ -29,7 +29,7 @@ impl Message {
 }
 
 impl Record {
-    pub(in crate::protocol) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> About {
         match self.put.as_slice() {
             [only] => operation("eventual.stands", only),
             put => About {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ::log::info;
+use synod_base::info;
 
 use super::{Host, Message, Out, Sender};
 use crate::protocol::cluster::{Cluster, ClusterId, Stored};

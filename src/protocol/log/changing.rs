@@ -68,7 +68,7 @@ impl Log {
 
     /// Whether this node leads, but has committed no entry of its own epoch: until then it does not know which others are
     /// committed.
-    pub(in crate::protocol) fn is_early(&self) -> bool {
+    pub(crate) fn is_early(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if self.memory.committed < leading.start())
     }
 
@@ -125,7 +125,7 @@ impl Log {
     }
 
     /// The node that is brought up to date to become a member or a learner, and its address.
-    pub(in crate::protocol) fn newcomer(&self) -> Option<(NodeId, Arc<str>)> {
+    pub(crate) fn newcomer(&self) -> Option<(NodeId, Arc<str>)> {
         let Role::Leader(leading) = &self.role else { return None };
         leading.newcomer.as_ref().map(|newcomer| (newcomer.node, newcomer.address.clone()))
     }
@@ -252,18 +252,18 @@ impl Log {
     }
 
     /// The node has learned the initial members, or more of their addresses.
-    pub(in crate::protocol) fn set_founding(&mut self, founding: &Membership) {
+    pub(crate) fn set_founding(&mut self, founding: &Membership) {
         self.founding.clone_from(founding);
         self.look_at_members();
     }
 
     /// The initial members.
-    pub(in crate::protocol) const fn founding(&self) -> &Membership {
+    pub(crate) const fn founding(&self) -> &Membership {
         &self.founding
     }
 
     /// Sets the further nodes that this one must reach.
-    pub(in crate::protocol) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
+    pub(crate) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
         self.contacts = contacts;
         self.note_correspondents();
     }

@@ -365,7 +365,7 @@ impl Log {
     /// A copy of the rows that have arrived of a snapshot, with its slot and hash, if many have come since the last copy.
     /// Another thread writes them while others arrive, so that little is left to write when the log takes the snapshot
     /// over.
-    pub(in crate::protocol) fn take_arrived(&mut self) -> Option<(u64, u64, Services)> {
+    pub(crate) fn take_arrived(&mut self) -> Option<(u64, u64, Services)> {
         let many = self.options.batch_bytes.saturating_mul(TAKEN_PIECES) as u64;
         let part = self.fetching.as_mut()?.part.as_mut()?;
         let Arriving::Rows(builder) = &part.state else { return None };
@@ -446,7 +446,7 @@ impl Log {
     }
 
     /// Whether another node fetches the snapshot, or the entries after it.
-    pub(in crate::protocol) fn is_lending(&self) -> bool {
+    pub(crate) fn is_lending(&self) -> bool {
         let patience = LENDING_RESENDS * self.options.resend_ticks;
         self.lending.asked_ticks.is_some_and(|asked| asked + patience > self.now_ticks)
     }

@@ -105,7 +105,7 @@ pub enum Change {
 
 impl Change {
     /// The version of [commands](crate::protocol::service::command) that a node must know to make this change.
-    pub(in crate::protocol) const fn version(&self) -> u8 {
+    pub(crate) const fn version(&self) -> u8 {
         if matches!(self, Self::Learn { .. }) { 2 } else { 0 }
     }
 }

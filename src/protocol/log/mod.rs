@@ -70,7 +70,8 @@ mod leader;
 pub mod members;
 pub mod memory;
 mod repair;
-pub(crate) mod trace;
+#[doc(hidden)]
+pub mod trace;
 mod transfer;
 mod wire;
 
@@ -469,7 +470,7 @@ impl Log {
     }
 
     /// Extends the timeouts by multiples of the measured latency, in ticks.
-    pub(in crate::protocol) const fn set_latency(&mut self, ticks: u64) {
+    pub(crate) const fn set_latency(&mut self, ticks: u64) {
         let base = self.base_options;
         self.latency_ticks = ticks;
         self.options = Options {
@@ -481,12 +482,12 @@ impl Log {
     }
 
     /// The measured latency, in ticks.
-    pub(in crate::protocol) const fn latency_ticks(&self) -> u64 {
+    pub(crate) const fn latency_ticks(&self) -> u64 {
         self.latency_ticks
     }
 
     /// Sets the command with which this node would begin an empty log.
-    pub(in crate::protocol) fn set_first_entry(&mut self, command: Command) {
+    pub(crate) fn set_first_entry(&mut self, command: Command) {
         self.first_entry = command;
     }
 
@@ -572,7 +573,7 @@ impl Log {
     }
 
     /// The last slot that another node may have: for a leader the last one sent, otherwise the last one.
-    pub(in crate::protocol) fn handed_to_others(&self) -> u64 {
+    pub(crate) fn handed_to_others(&self) -> u64 {
         match &self.role {
             Role::Leader(leading) => leading.handed(),
             Role::Follower | Role::Candidate(_) => u64::MAX,

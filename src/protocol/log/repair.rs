@@ -16,7 +16,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ::log::{error, info, warn};
+use synod_base::{error, info, warn};
 
 use super::entries::{Command, Entry};
 use super::fetch::{Fetching, Purpose};
@@ -68,18 +68,18 @@ impl Log {
     }
 
     /// Sets whether the node may have forgotten promises and acceptances.
-    pub(in crate::protocol) const fn set_forgetful(&mut self, forgetful: bool) {
+    pub(crate) const fn set_forgetful(&mut self, forgetful: bool) {
         self.repair.forgetful = forgetful;
     }
 
     /// The cluster is new, so an empty memory is complete.
-    pub(in crate::protocol) fn founded(&mut self) {
+    pub(crate) fn founded(&mut self) {
         self.memory.proven = true;
         self.repair.forgetful = false;
     }
 
     /// The running node has found out that it has forgotten something.
-    pub(in crate::protocol) fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         (self.fetching, self.suspended) = (None, None);
         self.step_down(None);
         self.memory.proven = false;
@@ -87,7 +87,7 @@ impl Log {
     }
 
     /// A node has lost its memory, so its earlier messages no longer count.
-    pub(in crate::protocol) fn renewed(&mut self, node: NodeId) {
+    pub(crate) fn renewed(&mut self, node: NodeId) {
         match &mut self.role {
             Role::Follower => {}
             Role::Candidate(campaign) => campaign.renewed(node),
@@ -104,12 +104,12 @@ impl Log {
     }
 
     /// Whether all nodes that held the log to take over have lost state since.
-    pub(in crate::protocol) fn has_lost_sources(&self) -> bool {
+    pub(crate) fn has_lost_sources(&self) -> bool {
         !self.memory.proven && self.repair.goal.as_ref().is_some_and(|goal| goal.holders.is_empty())
     }
 
     /// The answer to a node that has lost its log; `None` unless this node votes. A gap may hide its configuration.
-    pub(in crate::protocol) fn tell(&self) -> Option<message::Log> {
+    pub(crate) fn tell(&self) -> Option<message::Log> {
         let Memory { promised, accepted, committed, .. } = self.memory;
         // A leader may discard entries that it has not handed to its disk, and the asking node would wait for them
         // forever.
@@ -121,7 +121,7 @@ impl Log {
     }
 
     /// Whether no client has ever written to this log or changed its members.
-    pub(in crate::protocol) fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         let Memory { entries, snapshot, gaps, .. } = &self.memory;
         let is_empty =
             |slot| entries.get(slot).is_some_and(|entry| matches!(entry.command, Command::Noop | Command::Identify(_)));
@@ -130,11 +130,7 @@ impl Log {
 
     /// Enough nodes have reported their promises and logs: this node promises the highest epoch, and fetches the best
     /// log.
-    pub(in crate::protocol) fn inherit<'a>(
-        &mut self,
-        told: impl Iterator<Item = (NodeId, &'a message::Log)>,
-        out: &mut Out,
-    ) {
+    pub(crate) fn inherit<'a>(&mut self, told: impl Iterator<Item = (NodeId, &'a message::Log)>, out: &mut Out) {
         let told: Vec<_> = told.collect();
         self.repair = Repair::default();
         let promised = told.iter().filter_map(|(_, log)| log.promised).max();

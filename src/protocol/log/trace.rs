@@ -11,24 +11,28 @@ use crate::protocol::types::Ballot;
 
 /// The fields that idle messages between a leader and a follower repeat.
 #[derive(Debug, Default, PartialEq, Eq, Clone, Copy)]
-pub(crate) struct Repeated {
+#[doc(hidden)]
+pub struct Repeated {
     committed: Option<u64>,
     length: Option<u64>,
 }
 
 impl Message {
     /// Whether a candidate sends it to become the leader, or gets it as the answer.
-    pub(crate) const fn is_of_campaign(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_of_campaign(&self) -> bool {
         matches!(self, Self::Prepare { .. } | Self::Promise { .. } | Self::Reject { .. })
     }
 
     /// Whether the leader has nothing new for the receiver.
-    pub(crate) const fn is_idle(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_idle(&self) -> bool {
         matches!(self, Self::Accept { began: None, entries, .. } if entries.is_empty())
     }
 
     /// Whether it only repeats the previous message in its direction between the same two nodes.
-    pub(crate) fn repeats(&self, last: &mut Repeated) -> bool {
+    #[doc(hidden)]
+    pub fn repeats(&self, last: &mut Repeated) -> bool {
         let now = match self {
             Self::Accept { committed, .. } if self.is_idle() => Repeated { committed: Some(*committed), ..*last },
             Self::Accepted { length, .. } => Repeated { length: *length, ..*last },
@@ -41,7 +45,7 @@ impl Message {
         std::mem::replace(last, now) == now
     }
 
-    pub(in crate::protocol) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> About {
         match self {
             Self::Prepare { epoch }
             | Self::Confirm { epoch, .. }
@@ -75,7 +79,7 @@ impl Message {
         }
     }
 
-    pub(in crate::protocol) fn in_full(&self) -> String {
+    pub(crate) fn in_full(&self) -> String {
         let (name, epoch, what) = match self {
             Self::Prepare { epoch } => ("LogPrepare", Some(*epoch), String::new()),
             Self::Promise { epoch, holds, votes, .. } => {
@@ -121,7 +125,7 @@ impl Message {
 }
 
 impl Record {
-    pub(in crate::protocol) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> About {
         match self {
             Self::Promise { epoch } => About::new("log.promise", Some(*epoch)),
             Self::Append { after, entries } => About::entries("log.append", None, *after, entries.len()),
@@ -139,7 +143,7 @@ impl Record {
         }
     }
 
-    pub(in crate::protocol) fn in_full(&self) -> String {
+    pub(crate) fn in_full(&self) -> String {
         match self {
             Self::Promise { epoch } => format!("promised epoch {epoch}"),
             Self::Append { after, entries } => {
@@ -176,11 +180,11 @@ fn listed(entries: &[Entry]) -> String {
 }
 
 /// Describes a command.
-pub(in crate::protocol) fn asked(command: &[u8]) -> String {
+pub(crate) fn asked(command: &[u8]) -> String {
     ServiceCommand::decode(command).map_or_else(|error| error.to_string(), |command| format!("{:?}", command.action))
 }
 
 /// Formats an epoch, if there is one.
-pub(in crate::protocol) fn shown(epoch: Option<Ballot>) -> String {
+pub(crate) fn shown(epoch: Option<Ballot>) -> String {
     epoch.map_or_else(|| "none".to_owned(), |epoch| epoch.to_string())
 }

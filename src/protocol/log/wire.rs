@@ -25,7 +25,7 @@ impl Encoded for Option<Arc<Membership>> {
 
 impl Message {
     /// The approximate size of its entries or its part of a snapshot, in bytes.
-    pub(in crate::protocol) fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Accept { entries, .. } | Self::Fetched { piece: Piece::Entries { entries, .. }, .. } => {
                 entries.iter().map(|entry| entry.command.weight() + 32).sum()
@@ -58,7 +58,7 @@ pub(super) mod accept {
     }
 
     #[allow(clippy::trivially_copy_pass_by_ref, clippy::ref_option, reason = "serde hands over the fields")]
-    pub(in crate::protocol::log) fn serialize<S: Serializer>(
+    pub(in crate::log) fn serialize<S: Serializer>(
         epoch: &Ballot,
         began: &Option<Beginning>,
         after: &u64,
@@ -82,7 +82,7 @@ pub(super) mod accept {
 
     type Fields = (Ballot, Option<Beginning>, u64, u64, Vec<Entry>, u64);
 
-    pub(in crate::protocol::log) fn deserialize<'de, D: Deserializer<'de>>(members: D) -> Result<Fields, D::Error> {
+    pub(in crate::log) fn deserialize<'de, D: Deserializer<'de>>(members: D) -> Result<Fields, D::Error> {
         let Members { epoch, accepted, length, committed, start, after, hash, entries } =
             Members::deserialize(members)?;
         let began = length.zip(start).map(|(length, start)| Beginning { accepted, length, start });
@@ -121,7 +121,7 @@ pub(super) mod fetched {
     }
 
     #[allow(clippy::ref_option, reason = "serde hands over the fields")]
-    pub(in crate::protocol::log) fn serialize<S: Serializer>(
+    pub(in crate::log) fn serialize<S: Serializer>(
         epoch: &Option<Ballot>,
         piece: &Piece,
         serializer: S,
@@ -155,7 +155,7 @@ pub(super) mod fetched {
         members.serialize(serializer)
     }
 
-    pub(in crate::protocol::log) fn deserialize<'de, D: Deserializer<'de>>(
+    pub(in crate::log) fn deserialize<'de, D: Deserializer<'de>>(
         members: D,
     ) -> Result<(Option<Ballot>, Piece), D::Error> {
         let Members { epoch, after, hash, entries, slot, offset, total, bytes, rows, next, members } =

@@ -108,7 +108,8 @@ impl Limit {
 
 /// Checks the parameters of one method, which has this name.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Checker(pub(crate) &'static str);
+#[doc(hidden)]
+pub struct Checker(pub &'static str);
 
 impl Checker {
     /// Refuses a size above its limit.

@@ -29,9 +29,13 @@ pub mod index;
 pub mod items;
 mod memory;
 pub mod methods;
+#[doc(hidden)]
+pub mod net;
 pub(crate) mod numbers;
 mod record;
 pub mod ring;
+#[cfg(test)]
+pub(crate) mod script;
 mod trace;
 
 use std::fmt;
@@ -195,7 +199,7 @@ pub enum Message {
 
 impl Message {
     /// The approximate size of its keys and values, in bytes.
-    pub(in crate::protocol) fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         let of = |version: &Version| version.value.as_ref().map_or(0, |value| value.as_str().len());
         match self {
             Self::Dht(chord::Message::Copies { items, .. }) => {

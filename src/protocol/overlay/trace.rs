@@ -6,7 +6,7 @@ use super::{Key, Message, Record, Stamp};
 use crate::protocol::about::{About, shortened};
 
 impl Message {
-    pub(in crate::protocol) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> About {
         let about = About::new(self.name(), None);
         let key = self.key().map(|key| about_key(key, None));
         About { note: key.map(Cow::Owned), ..about }
@@ -14,7 +14,7 @@ impl Message {
 }
 
 impl Record {
-    pub(in crate::protocol) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> About {
         match self {
             Self::Hold { shelf, item } => {
                 let note = about_key(&item.key, Some(item.version.stamp));

@@ -112,7 +112,7 @@ pub fn committed(value: &str) -> String {
 }
 
 /// The fault of a node that holds no single values and registers.
-pub(in crate::protocol) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
+pub(crate) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     NO_MEMBER.fault(format!(
         "{me} is no member, or it joined and the upgrade of the members and of the initial members is not complete; {outcome}; \
          call a node that status() lists under founders, or see 'synod help upgrading'"

@@ -59,12 +59,13 @@ pub mod learner;
 pub mod methods;
 mod proposer;
 mod trace;
-pub(crate) mod wire;
+#[doc(hidden)]
+pub mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use log::error;
 use rand_pcg::Pcg64Mcg;
+use synod_base::error;
 
 use super::durable::{Durable, Remembered};
 use super::quorum::{Configuration, Members};
@@ -90,7 +91,7 @@ pub enum Message {
 
 impl Message {
     /// The size of its values, in bytes.
-    pub(in crate::protocol) fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         self.value().map_or(0, |value| value.as_str().len())
     }
 }

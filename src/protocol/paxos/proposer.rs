@@ -320,7 +320,7 @@ impl Paxos {
 
     /// The disk had no room for a save, and this node will be rebuilt from its disk: tells the waiting clients what is
     /// known.
-    pub(in crate::protocol) fn lose_room(&mut self, out: &mut Out) {
+    pub(crate) fn lose_room(&mut self, out: &mut Out) {
         for proposer in std::mem::take(&mut self.proposers).into_values() {
             for Waiter { request, value, .. } in proposer.waiters {
                 let Some(request) = request else { continue };

@@ -4,7 +4,7 @@ use super::Message;
 use crate::protocol::about::About;
 
 impl Message {
-    pub(in crate::protocol) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> About {
         match self {
             Self::Prepare { instance, ballot } => About::single("Prepare", instance, *ballot),
             Self::Promise { instance, ballot, accepted: None } => {

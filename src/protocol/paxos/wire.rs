@@ -12,7 +12,8 @@ use crate::protocol::method::{ANY, BALLOT, Entry, Parameter, Role, Shapes};
 use crate::protocol::types::{Ballot, Instance, Value};
 
 /// The messages of single-decree Paxos. In a lab, guests may send them, too, without an envelope.
-pub(crate) const CALLS: [Entry; 4] = [
+#[doc(hidden)]
+pub const CALLS: [Entry; 4] = [
     Entry {
         name: "accept",
         help: "Phase 2 of Paxos, asked of this acceptor. Accepts the value unless a higher ballot was promised. Returns \
@@ -63,7 +64,8 @@ const fn parameter(name: &'static str, types: &'static [&'static str]) -> Parame
 /// The parameters of a call, with the envelope at the end.
 #[derive(Serialize)]
 #[serde(untagged)]
-pub(crate) enum Params<'a, E> {
+#[doc(hidden)]
+pub enum Params<'a, E> {
     Prepare(Ballot, &'a Instance, E),
     Value(Ballot, &'a Value, &'a Instance, E),
     Learn(&'a learner::Ask, E),
@@ -93,7 +95,8 @@ impl Message {
     }
 
     /// The parameters of a message that is a call.
-    pub(crate) fn params<E>(&self, envelope: E) -> Option<Params<'_, E>> {
+    #[doc(hidden)]
+    pub fn params<E>(&self, envelope: E) -> Option<Params<'_, E>> {
         match self {
             Self::Prepare { instance, ballot } => Some(Params::Prepare(*ballot, instance, envelope)),
             Self::Accept { instance, ballot, value } | Self::Commit { instance, ballot, value } => {
@@ -105,7 +108,8 @@ impl Message {
     }
 
     /// The message that a call with these parameters means, and its envelope.
-    pub(crate) fn read<'de, D: Deserializer<'de>, E: Deserialize<'de>>(
+    #[doc(hidden)]
+    pub fn read<'de, D: Deserializer<'de>, E: Deserialize<'de>>(
         method: &str,
         params: D,
     ) -> Result<(Self, Option<E>), D::Error> {
@@ -131,7 +135,7 @@ impl Message {
     }
 
     /// The result of the call that this message answers.
-    pub(in crate::protocol) fn answer(&self) -> Answer {
+    pub(crate) fn answer(&self) -> Answer {
         let answer = match self.clone() {
             Self::Promise { ballot, accepted, .. } => {
                 let (accepted_ballot, accepted_value) = accepted.unzip();
@@ -159,7 +163,7 @@ impl Message {
     /// The message that the result of this call stands for; `None` if the receiver ignored the call. A proxy may deliver the
     /// result of another call, so a vote counts for the ballot and the instance that it names. Earlier releases name no
     /// instance.
-    pub(in crate::protocol) fn understand(&self, answer: Answer) -> Option<Self> {
+    pub(crate) fn understand(&self, answer: Answer) -> Option<Self> {
         let (instance, asked, is_granted) = match self {
             Self::Prepare { instance, ballot } => (instance, *ballot, answer.promised?),
             Self::Accept { instance, ballot, .. } => (instance, *ballot, answer.accepted?),
@@ -178,7 +182,7 @@ impl Message {
     }
 
     /// The member that says no in the answer to this message.
-    pub(in crate::protocol) const fn refusal(&self) -> Refusal {
+    pub(crate) const fn refusal(&self) -> Refusal {
         match self {
             Self::Prepare { .. } => |answer| _ = answer.promised.get_or_insert(false),
             Self::Accept { .. } => |answer| _ = answer.accepted.get_or_insert(false),
@@ -188,7 +192,8 @@ impl Message {
     }
 
     /// The value that it asks another node to accept or to learn.
-    pub(crate) const fn value(&self) -> Option<&Value> {
+    #[doc(hidden)]
+    pub const fn value(&self) -> Option<&Value> {
         match self {
             Self::Accept { value, .. } | Self::Commit { value, .. } => Some(value),
             _ => None,

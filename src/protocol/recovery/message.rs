@@ -58,17 +58,17 @@ pub enum Message {
 
 impl Message {
     /// Whether it carries promises and acceptances of single-decree Paxos.
-    pub(in crate::protocol) fn tells_single_decisions(&self) -> bool {
+    pub(crate) fn tells_single_decisions(&self) -> bool {
         matches!(self, Self::Told(told) if told.part == Part::Single)
     }
 
     /// Whether it tells the receiver of a newer life of its own.
-    pub(in crate::protocol) const fn reminds(&self) -> bool {
+    pub(crate) const fn reminds(&self) -> bool {
         matches!(self, Self::Remember { .. })
     }
 
     /// Whether it is periodic maintenance.
-    pub(in crate::protocol) const fn is_upkeep(&self) -> bool {
+    pub(crate) const fn is_upkeep(&self) -> bool {
         matches!(self, Self::Progress { .. })
     }
 }
@@ -142,7 +142,7 @@ const PAGE_BYTES: usize = 512 << 10;
 
 impl Page {
     /// The first of these rows, as many as a page may have, and whether more follow. `weight` counts the bytes of a row.
-    pub(in crate::protocol) fn of<'a, K: Clone + 'a, V: Clone + 'a>(
+    pub(crate) fn of<'a, K: Clone + 'a, V: Clone + 'a>(
         rows: impl Iterator<Item = (&'a K, &'a V)>,
         weight: impl Fn(&K, &V) -> usize,
     ) -> (Vec<(K, V)>, bool) {

@@ -91,9 +91,9 @@ mod wire;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ::log::{error, info, warn};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_base::{error, info, warn};
 
 use super::cluster::Stored;
 use super::log::members::Membership;

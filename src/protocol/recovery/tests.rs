@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use super::*;
 
-/// Omits timing and randomness, for [`crate::sim::explore`].
+/// Omits timing and randomness, for [`crate::testing::explore`].
 impl Hash for Recovery {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         (&self.memory, &self.blank).hash(hasher);

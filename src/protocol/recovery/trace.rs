@@ -6,7 +6,7 @@ use super::message::{Inquiry, Page, Told};
 use crate::protocol::about::About;
 
 impl Message {
-    pub(in crate::protocol) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> About {
         let words = match self {
             Self::Blank => "I have no memory".to_owned(),
             Self::Memory { blank: true, .. } => "nor have I".to_owned(),
@@ -27,7 +27,7 @@ impl Message {
 }
 
 impl Record {
-    pub(in crate::protocol) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> About {
         match self {
             Self::Start { life } => About::named("recovery.start", format!("life {life}")),
             Self::Found => About::named("recovery.found", "the cluster is new"),

@@ -112,7 +112,7 @@ fn page(members: Members, more: bool) -> Option<Page> {
 
 impl Message {
     /// The approximate size of its rows, in bytes.
-    pub(in crate::protocol) fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Told(Told { page: Some(Page::Single { rows, .. }), .. }) => {
                 let values = |known: &Remembered| {

@@ -124,7 +124,8 @@ fn ask<A: 'static>(
 /// service both are at least a majority; a lab's node takes any. Returns read, write, nodes and intersect (boolean: no read
 /// misses a write, if all nodes have these sizes).
 #[derive(Debug)]
-pub(crate) struct SetQuorum {
+#[doc(hidden)]
+pub struct SetQuorum {
     sizes: Option<(u32, u32)>,
 }
 

@@ -16,7 +16,7 @@ fn timestamp(line: &str) -> Option<Timestamp> {
     line.rsplit(' ').next()?.parse().ok()
 }
 
-/// Omits timing and randomness, for [`crate::sim::explore`].
+/// Omits timing and randomness, for [`crate::testing::explore`].
 impl Hash for Register {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Self { memory, calls, next_call, forgetful, renewed, with_gap, .. } = self;

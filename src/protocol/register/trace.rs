@@ -5,7 +5,7 @@ use super::{Done, Failure, Message};
 use crate::protocol::about::About;
 
 impl Message {
-    pub(in crate::protocol) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> About {
         match self {
             Self::Query(query) => About { call: Some(query.call), ..About::named(name, format!("'{}'", query.name)) },
             Self::Held(answer) => match &answer.held {
@@ -19,13 +19,13 @@ impl Message {
 }
 
 impl Record {
-    pub(in crate::protocol) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> About {
         holds("register.holds", &self.held)
     }
 }
 
 /// Describes the result of a call.
-pub(in crate::protocol) fn ended(result: &Result<Done, Failure>) -> String {
+pub(crate) fn ended(result: &Result<Done, Failure>) -> String {
     match result {
         Ok(Done::Written(timestamp)) => format!("written in {timestamp}"),
         Ok(Done::Read(Some(held))) => format!("read what was written in {}", held.timestamp),

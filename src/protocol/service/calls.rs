@@ -25,7 +25,8 @@ use crate::protocol::strong::{Failure, Strong};
 use crate::xmlrpc::{Fault, any_u64};
 
 /// The largest entry that a call may become. In base64 it still fits into a message between nodes.
-pub(crate) const MAX_ENTRY_BYTES: usize = txn::MOST_BYTES + (64 << 10);
+#[doc(hidden)]
+pub const MAX_ENTRY_BYTES: usize = txn::MOST_BYTES + (64 << 10);
 
 /// The last argument of a write.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -33,10 +33,12 @@ use crate::protocol::types::NodeId;
 /// The newest version of this format that this program knows. It also knows all earlier ones.
 pub const VERSION: u8 = 7;
 /// The version in which clusters have an ID, and acceptors follow the members.
-pub(crate) const V7: u8 = 7;
+#[doc(hidden)]
+pub const V7: u8 = 7;
 /// The version that adds tombstones of clients, idle marks of sessions and gaps of restores to the state, keeps history
 /// from the start, and lets things expire only after their deadline.
-pub(crate) const V6: u8 = 6;
+#[doc(hidden)]
+pub const V6: u8 = 6;
 /// The first one.
 const FIRST: u8 = 1;
 /// The first one that a command may have although its action is older: see [`raise`].
@@ -597,7 +599,8 @@ impl<'a> Action<'a> {
     }
 
     /// The session that the action names, which lives on by that.
-    pub(crate) const fn session(&self) -> Option<SessionKey<'a>> {
+    #[doc(hidden)]
+    pub const fn session(&self) -> Option<SessionKey<'a>> {
         match *self {
             Self::KvPutFor { lease: Lease::Session(session), .. }
             | Self::LockShare { lease: Lease::Session(session), .. }

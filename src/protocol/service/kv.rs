@@ -29,7 +29,8 @@ pub mod history;
 pub mod limits;
 pub mod lives;
 pub mod methods;
-pub(crate) mod query;
+#[doc(hidden)]
+pub mod query;
 #[cfg(test)]
 mod tests;
 
@@ -308,16 +309,11 @@ pub(super) mod fragment {
 
     use crate::protocol::types::Value;
 
-    pub(in crate::protocol::service) fn serialize<S: Serializer>(
-        value: &Value,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
+    pub(in crate::service) fn serialize<S: Serializer>(value: &Value, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(value.as_str())
     }
 
-    pub(in crate::protocol::service) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Value, D::Error> {
+    pub(in crate::service) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
         <&str>::deserialize(deserializer).map(Value::new)
     }
 }

@@ -70,6 +70,8 @@ pub mod queues;
 pub mod reply;
 mod request;
 mod restored;
+#[doc(hidden)]
+pub mod sample;
 pub mod sessions;
 pub(crate) mod since;
 pub mod snapshot;
@@ -145,7 +147,8 @@ impl Services {
     }
 
     /// A copy with other limits; for the simulation.
-    pub(crate) fn limited_to(&self, limits: Limits) -> Self {
+    #[doc(hidden)]
+    pub fn limited_to(&self, limits: Limits) -> Self {
         Self { limits, ..self.clone() }
     }
 
@@ -165,7 +168,7 @@ impl Services {
         let (command, action_bytes) = match Command::decode_parts(bytes) {
             Ok(parts) => parts,
             Err(malformed) => {
-                log::warn!("entry {at} is refused: {malformed}");
+                synod_base::warn!("entry {at} is refused: {malformed}");
                 return Reply::Refused(Refusal::Malformed);
             }
         };
@@ -386,7 +389,7 @@ impl Services {
     }
 
     /// Whether anything depends on log time: a deadline, or a session.
-    pub(in crate::protocol) fn can_expire(&self) -> bool {
+    pub(crate) fn can_expire(&self) -> bool {
         self.next_deadline().is_some() || !self.sessions().is_empty()
     }
 
@@ -461,7 +464,7 @@ impl Services {
     }
 
     /// The open sessions.
-    pub(in crate::protocol) fn sessions(&self) -> &Sessions {
+    pub(crate) fn sessions(&self) -> &Sessions {
         &self.state.later.sessions
     }
 

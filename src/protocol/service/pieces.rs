@@ -58,7 +58,8 @@ impl<'a> Pieces<'a> {
 }
 
 /// Writes rows as one piece, and returns the place after it.
-pub(crate) fn write(rows: &[u8], after: Place, to: &mut dyn Write) -> io::Result<Place> {
+#[doc(hidden)]
+pub fn write(rows: &[u8], after: Place, to: &mut dyn Write) -> io::Result<Place> {
     // A row is part of a request, whose limit is far below 4 GiB.
     let length = u32::try_from(rows.len()).map_err(|_| ErrorKind::InvalidInput)?;
     let hash = chained(after.hash, rows);
@@ -71,7 +72,8 @@ pub(crate) fn write(rows: &[u8], after: Place, to: &mut dyn Write) -> io::Result
 ///
 /// # Errors
 /// `UnexpectedEof` or `InvalidData` if the file is not what was written; the text names the piece.
-pub(crate) fn read(
+#[doc(hidden)]
+pub fn read(
     mut from: impl Read,
     mut now: Place,
     end: Place,

@@ -29,7 +29,8 @@ pub(super) struct Gap {
 
 impl Services {
     /// Ends all grants and waits, forgets the learners and acceptors, and skips the counters, for a backup of this age.
-    pub(crate) fn start_new_cluster(&mut self, age_ms: u64) {
+    #[doc(hidden)]
+    pub fn start_new_cluster(&mut self, age_ms: u64) {
         self.raise(VERSION);
         self.state.later.learners = Learners::default();
         self.state.later.acceptors = Acceptors::default();

@@ -80,7 +80,7 @@ pub struct SessionInfo {
 
 /// All open sessions.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::protocol) struct Sessions {
+pub(crate) struct Sessions {
     open: Table<u64, Session>,
     /// Encoded after the parts of earlier versions.
     #[serde(skip)]
@@ -116,7 +116,7 @@ impl Sessions {
     }
 
     /// The session, if it is open and belongs to the caller.
-    pub(in crate::protocol) fn of(&self, key: &SessionKey<'_>) -> Result<&Session, Refusal> {
+    pub(crate) fn of(&self, key: &SessionKey<'_>) -> Result<&Session, Refusal> {
         let session = self.open.get(&key.id).filter(|session| session.caller.as_deref() == key.caller);
         session.ok_or(Refusal::NoSession { id: key.id })
     }
@@ -126,7 +126,7 @@ impl Sessions {
     }
 
     /// The log time after which no leader has confirmed a renewal of a session; `None` if it is not idle.
-    pub(in crate::protocol) fn idle_since(&self, id: u64) -> Option<u64> {
+    pub(crate) fn idle_since(&self, id: u64) -> Option<u64> {
         let renewed = self.idle.renewals.get(&id).copied().unwrap_or(id);
         self.idle.marks.range((Bound::Excluded(renewed), Bound::Unbounded)).next().map(|(_, time_ms)| *time_ms)
     }
@@ -175,15 +175,12 @@ impl Sessions {
     }
 
     /// The sessions after this one, by id.
-    pub(in crate::protocol) fn after(&self, id: u64) -> impl Iterator<Item = (u64, &Session)> {
+    pub(crate) fn after(&self, id: u64) -> impl Iterator<Item = (u64, &Session)> {
         self.open.range((Bound::Excluded(id), Bound::Unbounded)).map(|(id, session)| (*id, session))
     }
 
     /// The sessions that were opened since an earlier copy, and those that have ended, as `None`.
-    pub(in crate::protocol) fn since<'a>(
-        &'a self,
-        earlier: &'a Self,
-    ) -> impl Iterator<Item = (u64, Option<&'a Session>)> {
+    pub(crate) fn since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = (u64, Option<&'a Session>)> {
         self.open.since(&earlier.open).map(|(id, session)| (*id, session))
     }
 

@@ -435,6 +435,7 @@ impl Builder {
 pub(crate) mod tests {
     use proptest::prelude::*;
 
+    pub(crate) use super::super::sample::state;
     use super::*;
     use crate::protocol::service::command::{Action, Command};
     use crate::protocol::service::kv::limits::KvLimitsChange;
@@ -452,13 +453,6 @@ pub(crate) mod tests {
         let command = Command { request: None, time_ms: 0, author: 1, action };
         let at = Position { epoch: 1, counter: services.applied().counter + 1 };
         services.apply(at, &command.encode(), &mut Vec::new());
-    }
-
-    /// A state that holds a text, and equals no state with another one.
-    pub(crate) fn state(text: &str) -> Services {
-        let mut services = Services::default();
-        ["a", "b", "text"].into_iter().for_each(|key| put(&mut services, key, Some(text)));
-        services
     }
 
     /// The state that the pages of another one make, and their number.

@@ -121,7 +121,8 @@ impl<'a> Txn<'a> {
         self.leases().filter_map(|lease| if let Lease::Session(session) = lease { Some(session) } else { None })
     }
 
-    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
+    #[doc(hidden)]
+    pub fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
         match postcard::take_from_bytes(bytes) {
             Ok((txn, [])) => Ok(txn),
             _ => Err(Refusal::Malformed),

@@ -16,11 +16,11 @@ use crate::protocol::service::calls::failed;
 use crate::xmlrpc::{Bytes, Fault, any_u64};
 
 /// The size of a piece; only its last row may exceed it. The node answers nothing else while it cuts one.
-const PIECE_BYTES: usize = if cfg!(test) { 50 } else { 256 << 10 };
+const PIECE_BYTES: usize = if crate::TESTING { 50 } else { 256 << 10 };
 /// After so many ticks without a call a backup has been given up.
 const PATIENCE_TICKS: u64 = 6000;
 /// After so many ticks it ends in any case: the copy costs the more, the more is written meanwhile.
-const MOST_TICKS: u64 = if cfg!(test) { 3 * PATIENCE_TICKS } else { 60 * PATIENCE_TICKS };
+const MOST_TICKS: u64 = if crate::TESTING { 3 * PATIENCE_TICKS } else { 60 * PATIENCE_TICKS };
 
 /// The state that a backup reads.
 #[derive(Debug, Clone)]

@@ -112,7 +112,7 @@ impl Message {
     }
 
     /// The size of its command, reply or list, in bytes.
-    pub(in crate::protocol) fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Forward { command, .. } => command.len(),
             Self::Answer { reply, .. } => reply.as_ref().map_or(0, Vec::len),
@@ -297,7 +297,7 @@ impl Strong {
     }
 
     /// Ends all calls, because the node is restarted.
-    pub(in crate::protocol) fn abandon(&mut self, out: &mut Out) {
+    pub(crate) fn abandon(&mut self, out: &mut Out) {
         for (request, _) in std::mem::take(&mut self.calls) {
             done(request, Err(Failure::Restarted), out);
         }

@@ -37,13 +37,13 @@ pub(super) struct Master {
 
 impl Strong {
     /// Sets the initial members, whether they are known or only assumed, and the ID to propose.
-    pub(in crate::protocol) fn identify(&mut self, initial: &Membership, is_known: bool, candidate: Option<ClusterId>) {
+    pub(crate) fn identify(&mut self, initial: &Membership, is_known: bool, candidate: Option<ClusterId>) {
         self.log.set_founding(initial);
         (self.master.knows_initial, self.master.candidate) = (is_known, candidate);
     }
 
     /// The cluster's ID, if this node has applied the entry that chose it.
-    pub(in crate::protocol) const fn applied_id(&self) -> Option<ClusterId> {
+    pub(crate) const fn applied_id(&self) -> Option<ClusterId> {
         self.master.applied_id
     }
 
@@ -55,12 +55,12 @@ impl Strong {
     }
 
     /// Whether the acceptors will follow the members: all members run a release that knows how.
-    pub(in crate::protocol) fn acceptors_follow(&self) -> bool {
+    pub(crate) fn acceptors_follow(&self) -> bool {
         (self.master.knows_initial || self.services.acceptors().number() > 0) && self.is_known_to_all(V7)
     }
 
     /// Whether the log has an assignment of acceptors that is not applied yet.
-    pub(in crate::protocol) fn has_unapplied_acceptors(&self) -> bool {
+    pub(crate) fn has_unapplied_acceptors(&self) -> bool {
         let assigns = |command| {
             matches!(ServiceCommand::decode(command), Ok(ServiceCommand { action: Action::Acceptors { .. }, .. }))
         };
@@ -95,7 +95,7 @@ impl Strong {
     }
 
     /// This node has copied the state of the previous acceptors for the assignment with this number.
-    pub(in crate::protocol) fn report_copied(&mut self, number: u64, out: &mut Out) {
+    pub(crate) fn report_copied(&mut self, number: u64, out: &mut Out) {
         if let Some((leader, _)) = self.leader() {
             out.send(leader, Message::Copied { number });
         }

@@ -42,8 +42,8 @@ mod versions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ::log::debug;
 use rand_pcg::Pcg64Mcg;
+use synod_base::debug;
 
 use super::ask::Done;
 use super::bully::{self, Bully};
@@ -520,12 +520,14 @@ impl Strong {
     }
 
     /// The last slot whose changes [`Strong::take_changes`] has reported.
-    pub(crate) const fn reported_through(&self) -> u64 {
+    #[doc(hidden)]
+    pub const fn reported_through(&self) -> u64 {
         self.reported.through
     }
 
     /// The driver is about to check a waiting call that no reported change up to this slot has concerned.
-    pub(crate) const fn set_quiet_through(&mut self, slot: u64) {
+    #[doc(hidden)]
+    pub const fn set_quiet_through(&mut self, slot: u64) {
         self.reported.quiet = slot;
     }
 
@@ -561,7 +563,8 @@ impl Strong {
 
     /// How many ticks this node has counted.
     #[must_use]
-    pub(crate) const fn now_ticks(&self) -> u64 {
+    #[doc(hidden)]
+    pub const fn now_ticks(&self) -> u64 {
         self.now_ticks
     }
 

@@ -27,7 +27,7 @@ const YIELD_AGAIN_TICKS: u64 = 2000;
 
 impl Strong {
     /// Sets whether the disk is nearly full.
-    pub(in crate::protocol) fn set_short(&mut self, short: bool) {
+    pub(crate) fn set_short(&mut self, short: bool) {
         if short == self.short {
             return;
         }
@@ -96,7 +96,7 @@ impl Strong {
     /// A save has failed because the disk is full, and the driver will rebuild this node from its disk, which contains
     /// the log up to `kept`. Tells the waiting clients what is known; none of these effects needs a save. Returns the
     /// last slot whose entry may be on this disk or on another node.
-    pub(in crate::protocol) fn lose_room(&mut self, kept: u64, out: &mut Out) -> u64 {
+    pub(crate) fn lose_room(&mut self, kept: u64, out: &mut Out) -> u64 {
         let handed = if mutant!(SentIsRefused) { 0 } else { self.log.handed_to_others() };
         let reached = kept.max(handed);
         if let Some(epoch) = self.log.leads() {

@@ -129,17 +129,17 @@ pub(super) mod tests {
     const EVERY: u64 = 5;
 
     /// The only node of its cluster, which leads.
-    pub(in crate::protocol::strong) struct Alone {
-        pub(in crate::protocol::strong) strong: Strong,
+    pub(in crate::strong) struct Alone {
+        pub(in crate::strong) strong: Strong,
         /// The slots of the saved snapshots.
         saved: Vec<u64>,
         /// The answers to clients.
-        pub(in crate::protocol::strong) told: Vec<Done>,
+        pub(in crate::strong) told: Vec<Done>,
         puts: u64,
     }
 
     impl Alone {
-        pub(in crate::protocol::strong) fn new() -> Self {
+        pub(in crate::strong) fn new() -> Self {
             Self::with(log::Options::default())
         }
 
@@ -157,7 +157,7 @@ pub(super) mod tests {
             alone
         }
 
-        pub(in crate::protocol::strong) fn step(&mut self, step: impl FnOnce(&mut Strong, &mut Out)) {
+        pub(in crate::strong) fn step(&mut self, step: impl FnOnce(&mut Strong, &mut Out)) {
             let mut out = Out::default();
             step(&mut self.strong, &mut out);
             self.strong.flush(&mut out);
@@ -176,11 +176,11 @@ pub(super) mod tests {
             }
         }
 
-        pub(in crate::protocol::strong) fn put(&mut self, count: u64) {
+        pub(in crate::strong) fn put(&mut self, count: u64) {
             (0..count).for_each(|_| self.put_key("k"));
         }
 
-        pub(in crate::protocol::strong) fn put_key(&mut self, key: &str) {
+        pub(in crate::strong) fn put_key(&mut self, key: &str) {
             self.puts += 1;
             let (request, value) = (RequestId(self.puts), self.puts.to_string());
             let action = Action::KvPut { key, value: &value, fence: None };

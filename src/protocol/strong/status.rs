@@ -46,7 +46,8 @@ pub struct StrongStatus {
 }
 
 impl StrongStatus {
-    pub(crate) fn of(strong: &Strong) -> Self {
+    #[doc(hidden)]
+    pub fn of(strong: &Strong) -> Self {
         let (status, memory) = (strong.bully().status(), strong.log().memory());
         let (leader, epoch) = strong.leader().unzip();
         Self {

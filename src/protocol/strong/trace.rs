@@ -5,7 +5,7 @@ use crate::protocol::about::About;
 use crate::protocol::log::trace::asked;
 
 impl Message {
-    pub(in crate::protocol) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> About {
         match self {
             Self::Forward { id, .. } | Self::Answer { id, .. } | Self::AskRead { id } | Self::Renew { id, .. } => {
                 About { call: Some(*id), ..About::new(name, None) }
@@ -18,7 +18,7 @@ impl Message {
         }
     }
 
-    pub(in crate::protocol) fn in_full(&self) -> String {
+    pub(crate) fn in_full(&self) -> String {
         match self {
             Self::Forward { id, command, .. } => format!("Forward({id}, {})", asked(command)),
             Self::Answer { id, reply: Some(_) } => format!("Answer({id}, applied)"),

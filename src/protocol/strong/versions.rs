@@ -25,7 +25,7 @@
 
 use std::sync::Arc;
 
-use ::log::error;
+use synod_base::error;
 
 use super::{Ballot, Command, NodeId, Strong};
 use crate::protocol::service::command::{Command as ServiceCommand, VERSION, raise, version};

@@ -52,7 +52,7 @@ pub mod invariants;
 pub mod memory;
 mod message;
 pub mod methods;
-pub(in crate::protocol) mod trace;
+pub(crate) mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

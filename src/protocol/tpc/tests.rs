@@ -289,7 +289,7 @@ fn run(world: &mut World, name: &str, args: &mut ArgumentConsumer<'_>) -> Fallib
 
 #[test]
 fn scripts() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/protocol/tpc/scripts");
+    let folder = synod_testkit::root().join("src/protocol/tpc/scripts");
     let mut paths: Vec<_> = folder.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     assert!(!paths.is_empty());

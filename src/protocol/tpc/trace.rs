@@ -8,7 +8,7 @@ use crate::protocol::about::About;
 use crate::protocol::types::NodeId;
 
 impl Message {
-    pub(in crate::protocol) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> About {
         let what = match self {
             Self::Prepare { id, changes } => format!("{id}: {}", listed(changes)),
             Self::Vote { id, refusal: Some(refusal) } => format!("{id}: no, {refusal}"),

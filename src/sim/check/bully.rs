@@ -66,7 +66,7 @@ type Place = (u64, Ballot);
 
 /// The state of the elections in one simulation.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Watch {
+pub(crate) struct Watch {
     members: Members,
     options: strong::Options,
     /// In how many of a thousand ticks a client forces an election, and in how many it appends an entry.
@@ -114,7 +114,7 @@ struct Healing {
 }
 
 impl Watch {
-    pub(in crate::sim) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
+    pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         let bully = bully::Options { preempt: rng.random_ratio(1, 3), ..bully::Options::default() };
         let options = strong::Options { bully, log: LogOptions::default(), snapshots: Snapshots::default() };
         Self {

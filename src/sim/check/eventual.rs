@@ -38,7 +38,7 @@ mod rule {
 
 /// The state of the boards in one simulation.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Boards {
+pub(crate) struct Boards {
     options: Options,
     /// Whether the members change, through a log beside the boards.
     changes: bool,
@@ -69,7 +69,7 @@ pub(in crate::sim) struct Boards {
 }
 
 impl Boards {
-    pub(in crate::sim) fn new(rng: &mut Pcg64Mcg) -> Self {
+    pub(crate) fn new(rng: &mut Pcg64Mcg) -> Self {
         let defaults = Options::default();
         let options = Options {
             tombstones: [0, 1, 3, 10_000][rng.random_range(0..4)],
@@ -98,7 +98,7 @@ impl Boards {
     }
 
     /// Lets the members change, through a log beside the boards.
-    pub(in crate::sim) fn with_members(self) -> Self {
+    pub(crate) fn with_members(self) -> Self {
         Self { changes: true, ..self }
     }
 

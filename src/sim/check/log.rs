@@ -61,7 +61,7 @@ use crate::sim::disk::Harmed;
 use crate::sim::manual::Request;
 use crate::sim::report::Tally;
 use clients::Clients;
-pub(in crate::sim) use clients::manual::written;
+pub(crate) use clients::manual::written;
 use expiry::Expiry;
 use ledger::{Ledger, Shelf};
 use members::Changes;
@@ -69,7 +69,7 @@ use readers::Readers;
 
 /// The state of the logs in one simulation.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Watch {
+pub(crate) struct Watch {
     members: Members,
     options: strong::Options,
     /// Whether the cluster is not new, so that every node may vote at once.
@@ -104,7 +104,7 @@ struct Look {
 }
 
 impl Watch {
-    pub(in crate::sim) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
+    pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         let options = options::draw(rng);
         let founded = rng.random_range(0..4) > 0;
         let shelves = members.iter().map(|node| (node, (1, Shelf::default()))).collect();
@@ -130,7 +130,7 @@ impl Watch {
     }
 
     /// Lets the members change, if there is a generator to decide how; `ids` are all nodes.
-    pub(in crate::sim) fn changing(mut self, ids: &[NodeId], rng: Option<Pcg64Mcg>) -> Self {
+    pub(crate) fn changing(mut self, ids: &[NodeId], rng: Option<Pcg64Mcg>) -> Self {
         for node in ids {
             self.shelves.entry(*node).or_insert_with(|| (1, Shelf::default()));
         }

@@ -62,7 +62,7 @@ const LATE_TICKS: u64 = 400;
 
 /// The state of the overlays in one simulation.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Watch {
+pub(crate) struct Watch {
     options: Options,
     members: Members,
     /// In how many of a thousand ticks a client makes a call, and how many of a thousand calls concern membership.
@@ -108,7 +108,7 @@ fn is_removed(at: usize) -> bool {
 const ALL: [Which; 3] = [Which::Dht, Which::Flood, Which::Index];
 
 impl Watch {
-    pub(in crate::sim) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
+    pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         let chord = chord::Options {
             virtual_nodes: [1, 2, 4][rng.random_range(0..3)],
             successors: [3, 8][rng.random_range(0..2)],

@@ -50,7 +50,7 @@ type Place = (u64, Instance);
 
 /// The state of all instances in one simulation.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Paxos {
+pub(crate) struct Paxos {
     members: Members,
     /// In how many of a thousand ticks a client proposes, how many instances are used at a time, and how many proposals
     /// each such set gets. One instance gives long conflicts, four give many short ones.
@@ -77,7 +77,7 @@ pub(in crate::sim) struct Paxos {
 }
 
 impl Paxos {
-    pub(in crate::sim) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
+    pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         Self {
             members,
             haste: rng.random_range(20..=400),

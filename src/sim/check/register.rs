@@ -52,7 +52,7 @@ struct Open {
 
 /// The state of the registers in one simulation.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Registers {
+pub(crate) struct Registers {
     haste: u32,
     names: u32,
     processes: u64,
@@ -74,7 +74,7 @@ pub(in crate::sim) struct Registers {
 }
 
 impl Registers {
-    pub(in crate::sim) fn new(rng: &mut Pcg64Mcg) -> Self {
+    pub(crate) fn new(rng: &mut Pcg64Mcg) -> Self {
         Self {
             haste: rng.random_range(20..=400),
             names: rng.random_range(1..=3),

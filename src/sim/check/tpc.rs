@@ -35,7 +35,7 @@ mod rule {
 }
 
 /// The account of each node in a run by hand.
-pub(in crate::sim) const ACCOUNT: &str = "A";
+pub(crate) const ACCOUNT: &str = "A";
 /// The accounts between which the client of the healed nodes moves money.
 const GOAL: [&str; 2] = ["goal: from", "goal: to"];
 /// That client tries again after this many ticks.
@@ -43,7 +43,7 @@ const GOAL_TICKS: u64 = 200;
 
 /// The state of all accounts in one simulation.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Transfers {
+pub(crate) struct Transfers {
     members: Members,
     haste: u32,
     requests: u64,
@@ -63,7 +63,7 @@ pub(in crate::sim) struct Transfers {
 }
 
 impl Transfers {
-    pub(in crate::sim) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
+    pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         Self {
             haste: rng.random_range(20..=400),
             requests: 0,

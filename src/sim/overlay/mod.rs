@@ -6,10 +6,10 @@
 
 pub mod churn;
 pub mod measure;
-pub mod net;
 mod run;
-#[cfg(test)]
-pub(crate) mod script;
+
+#[doc(inline)]
+pub use crate::protocol::overlay::net;
 
 /// The most nodes in an overlay.
 pub const MAX_NODES: u32 = 10_000;

@@ -33,7 +33,8 @@ fn no_seed_violates_an_invariant_of_the_registers() {
 }
 
 /// For the mutants: panics if a seed of the board has a violation.
-pub(crate) fn seeds_of_the_board() {
+#[cfg(feature = "testing")]
+pub(super) fn seeds_of_the_board() {
     seeds_of(Protocol::Eventual);
 }
 
@@ -57,10 +58,12 @@ fn seeds_that_failed_once_hold() {
 }
 
 /// The same for the registers.
-pub(crate) fn seeds_of_the_registers() {
+#[cfg(feature = "testing")]
+pub(super) fn seeds_of_the_registers() {
     seeds_of(Protocol::Register);
 }
 
+#[cfg(feature = "testing")]
 fn seeds_of(protocol: Protocol) {
     for seed in 0..400 {
         if let Err(violation) = run(seed, protocol.options()) {

@@ -22,14 +22,14 @@ const STOPPED: &str = "the run goes on";
 
 /// A message in flight.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Flight {
-    pub(in crate::sim) from: NodeId,
-    pub(in crate::sim) to: NodeId,
-    pub(in crate::sim) message: Message,
+pub(crate) struct Flight {
+    pub(crate) from: NodeId,
+    pub(crate) to: NodeId,
+    pub(crate) message: Message,
     /// Whether it arrives only when it is delivered by name.
-    pub(in crate::sim) is_delayed: bool,
+    pub(crate) is_delayed: bool,
     /// Whether it is a heartbeat or the like, for which no client's call waits.
-    pub(in crate::sim) is_routine: bool,
+    pub(crate) is_routine: bool,
     generation: u64,
     identity: Arc<Identity>,
     id: u64,
@@ -77,13 +77,13 @@ impl Manual {
 }
 
 /// The epoch in which a node believes that it leads.
-pub(in crate::sim) fn leads(host: &Host) -> Option<Ballot> {
+pub(crate) fn leads(host: &Host) -> Option<Ballot> {
     host.strong()?.bully().coordinator().filter(|(leader, _)| *leader == host.id()).map(|(_, epoch)| epoch)
 }
 
 impl World {
     /// A new cluster of lab nodes with default options, all up.
-    pub(in crate::sim) fn by_hand(protocol: Protocol, nodes: u32) -> Self {
+    pub(crate) fn by_hand(protocol: Protocol, nodes: u32) -> Self {
         let seed = (0..u64::MAX).find(|&seed| members::draw(seed, protocol).is_none()).unwrap_or_default();
         let mut world = Self::new(seed, Options { nodes: Some(nodes), faults: Filter::NONE, ..protocol.options() });
         world.subjects.iter_mut().for_each(|subject| subject.use_defaults());
@@ -96,7 +96,7 @@ impl World {
 
     /// Plays a seed up to the step `last`, or to its end or violation. Also returns the world at each of the `earlier`
     /// steps, by step. Each world has the events since the one before, and is ready for a person.
-    pub(in crate::sim) fn replay(
+    pub(crate) fn replay(
         seed: u64,
         options: Options,
         earlier: BTreeSet<u64>,
@@ -174,86 +174,86 @@ impl World {
 
     // What there is to see.
 
-    pub(in crate::sim) fn ids(&self) -> &[NodeId] {
+    pub(crate) fn ids(&self) -> &[NodeId] {
         &self.ids
     }
 
     /// `None` while the node is down.
-    pub(in crate::sim) fn host(&self, node: NodeId) -> Option<&Host> {
+    pub(crate) fn host(&self, node: NodeId) -> Option<&Host> {
         self.nodes.get(index(node))?.host.as_ref()
     }
 
-    pub(in crate::sim) fn hosts(&self) -> impl Iterator<Item = &Host> {
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = &Host> {
         self.nodes.iter().filter_map(|node| node.host.as_ref())
     }
 
     /// Whether a node waits for time to pass, because the seed had suspended it or slowed its disk.
-    pub(in crate::sim) fn is_waiting(&self, node: NodeId) -> bool {
+    pub(crate) fn is_waiting(&self, node: NodeId) -> bool {
         self.nodes.get(index(node)).is_some_and(|node| node.paused || node.flushing)
     }
 
-    pub(in crate::sim) fn flights(&self) -> &[Flight] {
+    pub(crate) fn flights(&self) -> &[Flight] {
         self.manual.as_ref().map_or(&[], |manual| &manual.flights)
     }
 
     /// The links that are cut, as sender and receiver.
-    pub(in crate::sim) fn cuts(&self) -> Vec<(NodeId, NodeId)> {
+    pub(crate) fn cuts(&self) -> Vec<(NodeId, NodeId)> {
         let links = self.ids.iter().flat_map(|&from| self.ids.iter().map(move |&to| (from, to)));
         links.filter(|&(from, to)| self.network.is_cut(index(from), index(to))).collect()
     }
 
     /// The time in ticks.
-    pub(in crate::sim) const fn now(&self) -> u64 {
+    pub(crate) const fn now(&self) -> u64 {
         self.now
     }
 
     /// The number of protocol steps so far.
-    pub(in crate::sim) const fn steps(&self) -> u64 {
+    pub(crate) const fn steps(&self) -> u64 {
         self.steps
     }
 
     /// The names of the invariants.
-    pub(in crate::sim) fn rules(&self) -> impl Iterator<Item = &'static str> {
+    pub(crate) fn rules(&self) -> impl Iterator<Item = &'static str> {
         self.subjects.iter().flat_map(|subject| subject.rules()).copied()
     }
 
     /// The first invariant that was violated.
-    pub(in crate::sim) const fn broken(&self) -> Option<&Broken> {
+    pub(crate) const fn broken(&self) -> Option<&Broken> {
         self.subjects.broken.as_ref()
     }
 
     /// Checks the invariants about whole histories, as if the run ended here.
-    pub(in crate::sim) fn check_history(&mut self) {
+    pub(crate) fn check_history(&mut self) {
         let verdict = self.subjects.check(|subject| subject.boxed_clone().ended());
         self.keep(verdict);
     }
 
     /// Remembers a violation, if it is the first.
-    pub(in crate::sim) fn keep(&mut self, verdict: Verdict) {
+    pub(crate) fn keep(&mut self, verdict: Verdict) {
         self.subjects.broken = self.subjects.broken.take().or_else(|| verdict.err());
     }
 
     /// The events since the last call.
-    pub(in crate::sim) fn take_events(&mut self) -> Vec<trace::Event> {
+    pub(crate) fn take_events(&mut self) -> Vec<trace::Event> {
         let in_flight: BTreeSet<u64> = self.flights().iter().map(|flight| flight.id).collect();
         self.manual.iter_mut().for_each(|manual| manual.repeats.retain(|id| in_flight.contains(id)));
         self.recorder.as_mut().map(|recorder| recorder.take_events(&in_flight)).unwrap_or_default()
     }
 
-    pub(in crate::sim) fn stop_recording(&mut self) {
+    pub(crate) fn stop_recording(&mut self) {
         self.recorder = None;
     }
 
     // What there is to do. `at` is an index into the flights, and every node is one of `ids`.
 
-    pub(in crate::sim) fn deliver(&mut self, at: usize) {
+    pub(crate) fn deliver(&mut self, at: usize) {
         let Some(manual) = &mut self.manual else { return };
         let Flight { from, to, message, generation, identity, id, .. } = manual.flights.remove(at);
         self.feed(to, Input::Message { from: index(from), generation, identity, message, id });
     }
 
     /// Delivers a message, and its receiver crashes before its disk has synced.
-    pub(in crate::sim) fn interrupt(&mut self, at: usize) {
+    pub(crate) fn interrupt(&mut self, at: usize) {
         let to = self.flights()[at].to;
         self.manual.iter_mut().for_each(|manual| manual.interrupts = true);
         self.deliver(at);
@@ -261,35 +261,35 @@ impl World {
         self.switch_off(to);
     }
 
-    pub(in crate::sim) fn lose(&mut self, at: usize) {
+    pub(crate) fn lose(&mut self, at: usize) {
         let Some(manual) = &mut self.manual else { return };
         let Flight { to, message, id, .. } = manual.flights.remove(at);
         self.note_message(None, Kind::Lose, id, to.number(), &message);
     }
 
-    pub(in crate::sim) fn double(&mut self, at: usize) {
+    pub(crate) fn double(&mut self, at: usize) {
         let Flight { from, to, message, generation, identity, id, .. } = self.flights()[at].clone();
         self.note_message(None, Kind::Double, id, to.number(), &message);
         self.arrange(self.now, Event::Deliver { from: index(from), to: index(to), generation, identity, message, id });
     }
 
-    pub(in crate::sim) fn delay(&mut self, at: usize) {
+    pub(crate) fn delay(&mut self, at: usize) {
         self.manual.iter_mut().for_each(|manual| manual.flights[at].is_delayed = true);
         let Flight { to, message, id, .. } = self.flights()[at].clone();
         self.note_message(None, Kind::Hold, id, to.number(), &message);
     }
 
     /// The call for a client's request; `None` if the protocol has no such request.
-    pub(in crate::sim) fn call_for(&mut self, node: NodeId, request: &Request) -> Option<Call> {
+    pub(crate) fn call_for(&mut self, node: NodeId, request: &Request) -> Option<Call> {
         self.subjects.first_mut()?.call_for(node, request)
     }
 
-    pub(in crate::sim) fn call(&mut self, node: NodeId, call: Call) {
+    pub(crate) fn call(&mut self, node: NodeId, call: Call) {
         self.feed(node, Input::Call(call));
     }
 
     /// A node loses power: its memory and all unsynced records are gone, and no other node is told.
-    pub(in crate::sim) fn switch_off(&mut self, id: NodeId) {
+    pub(crate) fn switch_off(&mut self, id: NodeId) {
         let node = &mut self.nodes[index(id)];
         if node.stop() {
             node.disk.lose(0, false);
@@ -298,13 +298,13 @@ impl World {
         }
     }
 
-    pub(in crate::sim) fn switch_on(&mut self, node: NodeId) {
+    pub(crate) fn switch_on(&mut self, node: NodeId) {
         let verdict = self.start(index(node));
         self.keep(verdict);
     }
 
     /// Cuts a node's link to another one, or to all, in both directions.
-    pub(in crate::sim) fn cut(&mut self, node: NodeId, from: Option<NodeId>) {
+    pub(crate) fn cut(&mut self, node: NodeId, from: Option<NodeId>) {
         for &other in self.ids.iter().filter(|&&other| other != node && from.is_none_or(|from| from == other)) {
             self.network.cut_between(index(node), index(other));
         }
@@ -312,18 +312,18 @@ impl World {
         self.note(None, Kind::Cut, || About::text(text));
     }
 
-    pub(in crate::sim) fn mend(&mut self) {
+    pub(crate) fn mend(&mut self) {
         self.network = Network::new(self.ids.len(), || 0);
         self.note(None, Kind::Mend, || About::text("all links work again"));
     }
 
     /// One tick passes on one node's clock.
-    pub(in crate::sim) fn tick_node(&mut self, node: NodeId) {
+    pub(crate) fn tick_node(&mut self, node: NodeId) {
         self.feed(node, Input::Tick);
     }
 
     /// One tick passes on all nodes.
-    pub(in crate::sim) fn tick_all(&mut self) {
+    pub(crate) fn tick_all(&mut self) {
         let now = self.now + 1;
         while self.queue.next_time().is_some_and(|time| time <= now) {
             let verdict = self.happen();

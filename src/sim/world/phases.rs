@@ -9,7 +9,7 @@ use crate::sim::check::{Verdict, ensure};
 use crate::sim::trace::{About, Kind};
 
 impl World {
-    pub(in crate::sim) fn play(&mut self) -> Verdict {
+    pub(crate) fn play(&mut self) -> Verdict {
         self.queue.push(1, Event::Tick);
         for at in 0..self.nodes.len() {
             self.start(at)?;

@@ -144,7 +144,7 @@ impl World {
                 self.note_message(Some(at), Kind::Receive, *id, peer, message);
                 let host = self.nodes[at].host.as_ref();
                 let counts = host.is_none_or(|host| *from == at || host.recovery().counts(sender.from, identity));
-                if counts || mutant!(EarlierLifeHeard) {
+                if counts || synod_protocol::mutant!(EarlierLifeHeard) {
                     self.subjects.iter_mut().for_each(|subject| subject.heard(who, sender.clone(), message));
                 }
             }

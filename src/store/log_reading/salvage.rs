@@ -44,10 +44,10 @@ type Link = (u64, u64);
 
 /// Consecutive verified entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::store) struct Run {
+pub(crate) struct Run {
     /// The link before the first entry.
-    pub(in crate::store) start: Link,
-    pub(in crate::store) entries: Vec<Entry>,
+    pub(crate) start: Link,
+    pub(crate) entries: Vec<Entry>,
 }
 
 impl Run {
@@ -62,7 +62,7 @@ impl Run {
 
 /// The verified runs of a row that leads from `start` to `end`, in order. The last run ends at `end`; only it may be
 /// empty. `accepted` is the epoch that the node accepted last, if that is known.
-pub(in crate::store) fn runs(bytes: &[u8], start: Link, end: Link, accepted: Option<Ballot>) -> Vec<Run> {
+pub(crate) fn runs(bytes: &[u8], start: Link, end: Link, accepted: Option<Ballot>) -> Vec<Run> {
     let (mut runs, mut last) = Scanner::new(bytes, end).forward(start);
     if last.end() != end {
         let prefix = runs.into_iter().next().unwrap_or(last);

@@ -14,7 +14,7 @@ use super::*;
 use crate::protocol::log::memory::Record as LogRecord;
 use crate::protocol::overlay::{Item, Key, Record as Overlay, Shelf, Stamp, Version};
 use crate::protocol::recovery::memory::{Heard, Life};
-use crate::record::golden;
+use synod_testkit::golden;
 
 const AT: &str = "2026-11-20 09:44:00";
 const SEAL: &str = "-- seal: ";
@@ -168,7 +168,7 @@ fn databases_are_written_and_read_as_recorded() {
     // Format 5 did not have this table, and comes to the same.
     assert_eq!(empty, ["protocol_rows"]);
     let expected = load(dir.path());
-    for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/record")).unwrap() {
+    for entry in fs::read_dir(synod_testkit::root().join("tests/record")).unwrap() {
         let path = entry.unwrap().path();
         if path.extension().is_some_and(|ending| ending == "sql") {
             let dir = TempDir::new().unwrap();

@@ -58,7 +58,7 @@ pub fn stylesheet() -> String {
 }
 
 /// The style sheet of one theme.
-pub(in crate::lab::diagram) fn fixed(theme: Theme) -> String {
+pub(in crate::diagram) fn fixed(theme: Theme) -> String {
     SHAPES.map(|(selector, rules)| format!(".spacetime {selector}{{{rules}}}")).concat() + &colours(theme)
 }
 

@@ -27,7 +27,7 @@ use crate::protocol::log::{self, Message as LogMessage};
 use crate::protocol::recovery::Identity;
 use crate::protocol::strong::{self, Strong};
 use crate::protocol::{Effect, Event, Message as HostMessage};
-use crate::sim::explore::{self, Given, Messages, State as World3, Subject, World};
+use crate::testing::explore::{self, Given, Messages, State as World3, Subject, World};
 
 /// A moment, in ticks: the time a candidate waits for answers.
 const MOMENT: u64 = 6;

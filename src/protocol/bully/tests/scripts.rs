@@ -18,7 +18,7 @@ use crate::protocol::types::NodeId;
 
 type Fallible<T = ()> = Result<T, Box<dyn Error>>;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/bully");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scripts/bully");
 
 /// The simulated cluster, once the script has created it.
 #[derive(Default)]

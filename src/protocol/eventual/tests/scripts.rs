@@ -18,7 +18,7 @@ use crate::protocol::types::{NodeId, Value};
 
 type Fallible<T = ()> = Result<T, Box<dyn Error>>;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scripts");
 /// The kinds of messages that can be held.
 const KINDS: [&str; 8] = ["Spread", "Have", "Ask", "Tell", "Query", "Held", "Store", "Stored"];
 

@@ -23,7 +23,7 @@ use crate::protocol::recovery::memory::Part;
 use crate::protocol::register::memory::Held;
 use crate::protocol::register::{self, Register, Timestamp};
 use crate::protocol::{Event, registry};
-use crate::sim::explore::{self, Given, Messages, Node, State, Subject, World};
+use crate::testing::explore::{self, Given, Messages, Node, State, Subject, World};
 
 const FOREVER: u64 = u64::MAX / 2;
 const NAME: &str = "x";

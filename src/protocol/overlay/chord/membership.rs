@@ -1,6 +1,6 @@
 //! Joining and leaving the ring.
 
-use ::log::debug;
+use synod_base::debug;
 
 use super::lookup::Purpose;
 use super::{Chord, Message, Phase, Virtual};

@@ -83,7 +83,7 @@ pub enum Message {
 }
 
 impl Message {
-    pub(in crate::protocol::overlay) const fn name(&self) -> &'static str {
+    pub(in crate::overlay) const fn name(&self) -> &'static str {
         match self {
             Self::Find { .. } => "dht.find",
             Self::Next { .. } => "dht.next",
@@ -102,7 +102,7 @@ impl Message {
         }
     }
 
-    pub(in crate::protocol::overlay) fn key(&self) -> Option<&Key> {
+    pub(in crate::overlay) fn key(&self) -> Option<&Key> {
         match self {
             Self::Fetch { key, .. } => Some(key),
             Self::Copies { items, .. } if items.len() == 1 => items.first().map(|item| &item.key),

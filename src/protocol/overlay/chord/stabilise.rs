@@ -1,6 +1,6 @@
 //! Stabilisation keeps successors and predecessors correct, and removes failed nodes.
 
-use ::log::debug;
+use synod_base::debug;
 
 use super::table::MAX_LIST;
 use super::{ANSWER_TICKS, Chord, LATE_TICKS, Message, Phase, SUSPECT_TICKS, Virtual};

@@ -11,12 +11,12 @@ use rand_pcg::Pcg64Mcg;
 pub(crate) use scripts::{NAMES, holds};
 
 use super::{Chord, Message, PERIOD_TICKS, Phase, replicas::LEASE_TICKS};
+use crate::protocol::overlay::net::{Net, Outcome, id};
 use crate::protocol::overlay::ring::{Position, Ring};
 use crate::protocol::overlay::{Call, Failure, Key, MAX_HOPS, Message as Any, Options};
 use crate::protocol::registry::Message as Registered;
 use crate::protocol::types::{NodeId, Value};
 use crate::protocol::{Effect, Message as AnyMessage, Out};
-use crate::sim::overlay::net::{Net, Outcome, id};
 
 const COPIES: usize = 3;
 

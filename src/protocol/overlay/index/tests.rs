@@ -11,9 +11,9 @@ pub(crate) use scripts::{NAMES, holds};
 
 use super::{Index, Message};
 use crate::protocol::Out;
+use crate::protocol::overlay::net::{Net, Outcome, id};
 use crate::protocol::overlay::{Call, Failure, Key, Options};
 use crate::protocol::types::Value;
-use crate::sim::overlay::net::{Net, Outcome, id};
 
 fn cluster(nodes: u32, seed: u64) -> Net<Index> {
     let mut net = Net::new(Options::default(), seed);

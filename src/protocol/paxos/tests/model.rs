@@ -17,7 +17,7 @@ use crate::protocol::Message as HostMessage;
 use crate::protocol::ask::Done;
 use crate::protocol::durable::Remembered;
 use crate::protocol::recovery::Identity;
-use crate::sim::explore::{self, Given, Messages, Node, State, Subject, World};
+use crate::testing::explore::{self, Given, Messages, Node, State, Subject, World};
 
 /// The inputs from outside.
 #[derive(Debug, Clone, PartialEq)]

@@ -28,7 +28,7 @@ use std::path::Path;
 
 use super::world::World;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/paxos");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scripts/paxos");
 
 /// Whether a script still produces its recorded output; prints nothing.
 pub(crate) fn holds(name: &str) -> bool {

@@ -21,7 +21,6 @@ use crate::protocol::quorum::Members;
 use crate::protocol::recovery;
 use crate::protocol::types::{Ballot, Instance, NodeId, RequestId, Value};
 use crate::protocol::{Effect, Event, Message as HostMessage, Out, Record};
-use crate::sim::disk::Disk;
 
 type Fallible<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -54,6 +53,33 @@ struct Node {
     host: Option<Host>,
     disk: Disk,
     lives: u64,
+}
+
+/// A node's records in the order of writing; the first `synced` survive a power failure.
+#[derive(Default)]
+struct Disk {
+    records: Vec<Record>,
+    synced: usize,
+}
+
+impl Disk {
+    fn write(&mut self, record: &Record) {
+        self.records.push(record.clone());
+    }
+
+    const fn sync(&mut self) {
+        self.synced = self.records.len();
+    }
+
+    fn lose_unsynced(&mut self) {
+        self.records.truncate(self.synced);
+    }
+
+    fn read(&self) -> Durable {
+        let mut durable = Durable::empty();
+        self.records.iter().for_each(|record| durable.apply(record));
+        durable
+    }
 }
 
 #[derive(Clone)]
@@ -245,7 +271,7 @@ impl World {
             return Err("it is not down".into());
         }
         if lost {
-            _ = node.disk.crash(0);
+            node.disk.lose_unsynced();
         }
         self.start(id);
         self.show(id)

@@ -13,7 +13,7 @@ use std::ops::Bound;
 use serde::de::{Deserialize, Deserializer};
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 
-pub(in crate::protocol::service) use self::block::Row;
+pub(in crate::service) use self::block::Row;
 use self::tree::{Side, Tree};
 use super::KvEntry;
 use crate::protocol::service::pieces::{Pieces, encode};

@@ -64,7 +64,7 @@ pub struct HistoryChange {
 }
 
 impl HistoryChange {
-    pub(in crate::protocol::service) fn check(&self) -> Result<(), Refusal> {
+    pub(in crate::service) fn check(&self) -> Result<(), Refusal> {
         let limits =
             [(Resource::HistoryMs, self.history_ms, MAX_MS), (Resource::HistoryBytes, self.history_bytes, MAX_BYTES)];
         for (what, wanted, most) in limits {
@@ -157,7 +157,7 @@ impl Change {
 
 /// The changes that are kept.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::protocol::service) struct History {
+pub(in crate::service) struct History {
     /// By entry, and number within it: a transaction makes several.
     changes: Table<(u64, u32), Change>,
     is_kept: bool,
@@ -264,7 +264,7 @@ impl History {
     }
 
     /// The time of the next entry has come: forgets some of what is too old.
-    pub(in crate::protocol::service) fn pass(&mut self, time_ms: u64, limits: &Limits) {
+    pub(in crate::service) fn pass(&mut self, time_ms: u64, limits: &Limits) {
         self.time_ms = time_ms;
         // Unless an administrator has chosen a time, watchers get at least what the journal would keep for them.
         let is_default = self.counts_new_values && self.limits.history_ms == HistoryLimits::default().history_ms;
@@ -386,7 +386,7 @@ impl History {
     }
 
     /// Rebuilds the index, which is not part of a snapshot.
-    pub(in crate::protocol::service) fn rebuild(&mut self, counts_new_values: bool) {
+    pub(in crate::service) fn rebuild(&mut self, counts_new_values: bool) {
         self.counts_new_values = counts_new_values;
         self.deleted = OrdMap::new();
         if mutant!(DeletedNotRestored) {
@@ -401,11 +401,11 @@ impl History {
     }
 
     /// The table, for snapshots.
-    pub(in crate::protocol::service) fn tables(&mut self) -> [&mut dyn Rows; 1] {
+    pub(in crate::service) fn tables(&mut self) -> [&mut dyn Rows; 1] {
         [&mut self.changes]
     }
 
-    pub(in crate::protocol::service) fn digest(&self, hash: &mut Xxh64) {
+    pub(in crate::service) fn digest(&self, hash: &mut Xxh64) {
         let HistoryLimits { history_ms, history_bytes } = self.limits;
         let (sum, (entry, number)) = (self.changes.sum(), self.last);
         let parts = [sum, self.bytes, self.dropped, self.oldest, history_ms, history_bytes, entry, number.into()];

@@ -54,7 +54,7 @@ pub struct KvLimitsChange {
 
 impl KvLimitsChange {
     /// Checks that each limit is within its range.
-    pub(in crate::protocol::service) fn check(&self) -> Result<(), Refusal> {
+    pub(in crate::service) fn check(&self) -> Result<(), Refusal> {
         let limits = [
             (Resource::Keys, self.keys, MAX_KEYS),
             (Resource::KvBytes, self.bytes, MAX_BYTES),

@@ -30,7 +30,7 @@ pub enum Life {
 
 /// The lives of all keys that have one.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::protocol::service) struct Lives {
+pub(in crate::service) struct Lives {
     keys: Table<Arc<str>, Life>,
     /// The same by life: first those with a time, in the order in which they end.
     #[serde(skip)]
@@ -38,7 +38,7 @@ pub(in crate::protocol::service) struct Lives {
 }
 
 impl Lives {
-    pub(in crate::protocol::service) fn get(&self, key: &str) -> Option<Life> {
+    pub(in crate::service) fn get(&self, key: &str) -> Option<Life> {
         self.keys.get(key).copied()
     }
 
@@ -68,23 +68,23 @@ impl Lives {
     }
 
     /// Rebuilds the index, which is not part of a snapshot.
-    pub(in crate::protocol::service) fn rebuild(&mut self) {
+    pub(in crate::service) fn rebuild(&mut self) {
         self.ends = self.keys.iter().map(|(key, life)| (*life, Arc::clone(key))).collect();
     }
 
     /// The table, for snapshots.
-    pub(in crate::protocol::service) fn tables(&mut self) -> [&mut dyn Rows; 1] {
+    pub(in crate::service) fn tables(&mut self) -> [&mut dyn Rows; 1] {
         [&mut self.keys]
     }
 
-    pub(in crate::protocol::service) fn digest(&self, hash: &mut Xxh64) {
+    pub(in crate::service) fn digest(&self, hash: &mut Xxh64) {
         hash.update(&self.keys.sum().to_le_bytes());
     }
 }
 
 impl Kv {
     /// Like [`Kv::put`], for a key that lives only so long.
-    pub(in crate::protocol::service) fn put_for(
+    pub(in crate::service) fn put_for(
         &mut self,
         at: Position,
         (key, value, wanted): (&str, &str, Option<u64>),
@@ -103,12 +103,12 @@ impl Kv {
     }
 
     /// How many keys live by a session.
-    pub(in crate::protocol::service) fn session_keys(&self, id: u64) -> u64 {
+    pub(in crate::service) fn session_keys(&self, id: u64) -> u64 {
         self.lives.of_session(id).count() as u64
     }
 
     /// Deletes the keys that live by a session.
-    pub(in crate::protocol::service) fn end_session(
+    pub(in crate::service) fn end_session(
         &mut self,
         at: Position,
         id: u64,
@@ -120,7 +120,7 @@ impl Kv {
     }
 
     /// Deletes the keys whose time has passed, as many as one entry may.
-    pub(in crate::protocol::service) fn expire(
+    pub(in crate::service) fn expire(
         &mut self,
         at: Position,
         time_ms: u64,
@@ -136,7 +136,7 @@ impl Kv {
     }
 
     /// The earliest time at which a key ends.
-    pub(in crate::protocol::service) fn next_deadline(&self) -> Option<u64> {
+    pub(in crate::service) fn next_deadline(&self) -> Option<u64> {
         self.lives.first().map(|(ends_ms, _)| ends_ms)
     }
 }

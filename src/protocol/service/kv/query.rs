@@ -15,13 +15,17 @@ use crate::protocol::service::reply::{Position, Refusal};
 
 /// Which keys a list has.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Range<'a> {
+#[doc(hidden)]
+pub struct Range<'a> {
     /// All begin so.
-    pub(crate) prefix: &'a str,
+    #[doc(hidden)]
+    pub prefix: &'a str,
     /// The first one, if it exists.
-    pub(crate) from: Option<&'a str>,
+    #[doc(hidden)]
+    pub from: Option<&'a str>,
     /// The first one behind the list.
-    pub(crate) until: Option<&'a str>,
+    #[doc(hidden)]
+    pub until: Option<&'a str>,
 }
 
 impl Range<'_> {
@@ -170,7 +174,8 @@ impl Services {
     }
 
     /// The keys of a range at a revision that follow the key `after`, in order.
-    pub(crate) fn kv_list_at(
+    #[doc(hidden)]
+    pub fn kv_list_at(
         &self,
         range: &Range<'_>,
         after: Option<&str>,

@@ -43,7 +43,7 @@ pub(super) fn told_after_waiting(
 
 /// For how long a lock has been held, in log time; `None` if this node has the grant from a snapshot, and its log no longer
 /// has the entry that made it.
-pub(in crate::protocol::service) fn held_for_ms(strong: &Strong, lock: &LockInfo) -> Option<u64> {
+pub(in crate::service) fn held_for_ms(strong: &Strong, lock: &LockInfo) -> Option<u64> {
     let logged = || match &strong.log().memory().entries.get(lock.at.counter)?.command {
         Command::Service(bytes) => proposed_time(bytes),
         _ => None,

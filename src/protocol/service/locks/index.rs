@@ -93,17 +93,17 @@ impl Index {
 
 impl Locks {
     /// Whether a lock or a place in a queue lives by a session.
-    pub(in crate::protocol::service) fn any_by(&self, id: u64) -> bool {
+    pub(in crate::service) fn any_by(&self, id: u64) -> bool {
         self.index.sessions.range((id, Bound::Wait(0))..=(id, Bound::Grant(u64::MAX))).next().is_some()
     }
 
     /// How many locks a session holds.
-    pub(in crate::protocol::service) fn session_locks(&self, id: u64) -> u64 {
+    pub(in crate::service) fn session_locks(&self, id: u64) -> u64 {
         self.index.sessions.range((id, Bound::Grant(0))..=(id, Bound::Grant(u64::MAX))).count() as u64
     }
 
     /// Rebuilds the indexes, which are not part of a snapshot.
-    pub(in crate::protocol::service) fn rebuild(&mut self) {
+    pub(in crate::service) fn rebuild(&mut self) {
         self.index = Index::default();
         for (name, grant) in self.held.iter() {
             self.index.add_grant(name, grant);

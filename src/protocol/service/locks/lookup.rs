@@ -104,7 +104,7 @@ impl Locks {
     }
 
     /// The position of a request in a queue; 1 is next.
-    pub(in crate::protocol::service) fn place(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
+    pub(in crate::service) fn place(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
         let is_it = |waiter: &Waiter| {
             let asked = waiter.request.as_ref();
             asked.is_some_and(|asked| *asked.client == *request.client && asked.sequence == request.sequence)
@@ -114,7 +114,7 @@ impl Locks {
     }
 
     /// All grants, and the queues of locks that no client holds, ordered by lock.
-    pub(in crate::protocol::service) fn list(&self) -> Vec<LockInfo> {
+    pub(in crate::service) fn list(&self) -> Vec<LockInfo> {
         let held = self.held.iter().map(|(name, _)| name);
         let names = held.chain(self.common.grants.iter().map(|((name, _), _)| name));
         let names: BTreeSet<&Arc<str>> = names.chain(self.queue.iter().map(|((name, _), _)| name)).collect();
@@ -122,7 +122,7 @@ impl Locks {
     }
 
     /// The same for one lock.
-    pub(in crate::protocol::service) fn rows(&self, name: &Arc<str>) -> Vec<LockInfo> {
+    pub(in crate::service) fn rows(&self, name: &Arc<str>) -> Vec<LockInfo> {
         let mut rows: Vec<LockInfo> = self.holders(name).map(|grant| LockInfo::of(name, grant)).collect();
         if let (true, Some((_, next))) = (rows.is_empty(), self.waiting(name).next()) {
             let (owner, at) = (Arc::from(""), Position::default());
@@ -139,18 +139,18 @@ impl Locks {
 /// Lookups that copy neither the grants nor the queue of a lock.
 impl Services {
     /// The oldest grant of a lock, without the queue.
-    pub(in crate::protocol::service) fn lock_holder(&self, name: &str) -> Option<LockInfo> {
+    pub(in crate::service) fn lock_holder(&self, name: &str) -> Option<LockInfo> {
         let name = Arc::from(name);
         self.state.locks.holders(&name).next().map(|grant| LockInfo::of(&name, grant))
     }
 
     /// The owner of the grant with this token, if it holds this lock.
-    pub(in crate::protocol::service) fn lock_owner(&self, name: &str, token: u64) -> Option<&str> {
+    pub(in crate::service) fn lock_owner(&self, name: &str, token: u64) -> Option<&str> {
         self.state.locks.grant_of(&Arc::from(name), token).map(|grant| &*grant.owner)
     }
 
     /// The number of grants that an owner has of a lock.
-    pub(in crate::protocol::service) fn lock_grants_of(&self, name: &str, owner: &str) -> usize {
+    pub(in crate::service) fn lock_grants_of(&self, name: &str, owner: &str) -> usize {
         self.state.locks.holders(&Arc::from(name)).filter(|grant| *grant.owner == *owner).count()
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(in crate::protocol::service) use super::holders::held_for_ms;
+pub(in crate::service) use super::holders::held_for_ms;
 use super::waiting::Wanted;
 use super::{LockInfo, Share};
 use crate::protocol::ask::{Ask, Done};

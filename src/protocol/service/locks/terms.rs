@@ -11,14 +11,14 @@ use crate::protocol::service::reply::{Refusal, Resource};
 /// how many.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "u64", into = "u64")]
-pub(in crate::protocol::service) struct Terms {
-    pub(in crate::protocol::service) span: Span,
-    pub(in crate::protocol::service) share: Share,
+pub(in crate::service) struct Terms {
+    pub(in crate::service) span: Span,
+    pub(in crate::service) share: Share,
 }
 
 /// How long a grant lives, if it is not released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::protocol::service) enum Span {
+pub(in crate::service) enum Span {
     /// For so many milliseconds, or until it is renewed.
     Time(u64),
     /// As long as the session with this id.
@@ -48,7 +48,7 @@ const MOST: u64 = 4096;
 
 impl Share {
     /// Checks the number, if there is one.
-    pub(in crate::protocol::service) fn check(self) -> Result<(), Refusal> {
+    pub(in crate::service) fn check(self) -> Result<(), Refusal> {
         match self {
             Self::Holders(wanted) | Self::Together(wanted) if !(1..=MOST).contains(&wanted) => {
                 Err(Refusal::BadLimit { what: Resource::Holders, wanted, most: MOST })

@@ -15,7 +15,7 @@ use crate::xmlrpc::Fault;
 
 /// Runs `write` only if the token holds a lock that the caller may read. A token of any other lock gets the same fault
 /// as an expired one. `request` is the write's request ID, scoped to the caller.
-pub(in crate::protocol::service) fn authorize<A: Send + 'static>(
+pub(in crate::service) fn authorize<A: Send + 'static>(
     write: Plan<A>,
     token: u64,
     request: Option<String>,

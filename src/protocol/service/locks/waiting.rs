@@ -27,11 +27,11 @@ mod tests;
 
 /// What a client asks for.
 #[derive(Debug)]
-pub(in crate::protocol::service) struct Wanted {
-    pub(in crate::protocol::service) name: String,
-    pub(in crate::protocol::service) owner: String,
-    pub(in crate::protocol::service) ttl_ms: u64,
-    pub(in crate::protocol::service) share: Share,
+pub(in crate::service) struct Wanted {
+    pub(in crate::service) name: String,
+    pub(in crate::service) owner: String,
+    pub(in crate::service) ttl_ms: u64,
+    pub(in crate::service) share: Share,
 }
 
 impl Wanted {
@@ -49,7 +49,7 @@ impl Wanted {
     }
 
     /// Takes the lock, and waits for it if the caller does.
-    pub(in crate::protocol::service) fn take(
+    pub(in crate::service) fn take(
         self,
         wait_ms: Option<u64>,
         mut options: WriteOptions,

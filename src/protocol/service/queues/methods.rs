@@ -109,7 +109,7 @@ pub struct ItemRow {
 }
 
 impl ItemRow {
-    pub(in crate::protocol::service) fn of(id: u64, item: &Item) -> Self {
+    pub(in crate::service) fn of(id: u64, item: &Item) -> Self {
         Self { id, value: item.value.clone(), deliveries: item.deliveries, owner: None, token: None }
     }
 }

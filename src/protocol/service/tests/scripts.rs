@@ -23,7 +23,7 @@ use crate::protocol::service::reply::{Notice, Outcome, Refusal, Reply, Standing}
 
 type Fallible<T = ()> = Result<T, Box<dyn Error>>;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/service");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scripts/service");
 
 macro_rules! scripts {
     ($($name:ident)*) => {

@@ -121,7 +121,8 @@ impl Typed for OperationRow {
 
 impl Transact {
     /// Whether the result may contain stored values.
-    pub(crate) fn has_gets(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_gets(&self) -> bool {
         self.then.iter().chain(self.otherwise.iter().flatten()).any(|row| row.get.is_some())
     }
 }
@@ -274,7 +275,7 @@ impl Concerns for Option<Vec<OperationRow>> {
 }
 
 impl TxnAnswer {
-    pub(in crate::protocol::service) fn of(reply: Reply) -> Result<Self, Fault> {
+    pub(in crate::service) fn of(reply: Reply) -> Result<Self, Fault> {
         let Reply::Txn { at: Position { epoch, counter }, succeeded, results } = reply else {
             // A refusal; nothing else answers a transaction.
             let wrote = reply.wrote()?;

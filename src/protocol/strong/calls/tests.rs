@@ -6,7 +6,7 @@ use crate::protocol::{Effect, Event};
 
 impl Strong {
     /// A call with a request id that these leaders have had one after the other; the last one still has it.
-    pub(in crate::protocol::strong) fn wait_with(&mut self, request: RequestId, leaders: &[NodeId]) {
+    pub(in crate::strong) fn wait_with(&mut self, request: RequestId, leaders: &[NodeId]) {
         let (order, place) = (Order::Command(Vec::new().into()), Place::Waiting);
         let deadline_ticks = self.now_ticks + 100;
         let (exposed, exposed_before, refused) = (false, false, None);

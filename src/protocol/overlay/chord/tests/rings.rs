@@ -5,12 +5,12 @@ use rand_pcg::Pcg64Mcg;
 
 use super::{cluster, get, ring_of, set, settle};
 use crate::protocol::overlay::chord::{Chord, Message, Phase};
+use crate::protocol::overlay::net::id;
 use crate::protocol::overlay::ring::{Point, Position};
 use crate::protocol::overlay::{Memory, Message as Any, Options};
 use crate::protocol::registry::Message as Registered;
 use crate::protocol::types::NodeId;
 use crate::protocol::{Effect, Message as AnyMessage, Out};
-use crate::sim::overlay::net::id;
 
 #[test]
 fn nodes_that_start_at_once_form_one_ring() {

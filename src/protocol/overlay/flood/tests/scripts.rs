@@ -3,8 +3,8 @@
 use crate::protocol::Out;
 use crate::protocol::overlay::Message as Any;
 use crate::protocol::overlay::flood::{Flood, Message};
+use crate::protocol::overlay::script::{Scripted, listed, scripts};
 use crate::protocol::types::RequestId;
-use crate::sim::overlay::script::{Scripted, listed, scripts};
 
 impl Scripted for Flood {
     fn shown(message: &Any) -> Option<String> {

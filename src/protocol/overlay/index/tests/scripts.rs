@@ -3,8 +3,8 @@
 use crate::protocol::Out;
 use crate::protocol::overlay::Message as Any;
 use crate::protocol::overlay::index::{Index, Message};
+use crate::protocol::overlay::script::{Scripted, listed, scripts};
 use crate::protocol::types::RequestId;
-use crate::sim::overlay::script::{Scripted, listed, scripts};
 
 impl Scripted for Index {
     fn shown(message: &Any) -> Option<String> {

@@ -26,7 +26,7 @@ use crate::protocol::types::Value;
 
 /// A larger block is split. The first write after a snapshot copies the block, and the snapshot keeps the old one: larger
 /// blocks would need less of a tree, but more memory for those copies.
-const MOST_BYTES: usize = if cfg!(test) { 256 } else { 2048 };
+const MOST_BYTES: usize = if crate::TESTING { 256 } else { 2048 };
 /// A longer value is large.
 const INLINE_BYTES: usize = MOST_BYTES / 4;
 /// A longer value is not short. To compute the hash of its row again would cost more than eight bytes are worth.
@@ -54,7 +54,7 @@ pub(super) struct Block {
 
 /// A key with its entry, where it lies.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::protocol::service) struct Row<'a> {
+pub(in crate::service) struct Row<'a> {
     /// The key is these two together.
     common: &'a [u8],
     rest: &'a [u8],
@@ -259,7 +259,7 @@ fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// A block has only bytes that this file has written, so nothing here can fail.
 impl<'a> Row<'a> {
-    pub(in crate::protocol::service) fn key(&self) -> SmolStr {
+    pub(in crate::service) fn key(&self) -> SmolStr {
         let (mut short, length) = ([0; 32], self.common.len() + self.rest.len());
         let Some(key) = short.get_mut(..length) else {
             return String::from_utf8([self.common, self.rest].concat()).unwrap_or_default().into();
@@ -269,21 +269,21 @@ impl<'a> Row<'a> {
         SmolStr::new(str::from_utf8(key).unwrap_or_default())
     }
 
-    pub(in crate::protocol::service) fn version(&self) -> u64 {
+    pub(in crate::service) fn version(&self) -> u64 {
         self.parts().0
     }
 
     /// The entry of the log that wrote it.
-    pub(in crate::protocol::service) fn at(&self) -> Position {
+    pub(in crate::service) fn at(&self) -> Position {
         self.parts().1
     }
 
     /// The bytes of key and value.
-    pub(in crate::protocol::service) fn bytes(&self) -> usize {
+    pub(in crate::service) fn bytes(&self) -> usize {
         self.common.len() + self.rest.len() + self.value().iter().map(|part| part.len()).sum::<usize>()
     }
 
-    pub(in crate::protocol::service) fn entry(&self) -> KvEntry {
+    pub(in crate::service) fn entry(&self) -> KvEntry {
         let joined = || Value::new(str::from_utf8(&self.value().concat()).unwrap_or_default());
         let (version, at, _) = self.parts();
         KvEntry { value: self.large.map_or_else(joined, Value::clone), version, at }

@@ -79,14 +79,14 @@ impl Options for KeyOptions {
 
 impl KeyOptions {
     /// The options of all reads.
-    pub(in crate::protocol::service) fn of_reads(&self) -> ReadOptions {
+    pub(in crate::service) fn of_reads(&self) -> ReadOptions {
         let Self { read, max_behind_ms, deadline_ms, i8, limit, newest, .. } = *self;
         // Each is named, so that a new one is not forgotten here.
         ReadOptions { read, max_behind_ms, deadline_ms, i8, after: self.after.clone(), limit, newest }
     }
 
     /// The most rows in an answer.
-    pub(in crate::protocol::service) fn most(&self) -> usize {
+    pub(in crate::service) fn most(&self) -> usize {
         self.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE)
     }
 }
@@ -102,7 +102,7 @@ pub enum Revision {
 
 impl Revision {
     /// Its number.
-    pub(in crate::protocol::service) fn number(self, services: &Services) -> u64 {
+    pub(in crate::service) fn number(self, services: &Services) -> u64 {
         match self {
             Self::Now => services.applied().counter,
             Self::At(counter) => counter,
@@ -222,7 +222,7 @@ impl From<HistoryUsage> for HistoryRow {
 }
 
 /// Reads a copy of the state in the caller's thread. For reads that may visit many more rows than they return.
-pub(in crate::protocol::service) fn look_back<A: Send + 'static>(
+pub(in crate::service) fn look_back<A: Send + 'static>(
     options: ReadOptions,
     place: &Place,
     look: impl FnOnce(&Services, Freshness) -> Result<A, Fault> + Send + 'static,

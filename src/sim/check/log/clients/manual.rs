@@ -12,13 +12,13 @@ use crate::sim::manual::Request;
 const KEY: u64 = 0;
 
 /// The value of that key.
-pub(in crate::sim) fn written(services: &Services) -> Option<Value> {
+pub(crate) fn written(services: &Services) -> Option<Value> {
     services.kv_get(&key_name(KEY)).map(|entry| entry.value)
 }
 
 impl Clients {
     /// A client that waits for nothing makes the call, and does not repeat it.
-    pub(in crate::sim::check::log) fn call_for(&mut self, node: NodeId, request: &Request) -> Option<Call> {
+    pub(in crate::check::log) fn call_for(&mut self, node: NodeId, request: &Request) -> Option<Call> {
         let wish = match request {
             Request::Elect => return Some(Call::Elect),
             Request::Read => Wish::Get { key: KEY },

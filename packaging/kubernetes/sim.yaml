@@ -1,0 +1,57 @@
+# A million simulated clusters, shared by 16 pods:
+#   kubectl apply -f packaging/kubernetes/sim.yaml
+#   kubectl logs -l app=synod-sim --tail=-1 --prefix | grep -e VIOLATION -e held
+# A pod whose seeds hold completes. If an invariant is violated its index fails, its log says how to repeat the run, and
+# the others go on. For a larger campaign, such as 100000000 seeds on 1000 pods, change --seeds, and give completions and
+# --shard the same number; parallelism says how many pods run at a time.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: synod-sim
+spec:
+  completionMode: Indexed
+  completions: 16
+  parallelism: 16
+  backoffLimitPerIndex: 2
+  podFailurePolicy:
+    rules:
+      # A violation is there the next time, too.
+      - action: FailIndex
+        onExitCodes: {operator: In, values: [1, 2]}
+      - action: Ignore
+        onPodConditions:
+          - {type: DisruptionTarget, status: "True"}
+  template:
+    metadata:
+      labels: {app: synod-sim}
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: sim
+          image: synod
+          imagePullPolicy: IfNotPresent
+          args:
+            - sim
+            - --protocol=log
+            - --seeds=1000000
+            # The second number is that of the completions.
+            - --shard=$(JOB_COMPLETION_INDEX)/16
+            - --trace=/tmp/violation.jsonl
+          resources:
+            requests: {cpu: "2", memory: 1Gi}
+            limits: {cpu: "2", memory: 2Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - name: tmp
+          emptyDir: {}

@@ -1,0 +1,4 @@
+//! Small utilities that the crates of Synod share. Not a public interface: depend on `synod`.
+
+pub mod logging;
+pub mod sync;

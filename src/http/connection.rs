@@ -1,0 +1,603 @@
+//! One connection of a client: it serves request after request until the client or the server ends it.
+//!
+//! A connection is a state machine. A thread of the pool advances it, and gives it back to the poller when it has to
+//! wait.
+
+use std::any::Any;
+use std::net::{SocketAddr, TcpStream};
+use std::os::fd::{AsFd, RawFd};
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{io, mem};
+
+use tiny_http::{HTTPVersion, Method};
+
+use super::body::{Collector, Framing};
+use super::connections::{ConnectionSlot, Place, counted};
+use super::deferred::{ReplySender, ReplyState};
+use super::gzip;
+use super::head::{Head, Plan};
+use super::parked::{Rank, Stay};
+use super::poller::Poller;
+use super::refusal::Refusal;
+use super::reply::{ALLOW, Form, REFUSAL, Reply};
+use super::send::WARM;
+use super::served;
+use super::shutdown::Wait;
+use super::tls::Session;
+use super::wire::{self, Stop, Wire};
+use super::{Options, PULSE, RefusalForm, Request, Service, Stream};
+
+/// A connection frees a body buffer above this size between calls, in bytes.
+const KEPT_BYTES: usize = 16 << 10;
+/// A client that has sent or taken so many bytes is fast enough that a thread waits for more.
+const FAST_BYTES: u64 = 16 << 10;
+/// At most so many connections have a thread of their own. With more, it costs less to hand the calls of many to a few
+/// threads.
+const OWN_THREADS: usize = 32;
+/// How long the server keeps reading from a client after its last reply.
+const LINGER: Duration = Duration::from_secs(1);
+/// The same during a shutdown: long enough for a call that crosses the server's last reply on the way.
+const LINGER_AT_CLOSING: Duration = Duration::from_millis(100);
+/// During a shutdown the server waits so long for the next call of a client that has called before.
+const LAST_CALL: Duration = Duration::from_millis(50);
+
+/// The state of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The TLS handshake is not complete.
+    Handshake,
+    /// No byte of the next request has come.
+    Idle,
+    /// The head of a request is incomplete.
+    Head,
+    /// The body of a request is incomplete.
+    Body,
+    /// Another thread has to reply.
+    Deferred,
+    /// A reply is not sent completely.
+    Reply,
+    /// The server has ended its side, and waits for the client's end.
+    Ended,
+}
+
+/// A request whose body is incomplete.
+struct Incoming {
+    head: Head,
+    plan: Plan,
+    collector: Collector,
+}
+
+/// A connection, which the poller or one thread owns.
+pub(super) struct Connection {
+    wire: Wire,
+    peer: SocketAddr,
+    /// The name in the client's certificate.
+    certified: Option<Arc<str>>,
+    options: Arc<Options>,
+    service: Arc<dyn Service>,
+    reply_sender: Arc<ReplySender>,
+    phase: Phase,
+    /// When the phase began, and how many bytes have come or gone in it.
+    began: Instant,
+    moved: u64,
+    /// When the client has been too slow for too long: each byte puts this off, see [`Connection::is_late`].
+    credit: Instant,
+    /// How many bytes of the phase have been credited.
+    credited: u64,
+    /// The request whose body is incomplete, and its body. The body is kept for its allocation.
+    incoming: Option<Incoming>,
+    body: Vec<u8>,
+    form: Form,
+    /// The form of refusals for the path of the request.
+    refusal_form: RefusalForm,
+    /// The number of requests so far.
+    calls: u64,
+    /// Present while a thread stays with the connection, because its client calls again as soon as it is answered.
+    own_thread: Option<Arc<()>>,
+    /// When the connection was given to the poller.
+    parked: Instant,
+    /// Whether the client is another node of the cluster.
+    is_node: bool,
+    /// The last field, so that it is dropped last: when the server finds the slot free, socket and service are
+    /// released.
+    slot: ConnectionSlot,
+}
+
+/// Why a thread stops serving a connection, or serves it differently.
+enum Halt {
+    /// The connection has to wait.
+    Wait,
+    /// The server tells the client why it refuses the request, and closes the connection.
+    Refused(Refusal),
+    /// The server closes the connection between two requests, without a reply.
+    Close,
+    /// The client is gone.
+    Gone,
+}
+
+impl From<Refusal> for Halt {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl Connection {
+    /// Takes over a new socket.
+    ///
+    /// # Errors
+    ///
+    /// The client has already reset the connection, or there is no TLS session for it.
+    pub(super) fn open(
+        stream: Arc<TcpStream>,
+        peer: SocketAddr,
+        options: Arc<Options>,
+        service: Arc<dyn Service>,
+        poller: Arc<Poller>,
+        slot: ConnectionSlot,
+    ) -> io::Result<Box<Self>> {
+        let mut wire = Wire::open(Arc::clone(&stream))?;
+        let mut phase = Phase::Idle;
+        if let Some(certified) = &options.tls {
+            wire.secure(Session::new(certified.config()).map_err(io::Error::other)?);
+            phase = Phase::Handshake;
+        }
+        let now = Instant::now();
+        let reply_sender = Arc::new(ReplySender::new(slot.id(), stream, poller));
+        Ok(Box::new(Self {
+            wire,
+            peer,
+            certified: None,
+            options,
+            service,
+            reply_sender,
+            phase,
+            began: now,
+            moved: 0,
+            credit: now,
+            credited: 0,
+            incoming: None,
+            body: Vec::new(),
+            form: REFUSAL,
+            refusal_form: Reply::line,
+            calls: 0,
+            own_thread: None,
+            parked: now,
+            is_node: false,
+            slot,
+        }))
+    }
+
+    pub(super) fn id(&self) -> u64 {
+        self.slot.id()
+    }
+
+    pub(super) const fn peer(&self) -> SocketAddr {
+        self.peer
+    }
+
+    pub(super) fn descriptor(&self) -> RawFd {
+        self.wire.descriptor()
+    }
+
+    pub(super) const fn reply_sender(&self) -> &Arc<ReplySender> {
+        &self.reply_sender
+    }
+
+    /// Whether another thread has to reply.
+    pub(super) fn is_deferred(&self) -> bool {
+        self.phase == Phase::Deferred
+    }
+
+    /// Whether the connection waits for its client to take bytes.
+    pub(super) fn has_unsent(&self) -> bool {
+        self.wire.has_unsent()
+    }
+
+    /// Frees the buffers without content, before the connection waits in the poller.
+    pub(super) fn rest(&mut self) {
+        self.wire.free();
+        if self.phase != Phase::Body {
+            self.body = Vec::new();
+        }
+        self.own_thread = None;
+        self.parked = Instant::now();
+    }
+
+    /// Notes the end of the wait. Returns whether a thread stays with the connection from now on: the client is quick,
+    /// and few others have such a thread. Each of these has a clone of `own_threads`.
+    pub(super) fn resume(&mut self, own_threads: &Arc<()>) -> bool {
+        let began = if self.phase == Phase::Idle { self.began } else { self.parked };
+        let is_quick = self.calls > 0 && began.elapsed() < WARM;
+        let has_one = is_quick && Arc::strong_count(own_threads) <= OWN_THREADS;
+        self.own_thread = has_one.then(|| Arc::clone(own_threads));
+        has_one
+    }
+
+    /// Notes that the deferred reply was sent. Returns whether the connection can wait for the next call at once.
+    pub(super) fn has_replied(&mut self) -> bool {
+        let can_wait = self.form.keep_alive && self.wire.is_drained();
+        self.enter(if can_wait { Phase::Idle } else { Phase::Reply });
+        can_wait
+    }
+
+    /// Whether the connection has a place that another one could have.
+    pub(super) fn has_place(&self) -> bool {
+        self.slot.place() != Place::Last
+    }
+
+    /// Leaves the connection's place to others, because it ends with its next reply. Returns `false` if it cannot.
+    pub(super) fn give_up_place(&mut self) -> bool {
+        let leaves = self.slot.give_up_place();
+        self.form.keep_alive &= !leaves;
+        leaves
+    }
+
+    /// For how long the connection may wait, and when it has to make room for others.
+    pub(super) fn stay(&self) -> Stay {
+        let rank = match self.phase {
+            Phase::Ended => Some(Rank::Ended(self.began)),
+            _ if self.is_node || !self.has_place() => None,
+            Phase::Deferred if !self.reply_sender.can_hurry() => None,
+            Phase::Deferred | Phase::Idle => Some(Rank::Idle(self.began)),
+            Phase::Handshake | Phase::Head | Phase::Body | Phase::Reply => {
+                Some(Rank::Idle(self.credit.checked_sub(self.options.slow_grace).unwrap_or(self.began)))
+            }
+        };
+        Stay { due: self.due(), rank, address: counted(self.peer.ip()) }
+    }
+
+    /// The end of the phase, if nothing else ends it.
+    fn due(&self) -> Instant {
+        let options = &self.options;
+        let is_closing = self.slot.shutdown_signal().is_raised();
+        let timeout = match self.phase {
+            Phase::Idle if is_closing => LAST_CALL.min(options.idle_timeout),
+            Phase::Handshake if is_closing && self.moved == 0 => Duration::ZERO,
+            Phase::Ended if is_closing => LINGER_AT_CLOSING,
+            Phase::Idle => options.idle_timeout,
+            Phase::Handshake => options.head_deadline,
+            Phase::Head => options.head_deadline,
+            Phase::Body => options.body_deadline,
+            Phase::Reply => options.write_deadline,
+            Phase::Ended => LINGER,
+            Phase::Deferred => Duration::MAX,
+        };
+        let due = wire::after(self.began, timeout);
+        if matches!(self.phase, Phase::Head | Phase::Body | Phase::Reply) { due.min(self.credit) } else { due }
+    }
+
+    /// Whether the phase has taken too long. Each byte that has come or gone gives the client a millisecond more, but it
+    /// never has more than the grace: so it cannot pause for long after a quick start.
+    fn is_late(&mut self) -> bool {
+        let now = Instant::now();
+        let earned = Duration::from_millis(self.moved - self.credited);
+        self.credited = self.moved;
+        self.credit = (self.credit + earned).min(wire::after(now, self.options.slow_grace));
+        now >= self.due()
+    }
+
+    /// What follows if the phase takes too long.
+    fn late(&self) -> Halt {
+        match self.phase {
+            Phase::Handshake | Phase::Idle => Halt::Close,
+            Phase::Head => Refusal::new(408, "the head took too long").into(),
+            Phase::Body => Refusal::new(408, "the body took too long").into(),
+            Phase::Deferred => Halt::Wait,
+            Phase::Reply | Phase::Ended => Halt::Gone,
+        }
+    }
+
+    fn enter(&mut self, phase: Phase) {
+        (self.phase, self.began, self.moved, self.credited) = (phase, Instant::now(), 0, 0);
+        self.credit = wire::after(self.began, self.options.slow_grace);
+    }
+
+    /// Serves the connection until it ends, or until it has to wait: then this returns it.
+    pub(super) fn serve(mut self: Box<Self>) -> Option<Box<Self>> {
+        loop {
+            match self.advance() {
+                Ok(()) => {}
+                Err(Halt::Wait) => return Some(self),
+                Err(Halt::Refused(refusal)) => self.refuse(refusal),
+                // Without this, bytes that the client still sends would cause a reset, and the client could lose the
+                // last reply.
+                Err(Halt::Close) if self.wire.end().is_ok() => self.enter(Phase::Ended),
+                Err(Halt::Close | Halt::Gone) => return None,
+            }
+        }
+    }
+
+    fn advance(&mut self) -> Result<(), Halt> {
+        match self.phase {
+            Phase::Handshake => self.secure(),
+            Phase::Idle => {
+                if self.wire.arrived().is_empty() {
+                    self.fill()?;
+                }
+                self.form.head_only = false;
+                self.refusal_form = Reply::line;
+                self.enter(Phase::Head);
+                Ok(())
+            }
+            Phase::Head => self.read_head(),
+            Phase::Body => self.read_body(),
+            Phase::Deferred => self.wait_for_reply(),
+            Phase::Reply => self.finish_reply(),
+            Phase::Ended => {
+                self.fill()?;
+                self.wire.discard();
+                Ok(())
+            }
+        }
+    }
+
+    /// Whether a thread waits for the client for a moment. It does so once for a client that was quick until now, and
+    /// goes on while many bytes come or go.
+    fn waits(&self) -> bool {
+        self.own_thread.is_some() && (self.moved == 0 || self.moved >= FAST_BYTES)
+    }
+
+    /// Reads at least one more byte.
+    fn fill(&mut self) -> Result<(), Halt> {
+        self.flush()?;
+        // A client that sends byte by byte does not extend the phase.
+        if self.moved > 0 && self.is_late() {
+            return Err(self.late());
+        }
+        match self.wire.fill(self.waits()) {
+            Ok(count) => {
+                self.moved += count as u64;
+                Ok(())
+            }
+            Err(Stop::Later) => Err(self.wait()),
+            Err(Stop::End) if self.phase == Phase::Body => Err(Refusal::new(400, "the body ends too early").into()),
+            Err(Stop::End | Stop::Broken(_)) => Err(Halt::Gone),
+        }
+    }
+
+    /// Sends all bytes that are to be sent.
+    fn flush(&mut self) -> Result<(), Halt> {
+        while self.wire.has_unsent() {
+            if self.moved > 0 && self.is_late() {
+                return Err(self.late());
+            }
+            match self.wire.flush(self.waits()) {
+                Ok(count) => self.moved += count as u64,
+                Err(Stop::Later) => return Err(self.wait()),
+                Err(stop) => {
+                    synod_base::debug!("door: {} did not take its reply: {stop}", self.peer);
+                    return Err(Halt::Gone);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The client is not ready: the connection waits, unless it has waited long enough.
+    fn wait(&mut self) -> Halt {
+        self.own_thread = None;
+        if self.is_late() { self.late() } else { Halt::Wait }
+    }
+
+    /// Continues the TLS handshake.
+    fn secure(&mut self) -> Result<(), Halt> {
+        if self.moved == 0 && self.wire.has_more() {
+            // From the first byte on, a shutdown does not close the connection at once.
+            self.moved = 1;
+        }
+        match self.wire.handshake() {
+            Ok(()) => {
+                self.certified = self.wire.client_name();
+                self.enter(Phase::Idle);
+                Ok(())
+            }
+            Err(Stop::Later) => Err(self.wait()),
+            Err(stop) => {
+                // Often the client does not speak TLS at all. The session has sent it a TLS alert; only a client that
+                // speaks TLS understands more than that.
+                synod_base::debug!("door: no TLS with {}: {stop}", self.peer);
+                Err(Halt::Close)
+            }
+        }
+    }
+
+    fn read_head(&mut self) -> Result<(), Halt> {
+        let Some(head) = Head::parse(self.wire.arrived(), &self.options)? else { return self.fill() };
+        self.wire.consume(head.len());
+        self.calls += 1;
+        self.form.head_only = head.method == Method::Head;
+        self.refusal_form = self.service.refusal_form(&head.path);
+        let plan = head.plan(&self.options, |path| self.service.takes(path))?;
+        let collector = Collector::new(plan.framing, self.options.max_body_bytes);
+        self.body.clear();
+        if plan.expects_continue && !collector.done() && self.wire.arrived().is_empty() {
+            self.wire.out().extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
+        }
+        self.incoming = Some(Incoming { head, plan, collector });
+        self.enter(Phase::Body);
+        Ok(())
+    }
+
+    fn read_body(&mut self) -> Result<(), Halt> {
+        // In this phase there is always a request.
+        let Some(incoming) = &mut self.incoming else { return Err(Halt::Gone) };
+        let used = incoming.collector.feed(self.wire.arrived(), &mut self.body)?;
+        self.wire.consume(used);
+        if !incoming.collector.done() {
+            return self.fill();
+        }
+        let Some(Incoming { head, plan, .. }) = self.incoming.take() else { return Err(Halt::Gone) };
+        if plan.gzipped && plan.framing != Framing::Absent {
+            let coded = mem::take(&mut self.body);
+            gzip::decode(&coded, &mut self.body, self.options.max_body_bytes)?;
+        }
+        self.answer(&head, &plan)
+    }
+
+    /// Asks the service for its reply, and sends it.
+    fn answer(&mut self, head: &Head, plan: &Plan) -> Result<(), Halt> {
+        let is_old = head.version < (1, 1);
+        self.form = Form { is_old, keep_alive: plan.keep_alive, gzip: false, ..self.form };
+        // A place that is kept for nodes serves any other client only once.
+        let is_kept = self.slot.place() == Place::Kept;
+        let is_direct = plan.keep_alive
+            && !is_old
+            && !self.form.head_only
+            && !self.wire.is_secure()
+            && self.wire.arrived().is_empty()
+            && (!is_kept || self.is_node);
+        let (mut reply, survived) = self.ask(head, is_direct);
+        self.form.keep_alive &= survived && (!is_kept || self.is_node);
+        self.form.gzip = gzip::is_welcome(head.headers());
+        // Also if the service has panicked after it had deferred its reply.
+        if reply.is_deferred || !survived && self.reply_sender.has_deferred() {
+            self.shrink();
+            self.enter(Phase::Deferred);
+            return Ok(());
+        }
+        if let Some(stream) = reply.stream.take() {
+            let poller = Arc::clone(self.reply_sender.poller());
+            return Err(poller.while_blocked(|| self.send_streaming(reply, head.version.clone(), stream)));
+        }
+        self.reply(reply);
+        Ok(())
+    }
+
+    /// Asks the service for its reply. The second result is `false` if the service panicked.
+    fn ask(&mut self, head: &Head, is_direct: bool) -> (Reply, bool) {
+        let method = match &head.method {
+            Method::Options => {
+                return (Reply::new(204_u16, "", "").with_header("Allow", ALLOW), true);
+            }
+            Method::Head => Method::Get,
+            other => other.clone(),
+        };
+        let (path, query, headers) = (&*head.path, &*head.query, head.headers());
+        let reply_sender = &self.reply_sender;
+        let (body, peer, certified) = (&*self.body, self.peer, self.certified.as_deref());
+        let request = Request { method, path, query, headers, body, peer, certified, reply_sender, is_direct };
+        // Unwind safe: nothing uses the request after a panic. The service must keep its shared state consistent
+        // itself.
+        served::begin(Arc::clone(&self.reply_sender), self.is_node);
+        let answered = panic::catch_unwind(AssertUnwindSafe(|| self.service.answer(&request)));
+        self.is_node = served::end();
+        match answered {
+            Ok(reply) => (reply, true),
+            Err(cause) => {
+                let id = format!("{}-{}", self.slot.id(), self.calls);
+                synod_base::error!(
+                    "door: the service panicked [{id}], {} {}: {}",
+                    head.method,
+                    head.path,
+                    message(&*cause)
+                );
+                (Reply::text(500_u16, format!("internal error; the log has it as {id}\n")), false)
+            }
+        }
+    }
+
+    /// Waits for the deferred reply, and sends it if the other thread has not done so.
+    fn wait_for_reply(&mut self) -> Result<(), Halt> {
+        if self.own_thread.is_some()
+            && self.form.is_simple()
+            && !self.wire.is_secure()
+            && self.wire.arrived().is_empty()
+        {
+            // The next call comes only after the reply, so this thread wakes once a call instead of twice. If the client
+            // is gone, the next read finds the same.
+            if self.wire.fill(true).is_err() {
+                self.own_thread = None;
+            }
+        }
+        match self.reply_sender.take(if self.own_thread.is_some() { WARM } else { Duration::ZERO }) {
+            None => Err(Halt::Wait),
+            Some(ReplyState::Sent) if self.form.keep_alive => {
+                self.enter(Phase::Idle);
+                Ok(())
+            }
+            Some(ReplyState::Sent) => Err(Halt::Close),
+            Some(ReplyState::Ready(reply)) => {
+                self.reply(reply);
+                Ok(())
+            }
+            Some(ReplyState::Rest(bytes)) => {
+                self.wire.out().extend_from_slice(&bytes);
+                self.enter(Phase::Reply);
+                Ok(())
+            }
+            // Nothing was deferred only if the service has returned the placeholder of another request.
+            Some(ReplyState::Failed | ReplyState::NotDeferred | ReplyState::Deferred(_)) => Err(Halt::Gone),
+        }
+    }
+
+    /// Prints a reply, which is then sent.
+    fn reply(&mut self, mut reply: Reply) {
+        reply.suit(|| self.form.gzip);
+        // A server that shuts down still answers the requests that have arrived.
+        self.form.keep_alive &= !self.slot.shutdown_signal().is_raised() || self.wire.has_more();
+        let Form { is_old, head_only, .. } = self.form;
+        reply.print(HTTPVersion(1, (!is_old).into()), self.form.connection(), !head_only, self.wire.out());
+        self.enter(Phase::Reply);
+    }
+
+    fn finish_reply(&mut self) -> Result<(), Halt> {
+        self.flush()?;
+        self.shrink();
+        if !self.form.keep_alive {
+            return Err(Halt::Close);
+        }
+        self.enter(Phase::Idle);
+        Ok(())
+    }
+
+    /// Sends a reply without a length, which ends with the connection. The thread stays with it.
+    fn send_streaming(&mut self, reply: Reply, version: HTTPVersion, mut stream: Box<dyn Stream>) -> Halt {
+        reply.print_endless(version, self.wire.out());
+        let timeout = self.options.write_deadline;
+        if self.wire.flush_within(timeout).is_err() {
+            return Halt::Gone;
+        }
+        while !self.form.head_only && !self.slot.shutdown_signal().is_raised() {
+            // Unwind safe: nothing uses the stream after a panic.
+            let Ok(piece) = panic::catch_unwind(AssertUnwindSafe(|| stream.next())) else {
+                synod_base::error!("door: a stream to {} panicked; it ends", self.peer);
+                break;
+            };
+            let Some(piece) = piece else { break };
+            self.wire.out().extend_from_slice(&piece);
+            if let Err(stop) = self.wire.flush_within(timeout) {
+                synod_base::debug!("door: {} does not take its stream: {stop}", self.peer);
+                return Halt::Gone;
+            }
+            match self.slot.shutdown_signal().wait(self.wire.socket().as_fd(), PULSE) {
+                Ok(Wait::Late) => {}
+                // The client has ended its side, or sends another request: a stream is always the last reply.
+                Ok(Wait::Ready | Wait::Shutdown) | Err(_) => break,
+            }
+        }
+        Halt::Close
+    }
+
+    /// Prints a refusal. When it is sent, the connection is closed.
+    pub(super) fn refuse(&mut self, refusal: Refusal) {
+        synod_base::debug!("door: {} is refused: {} {}", self.peer, refusal.status, refusal.why);
+        self.form = Form { head_only: self.form.head_only, ..REFUSAL };
+        self.reply(refusal.reply(self.refusal_form));
+    }
+
+    /// Frees what a large request has allocated.
+    fn shrink(&mut self) {
+        self.wire.shrink();
+        if self.body.capacity() > KEPT_BYTES {
+            self.body = Vec::new();
+        }
+    }
+}
+
+/// The text of a panic, if it has one.
+fn message(cause: &(dyn Any + Send)) -> &str {
+    let text = cause.downcast_ref::<&str>().copied();
+    text.or_else(|| cause.downcast_ref::<String>().map(String::as_str)).unwrap_or("a panic without words")
+}

@@ -1,0 +1,320 @@
+//! Deferred replies: the reply to a request comes from another thread, after the service has returned.
+//!
+//! A service that hands a call to the driver does not have to keep a thread waiting for the answer. It takes a
+//! [`DeferredReply`] and returns a placeholder. The thread that has the answer sends it through the [`DeferredReply`].
+//! Meanwhile the connection waits in the [`Poller`], which costs no thread. Only at a busy connection a thread waits for
+//! the client's next call already: so it wakes once a call instead of twice. With hundreds of clients that saved a tenth
+//! of the cost of a call.
+//!
+//! A connection has at most one deferred reply: it reads the next request only when the reply to the last one is sent.
+//! The thread that has the answer sends it itself if that is simple, and never waits for the client. Otherwise a thread
+//! of the pool compresses the reply, or the connection sends the reply or its rest.
+
+use std::io;
+use std::mem;
+use std::net::Shutdown;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tiny_http::HTTPVersion;
+
+use super::gzip;
+use super::poller::Poller;
+use super::reply::Reply;
+use super::send::{send_now, send_without_pause};
+use crate::sync::{AtomicBool, Condvar, Mutex, MutexGuard, TcpStream};
+
+/// Sends the deferred replies of one connection.
+pub(super) struct ReplySender {
+    id: u64,
+    stream: Arc<TcpStream>,
+    poller: Arc<Poller>,
+    state: Mutex<ReplyState>,
+    /// Whether the deferred reply can come early.
+    can_hurry: AtomicBool,
+    /// Notified when the deferred reply is no longer awaited.
+    finished: Condvar,
+}
+
+/// The state of a connection's deferred reply.
+pub(super) enum ReplyState {
+    /// No reply is deferred.
+    NotDeferred,
+    /// Another thread has to reply.
+    Deferred(Deferral),
+    /// The connection must send this reply itself.
+    Ready(Reply),
+    /// The connection must send these bytes, the rest of the reply.
+    Rest(Vec<u8>),
+    /// The reply was sent.
+    Sent,
+    /// The client did not take the reply or has gone, so the connection is over.
+    Failed,
+}
+
+/// What is known of the request whose reply is deferred.
+pub(super) struct Deferral {
+    /// Whether the client accepts compression.
+    gzip: bool,
+    /// Whether any thread may send the reply: without TLS, with HTTP/1.1, and on a connection that stays open.
+    is_direct: bool,
+    /// Whether the connection waits in the poller.
+    is_parked: bool,
+    /// Whether the client has ended its connection.
+    is_gone: bool,
+    /// What to do when the client has ended its connection.
+    if_gone: Option<IfGone>,
+    /// Asks for an early reply, if the call can have one.
+    hurry: Option<Hurry>,
+}
+
+type IfGone = Box<dyn FnOnce() + Send>;
+type Hurry = Box<dyn FnOnce() + Send>;
+
+impl Deferral {
+    pub(super) const fn new(gzip: bool, is_direct: bool) -> Self {
+        Self { gzip, is_direct, is_parked: false, is_gone: false, if_gone: None, hurry: None }
+    }
+}
+
+/// The obligation to reply to one request. Dropping it without a reply sends an internal error.
+#[must_use]
+pub struct DeferredReply {
+    /// `None` once the reply is sent.
+    reply_sender: Option<Arc<ReplySender>>,
+    /// What brings the reply into the form that the client wants.
+    rewrite: Option<fn(Reply) -> Reply>,
+}
+
+impl ReplySender {
+    pub(super) fn new(id: u64, stream: Arc<TcpStream>, poller: Arc<Poller>) -> Self {
+        let state = Mutex::new(ReplyState::NotDeferred);
+        Self { id, stream, poller, state, can_hurry: AtomicBool::new(false), finished: Condvar::new() }
+    }
+
+    pub(super) const fn socket(&self) -> &Arc<TcpStream> {
+        &self.stream
+    }
+
+    /// The poller of the connection.
+    pub(super) const fn poller(&self) -> &Arc<Poller> {
+        &self.poller
+    }
+
+    /// Defers the reply to the current request.
+    pub(super) fn defer(self: &Arc<Self>, deferral: Deferral) -> DeferredReply {
+        *self.state.lock() = ReplyState::Deferred(deferral);
+        self.can_hurry.store(false, Ordering::SeqCst);
+        DeferredReply { reply_sender: Some(Arc::clone(self)), rewrite: None }
+    }
+
+    /// Whether the reply to the current request was deferred.
+    pub(super) fn has_deferred(&self) -> bool {
+        !matches!(*self.state.lock(), ReplyState::NotDeferred)
+    }
+
+    /// Waits up to `timeout` for the reply, and returns its state; `None` if the connection has to wait longer.
+    pub(super) fn take(&self, timeout: Duration) -> Option<ReplyState> {
+        let mut state = self.state.lock();
+        let is_awaited = |state: &mut ReplyState| matches!(state, ReplyState::Deferred(_));
+        if is_awaited(&mut state) && !timeout.is_zero() {
+            self.finished.wait_while_for(&mut state, is_awaited, timeout);
+        }
+        (!is_awaited(&mut state)).then(|| mem::replace(&mut *state, ReplyState::NotDeferred))
+    }
+
+    /// Notes that the connection will be in the poller when the guard is dropped; `None` if there is no reply to wait
+    /// for any more.
+    pub(super) fn park(&self) -> Option<MutexGuard<'_, ReplyState>> {
+        let mut state = self.state.lock();
+        let ReplyState::Deferred(deferral) = &mut *state else { return None };
+        deferral.is_parked = true;
+        Some(state)
+    }
+
+    /// Notes that the client has ended its connection. If the call has asked for that, the connection is over.
+    pub(super) fn client_is_gone(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        let ReplyState::Deferred(deferral) = &mut *state else { return };
+        deferral.is_gone = true;
+        let if_gone = deferral.if_gone.take();
+        drop(state);
+        if let Some(if_gone) = if_gone {
+            self.give_up(if_gone);
+        }
+    }
+
+    /// Whether the deferred reply can come early.
+    pub(super) fn can_hurry(&self) -> bool {
+        self.can_hurry.load(Ordering::SeqCst)
+    }
+
+    /// Asks for the deferred reply now. The connection must send it, because it is the last one and has to say so.
+    pub(super) fn hurry(&self) {
+        let mut state = self.state.lock();
+        let ReplyState::Deferred(deferral) = &mut *state else { return };
+        deferral.is_direct = false;
+        let hurry = deferral.hurry.take();
+        drop(state);
+        hurry.into_iter().for_each(|hurry| self.poller.run_aside(hurry));
+    }
+
+    fn give_up(self: &Arc<Self>, if_gone: IfGone) {
+        let reply_sender = Arc::clone(self);
+        self.poller.run_aside(move || {
+            if_gone();
+            reply_sender.finish(ReplyState::Failed);
+        });
+    }
+
+    fn finish(&self, next: ReplyState) {
+        if matches!(next, ReplyState::Failed) {
+            // A thread that reads from this socket must notice the failure.
+            _ = self.stream.shutdown(Shutdown::Both);
+        }
+        let mut state = self.state.lock();
+        let is_parked = matches!(*state, ReplyState::Deferred(Deferral { is_parked: true, .. }));
+        let has_replied = is_parked && matches!(next, ReplyState::Sent);
+        let before = mem::replace(&mut *state, if has_replied { ReplyState::NotDeferred } else { next });
+        drop(state);
+        match (is_parked, has_replied) {
+            (true, true) => self.poller.has_replied(self.id),
+            (true, false) => self.poller.continue_with(self.id),
+            (false, _) => {
+                self.finished.notify_one();
+            }
+        }
+        drop(before);
+    }
+
+    fn reply(self: Arc<Self>, reply: Reply) {
+        self.deliver(reply, false);
+    }
+
+    /// `is_worker` if this thread has time to compress the reply, so that no thread of the pool has to.
+    fn deliver(self: Arc<Self>, mut reply: Reply, is_worker: bool) {
+        let (gzip, is_direct) = match &*self.state.lock() {
+            ReplyState::Deferred(deferral) => (deferral.gzip, deferral.is_direct),
+            // The client has gone.
+            _ => return,
+        };
+        // During a shutdown the reply may be the last on its connection, and has to say so.
+        if !is_direct || self.poller.is_closing() {
+            return self.finish(ReplyState::Ready(reply));
+        }
+        let compresses = gzip && reply.body.len() > gzip::WORTHWHILE_BYTES;
+        if compresses && !is_worker {
+            return self.send_aside(move || {
+                reply.suit(|| true);
+                printed(reply)
+            });
+        }
+        reply.suit(|| compresses);
+        let mut bytes = printed(reply);
+        match send_now(&self.stream, &bytes) {
+            Ok(sent) if sent == bytes.len() => self.finish(ReplyState::Sent),
+            Ok(sent) => {
+                bytes.drain(..sent);
+                if is_worker { self.finish(ReplyState::Rest(bytes)) } else { self.send_aside(move || bytes) }
+            }
+            Err(error) => self.fail(&error),
+        }
+    }
+
+    /// Makes the bytes and sends them in a thread of the pool, as long as the client takes them without a pause. The
+    /// connection sends the rest.
+    fn send_aside(self: Arc<Self>, bytes: impl FnOnce() -> Vec<u8> + Send + 'static) {
+        let poller = Arc::clone(&self.poller);
+        poller.run_aside(move || {
+            let mut bytes = bytes();
+            match send_without_pause(&self.stream, &bytes) {
+                Ok(sent) if sent == bytes.len() => self.finish(ReplyState::Sent),
+                Ok(sent) => {
+                    bytes.drain(..sent);
+                    self.finish(ReplyState::Rest(bytes));
+                }
+                Err(error) => self.fail(&error),
+            }
+        });
+    }
+
+    fn fail(&self, error: &io::Error) {
+        synod_base::debug!("door: a client did not take its reply: {error}");
+        self.finish(ReplyState::Failed);
+    }
+}
+
+impl DeferredReply {
+    /// Sends the reply. It does not wait for the client.
+    pub fn send(mut self, reply: Reply) {
+        let Some(reply_sender) = self.reply_sender.take() else { return };
+        match self.rewrite {
+            None => reply_sender.reply(reply),
+            Some(rewrite) if reply.body.len() <= gzip::WORTHWHILE_BYTES => reply_sender.reply(rewrite(reply)),
+            // That takes a while, and the thread that has the answer may be needed by others.
+            Some(rewrite) => {
+                let poller = Arc::clone(&reply_sender.poller);
+                poller.run_aside(move || reply_sender.reply(rewrite(reply)));
+            }
+        }
+    }
+
+    /// Like [`Self::send`], but rewrites and compresses the reply in this thread.
+    #[doc(hidden)]
+    pub fn send_from_worker(mut self, mut reply: Reply) {
+        let Some(reply_sender) = self.reply_sender.take() else { return };
+        if let Some(rewrite) = self.rewrite {
+            reply = rewrite(reply);
+        }
+        reply_sender.deliver(reply, true);
+    }
+
+    /// Has this function rewrite the reply before it is sent.
+    #[doc(hidden)]
+    pub fn rewritten_by(mut self, rewrite: fn(Reply) -> Reply) -> Self {
+        self.rewrite = Some(rewrite);
+        self
+    }
+
+    /// Calls `if_gone` if the client ends its connection before the reply is sent. Then there will be no reply.
+    #[doc(hidden)]
+    pub fn if_gone(&self, if_gone: IfGone) {
+        let Some(reply_sender) = &self.reply_sender else { return };
+        let mut state = reply_sender.state.lock();
+        let ReplyState::Deferred(deferral) = &mut *state else { return };
+        if deferral.is_gone {
+            drop(state);
+            reply_sender.give_up(if_gone);
+        } else {
+            deferral.if_gone = Some(if_gone);
+        }
+    }
+
+    /// Lets the server call `hurry` when it needs the place of the connection: then the reply has to come soon.
+    #[doc(hidden)]
+    pub fn if_hurried(&self, hurry: Hurry) {
+        let Some(reply_sender) = &self.reply_sender else { return };
+        if let ReplyState::Deferred(deferral) = &mut *reply_sender.state.lock() {
+            deferral.hurry = Some(hurry);
+        }
+        reply_sender.can_hurry.store(true, Ordering::SeqCst);
+        reply_sender.poller.reconsider(reply_sender.id);
+    }
+}
+
+impl Drop for DeferredReply {
+    fn drop(&mut self) {
+        if let Some(reply_sender) = self.reply_sender.take() {
+            synod_base::error!("door: a call was left without a reply; this is a bug");
+            reply_sender.reply(Reply::text(500_u16, "internal error: the call was left without a reply\n"));
+        }
+    }
+}
+
+fn printed(reply: Reply) -> Vec<u8> {
+    const HEAD_BYTES: usize = 256;
+    let mut bytes = Vec::with_capacity(HEAD_BYTES + reply.body.len());
+    reply.print(HTTPVersion(1, 1), None, true, &mut bytes);
+    bytes
+}

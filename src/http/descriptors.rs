@@ -1,0 +1,52 @@
+//! The limit of the process's open descriptors.
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::connections::beyond;
+
+/// The most connections, however many descriptors there are: each costs some memory.
+const MAX_CONNECTIONS: usize = 32 << 10;
+/// How many descriptors are left to the store, to connections to other nodes and to what else the process opens.
+const MIN_LEFT: usize = 64;
+const MAX_LEFT: usize = 1024;
+
+/// Raises the soft limit of open descriptors to the hard limit, and returns how many connections a server can have
+/// within it. One line in the log says both.
+pub fn raise_limit() -> usize {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let raised = match setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        Ok(()) => maximum,
+        Err(error) => {
+            synod_base::warn!("door: the limit of open descriptors cannot be raised: {error}");
+            current
+        }
+    };
+    let limit = raised.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
+    let connections = connections_within(limit);
+    let shown = raised.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string());
+    synod_base::debug!("door: up to {connections} connections; the limit of open descriptors is {shown}");
+    connections
+}
+
+/// An eighth of the descriptors is left for other uses, but at most half. Of the others some are for the connections that a
+/// full server takes beyond its limit.
+fn connections_within(limit: usize) -> usize {
+    let left = (limit / 8).clamp(MIN_LEFT, MAX_LEFT).min(limit / 2);
+    let open = limit - left;
+    open.saturating_sub(beyond(open)).clamp(1, MAX_CONNECTIONS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_connections_follow_from_the_limit() {
+        let rows = [(64, 22), (256, 168), (1024, 784), (4096, 3456), (20_000, 18_848), (usize::MAX, 32_768), (1, 1)];
+        for (limit, connections) in rows {
+            assert_eq!(connections_within(limit), connections, "{limit}");
+            let all = connections + beyond(connections);
+            assert!(limit == 1 || all + MIN_LEFT.min(limit / 2) <= limit, "{limit}");
+        }
+    }
+}

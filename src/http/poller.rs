@@ -1,0 +1,349 @@
+//! The poller: one thread holds all connections that wait for their clients or for a deferred reply.
+//!
+//! A connection is owned either by the poller or by the thread that serves it, never by both. Its socket is watched
+//! meanwhile, too: to stop that and to begin again would cost two system calls for each call of a client. The poller
+//! notes what happens while the connection is served.
+//!
+//! A few clients call again at once. A thread stays with each of these connections and reads from the socket itself,
+//! which is the fastest. The poller does not watch their sockets, so that a call wakes one thread only.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use super::connection::Connection;
+use super::connections::ConnectionTable;
+use super::parked::Parked;
+use super::pool::Pool;
+use super::watcher::{Event, Events, Happened, Watcher};
+use crate::sync::{AtomicBool, Instant, Mutex, race, thread};
+
+/// How often the poller checks whether the threads keep up with their jobs.
+const TICK: Duration = Duration::from_millis(1);
+/// How often it checks during a shutdown whether all connections have ended.
+const TICK_AT_CLOSING: Duration = Duration::from_millis(10);
+
+/// The connections that wait, and the threads for those that do not.
+pub(super) struct Poller {
+    watcher: Arc<Watcher>,
+    pool: Arc<Pool>,
+    connections: Arc<ConnectionTable>,
+    /// Each connection with a thread of its own holds a clone, so that their number is known.
+    own_threads: Arc<()>,
+    /// Whether no further connection will come.
+    has_all: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    parked: Parked<Box<Connection>>,
+    /// The watched sockets, and what has happened to them since their connections were last served.
+    watched: HashMap<u64, Happened>,
+    /// Until when the poller sleeps, if nothing happens.
+    sleeps_until: Option<Instant>,
+}
+
+impl Poller {
+    /// The number of connections that wait without a thread.
+    #[cfg(test)]
+    pub(super) fn parked(&self) -> usize {
+        self.state.lock().parked.ids().len()
+    }
+
+    /// Starts the poller's thread, which ends after [`Poller::end`].
+    pub(super) fn start(connections: Arc<ConnectionTable>) -> io::Result<Arc<Self>> {
+        let (watcher, events) = Watcher::new()?;
+        let watcher = Arc::new(watcher);
+        let poller = Arc::new(Self {
+            watcher,
+            pool: Arc::default(),
+            connections,
+            own_threads: Arc::default(),
+            has_all: AtomicBool::new(false),
+            state: Mutex::default(),
+        });
+        let own = Arc::clone(&poller);
+        thread::Builder::new().name("door-poller".to_owned()).spawn(move || own.run(events))?;
+        Ok(poller)
+    }
+
+    /// Whether the server shuts down.
+    pub(super) fn is_closing(&self) -> bool {
+        self.connections.shutdown_signal().is_raised()
+    }
+
+    /// Wakes the poller's thread, so that it notices a shutdown.
+    pub(super) fn wake(&self) {
+        self.watcher.wake();
+    }
+
+    /// Ends the poller's thread as soon as no connection is left, because no further one will come.
+    pub(super) fn end(&self) {
+        self.has_all.store(true, Ordering::SeqCst);
+        self.wake();
+    }
+
+    /// Serves a connection in a thread of the pool until it has to wait.
+    pub(super) fn serve(self: &Arc<Self>, connection: Box<Connection>) {
+        if self.hand_over(connection) {
+            self.wake();
+        }
+    }
+
+    /// Gives a connection to the pool. Returns whether it has to wait for a thread, so that the poller has to check
+    /// soon whether the threads make progress.
+    fn hand_over(self: &Arc<Self>, mut connection: Box<Connection>) -> bool {
+        let id = connection.id();
+        let has_own_thread = connection.resume(&self.own_threads);
+        if has_own_thread && self.state.lock().watched.remove(&id).is_some() {
+            self.watcher.forget(connection.descriptor());
+        }
+        let poller = Arc::clone(self);
+        let serve = Box::new(move || match connection.serve() {
+            Some(connection) => poller.park(connection),
+            None => poller.close(id),
+        });
+        if has_own_thread {
+            self.pool.run_aside(serve);
+            return false;
+        }
+        self.pool.run(serve)
+    }
+
+    /// Runs a job that may take a while or block.
+    pub(super) fn run_aside(&self, job: impl FnOnce() + Send + 'static) {
+        self.pool.run_aside(Box::new(job));
+    }
+
+    /// Runs something that blocks this thread of the pool, and lets another thread work meanwhile.
+    pub(super) fn while_blocked<T>(&self, run: impl FnOnce() -> T) -> T {
+        self.pool.while_blocked(run)
+    }
+
+    /// Keeps a connection until something happens to it.
+    pub(super) fn park(self: &Arc<Self>, mut connection: Box<Connection>) {
+        connection.rest();
+        let reply_sender = Arc::clone(connection.reply_sender());
+        // While this guard lives, no reply can arrive; the next one finds the connection parked.
+        let guard = connection.is_deferred().then(|| reply_sender.park());
+        if matches!(guard, Some(None)) {
+            return self.serve(connection);
+        }
+        let id = connection.id();
+        let mut state = self.state.lock();
+        if !state.watched.contains_key(&id) {
+            if let Err(error) = self.watcher.watch(id, connection.descriptor()) {
+                drop(state);
+                synod_base::warn!("door: a connection is closed, because it cannot be watched: {error}");
+                return;
+            }
+            state.watched.insert(id, Happened::default());
+        }
+        if state.can_continue(&connection) {
+            state.forget_what_happened(id);
+            drop((state, guard));
+            return self.serve(connection);
+        }
+        let is_gone = guard.is_some() && state.watched.get(&id).is_some_and(|happened| happened.is_read_closed);
+        let wakes = state.insert(connection);
+        drop((state, guard));
+        if wakes {
+            self.wake();
+        }
+        if is_gone {
+            reply_sender.client_is_gone();
+        }
+    }
+
+    /// Continues a connection which has to send its deferred reply itself, or a part of it.
+    pub(super) fn continue_with(self: &Arc<Self>, id: u64) {
+        let connection = self.state.lock().take(id);
+        if let Some(connection) = connection {
+            self.serve(connection);
+        }
+    }
+
+    /// Lets a connection wait for the next call, because its deferred reply was sent. That needs no thread of the pool.
+    pub(super) fn has_replied(self: &Arc<Self>, id: u64) {
+        let mut state = self.state.lock();
+        let Some(mut connection) = state.parked.remove(id) else { return };
+        if connection.has_replied() && (race!(ForgottenEvent) || !state.can_continue(&connection)) {
+            let wakes = state.insert(connection);
+            drop(state);
+            if wakes {
+                self.wake();
+            }
+            return;
+        }
+        state.forget_what_happened(id);
+        drop(state);
+        self.serve(connection);
+    }
+
+    /// Notes that a connection has ended.
+    fn close(&self, id: u64) {
+        self.state.lock().watched.remove(&id);
+    }
+
+    /// Has a connection make room for a new one, see [`Parked::first_to_go`]: closes it, or leaves its place and ends it with
+    /// an early reply, if its call waits for a change. Returns `false` if there is none.
+    pub(super) fn evict(&self, only: Option<IpAddr>) -> bool {
+        let mut has_closed = false;
+        loop {
+            let mut state = self.state.lock();
+            let Some(id) = state.parked.first_to_go(only) else { return has_closed };
+            let Some(mut connection) = state.parked.remove(id) else { return has_closed };
+            synod_base::debug!("door: {} makes room for others", connection.peer());
+            if connection.is_deferred() {
+                let (leaves, reply_sender) = (connection.give_up_place(), Arc::clone(connection.reply_sender()));
+                state.insert(connection);
+                drop(state);
+                if leaves {
+                    reply_sender.hurry();
+                }
+                return leaves;
+            }
+            state.watched.remove(&id);
+            drop(state);
+            has_closed = true;
+            if connection.has_place() {
+                return true;
+            }
+        }
+    }
+
+    /// Notes that a connection can make room now, if it waits.
+    pub(super) fn reconsider(&self, id: u64) {
+        let mut state = self.state.lock();
+        if let Some(connection) = state.parked.remove(id) {
+            state.insert(connection);
+        }
+    }
+
+    fn run(self: Arc<Self>, mut events: Events) {
+        let mut was_closing = false;
+        loop {
+            let timeout = self.timeout();
+            let happened = events.wait(timeout);
+            self.state.lock().sleeps_until = None;
+            match happened {
+                Ok(happened) => happened.for_each(|event| self.take_event(&event)),
+                Err(error) => {
+                    synod_base::error!("door: cannot wait for the connections: {error}");
+                    thread::sleep(TICK_AT_CLOSING);
+                }
+            }
+            if self.is_closing() {
+                if !was_closing {
+                    self.hurry();
+                }
+                was_closing = true;
+                if self.has_all.load(Ordering::SeqCst) && self.connections.is_empty() {
+                    return self.pool.end();
+                }
+            }
+            self.expire();
+        }
+    }
+
+    /// How long the poller may sleep.
+    fn timeout(self: &Arc<Self>) -> Option<Duration> {
+        let is_behind = self.pool.relieve();
+        let mut state = self.state.lock();
+        let now = Instant::now();
+        let due = state.parked.next_due().map(|(due, _)| due);
+        let tick = if is_behind {
+            Some(now + TICK)
+        } else if self.is_closing() {
+            Some(now + TICK_AT_CLOSING)
+        } else {
+            None
+        };
+        let until = due.into_iter().chain(tick).min();
+        // Without any deadline, every new one is earlier.
+        state.sleeps_until = Some(until.unwrap_or_else(|| super::wire::deadline(Duration::MAX)));
+        until.map(|until| until.saturating_duration_since(now))
+    }
+
+    fn take_event(self: &Arc<Self>, event: &Event) {
+        let mut state = self.state.lock();
+        let Some(happened) = state.watched.get_mut(&event.id) else { return };
+        happened.is_readable |= event.happened.is_readable;
+        happened.is_writable |= event.happened.is_writable;
+        happened.is_read_closed |= event.happened.is_read_closed;
+        let Some(connection) = state.parked.get(event.id) else { return };
+        if connection.is_deferred() {
+            // A further call has to wait. If the client is gone, the call may want to know.
+            let reply_sender = event.happened.is_read_closed.then(|| Arc::clone(connection.reply_sender()));
+            drop(state);
+            if let Some(reply_sender) = reply_sender {
+                reply_sender.client_is_gone();
+            }
+            return;
+        }
+        let connection = if state.can_continue(connection) { state.take(event.id) } else { None };
+        drop(state);
+        if let Some(connection) = connection {
+            self.hand_over(connection);
+        }
+    }
+
+    /// Continues the connections whose deadlines have passed.
+    fn expire(self: &Arc<Self>) {
+        loop {
+            let mut state = self.state.lock();
+            let due = state.parked.next_due().filter(|(due, _)| *due <= Instant::now());
+            let connection = due.and_then(|(_, id)| state.take(id));
+            drop(state);
+            let Some(connection) = connection else { return };
+            self.hand_over(connection);
+        }
+    }
+
+    /// Brings the deadlines forward, because the server shuts down.
+    fn hurry(&self) {
+        let mut state = self.state.lock();
+        for id in state.parked.ids() {
+            if let Some(connection) = state.parked.remove(id) {
+                state.insert(connection);
+            }
+        }
+    }
+}
+
+impl State {
+    /// Whether something has happened for which a connection waits. A deferred reply is not among that.
+    fn can_continue(&self, connection: &Connection) -> bool {
+        let Some(happened) = self.watched.get(&connection.id()) else { return false };
+        let can_move = if connection.has_unsent() { happened.is_writable } else { happened.is_readable };
+        can_move && !connection.is_deferred()
+    }
+
+    /// Notes that a connection will look at its socket itself. That a client has ended its side stays true.
+    fn forget_what_happened(&mut self, id: u64) {
+        if let Some(happened) = self.watched.get_mut(&id) {
+            let is_read_closed = happened.is_read_closed;
+            *happened = Happened { is_readable: is_read_closed, is_writable: false, is_read_closed };
+        }
+    }
+
+    /// Adds a connection that waits. Returns whether the poller has to wake, because it would sleep for too long.
+    ///
+    /// If a shutdown begins now, either the deadline is early already, or [`Poller::hurry`] sees the connection.
+    fn insert(&mut self, connection: Box<Connection>) -> bool {
+        let stay = connection.stay();
+        self.parked.insert(connection.id(), connection, stay);
+        self.sleeps_until.is_some_and(|until| stay.due < until)
+    }
+
+    /// Takes a connection out, because it continues.
+    fn take(&mut self, id: u64) -> Option<Box<Connection>> {
+        let connection = self.parked.remove(id)?;
+        self.forget_what_happened(id);
+        Some(connection)
+    }
+}

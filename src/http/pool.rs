@@ -1,0 +1,171 @@
+//! The threads that serve calls.
+//!
+//! A few threads take the calls in order: more than there are processors would only cost switches between them. A call
+//! may block its thread, though: it may wait for the disk, or for the hash of a secret. Such a thread does not count if
+//! it is known to wait ([`Pool::while_blocked`]); and if no thread makes progress, more of them start. Connections that
+//! only wait are in the [`Poller`](super::poller).
+
+use std::collections::VecDeque;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::sync::{Condvar, Instant, Mutex, MutexGuard, thread};
+
+/// The most threads. As many calls can block at once; further ones wait.
+const MAX_THREADS: usize = 1024;
+/// So many threads work at once as long as they make progress.
+const WORKERS: usize = 4;
+/// The most threads that start at once when all others are blocked.
+const MORE_THREADS: usize = 32;
+/// After this time without progress all threads count as blocked.
+const STALL: Duration = Duration::from_millis(1);
+/// How long a thread without work stays.
+const STAY: Duration = Duration::from_secs(3);
+
+struct Job {
+    run: Box<dyn FnOnce() + Send>,
+    /// Whether the job has a thread beside the [`WORKERS`].
+    is_aside: bool,
+}
+
+/// The threads and the jobs that wait for one.
+#[derive(Default)]
+pub(super) struct Pool {
+    state: Mutex<State>,
+    /// Notified when an idle thread is called, and at the end.
+    work: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    jobs: VecDeque<Job>,
+    threads: usize,
+    /// How many threads wait to be called.
+    idle: usize,
+    /// How many threads have been called and have not noticed it yet.
+    called: usize,
+    /// How many threads run a job aside or are blocked.
+    aside: usize,
+    /// The number of the next thread.
+    next_thread: u64,
+    /// When a thread took a job, or the first job had to wait, or [`Pool::relieve`] called threads.
+    last_progress: Option<Instant>,
+    has_ended: bool,
+}
+
+impl Pool {
+    /// Runs a job in one of the few threads. Returns whether it has to wait for that, so that [`Pool::relieve`] must be
+    /// called soon.
+    #[must_use]
+    pub(super) fn run(self: &Arc<Self>, run: Box<dyn FnOnce() + Send>) -> bool {
+        let mut state = self.state.lock();
+        state.jobs.push_back(Job { run, is_aside: false });
+        if state.threads - state.idle < WORKERS + state.aside {
+            self.call(&mut state);
+            return false;
+        }
+        if state.jobs.len() == 1 {
+            state.last_progress = Some(Instant::now());
+        }
+        true
+    }
+
+    /// Runs a job that will block, in a thread beside the few.
+    pub(super) fn run_aside(self: &Arc<Self>, run: Box<dyn FnOnce() + Send>) {
+        let mut state = self.state.lock();
+        state.jobs.push_front(Job { run, is_aside: true });
+        self.call(&mut state);
+    }
+
+    /// Runs something that blocks the job of this thread, and lets another thread work meanwhile.
+    pub(super) fn while_blocked<T>(self: &Arc<Self>, run: impl FnOnce() -> T) -> T {
+        struct Blocked<'a>(&'a Pool);
+        impl Drop for Blocked<'_> {
+            fn drop(&mut self) {
+                self.0.state.lock().aside -= 1;
+            }
+        }
+        let mut state = self.state.lock();
+        state.aside += 1;
+        let _blocked = Blocked(self);
+        if !state.jobs.is_empty() {
+            self.call(&mut state);
+        }
+        drop(state);
+        run()
+    }
+
+    /// Calls more threads if jobs wait and no thread has taken one for a while. Returns whether jobs wait, so that this
+    /// must be called again soon.
+    pub(super) fn relieve(self: &Arc<Self>) -> bool {
+        let mut state = self.state.lock();
+        let waiting = state.jobs.len();
+        if waiting > 0 && state.last_progress.is_none_or(|last| last.elapsed() >= STALL) {
+            state.last_progress = Some(Instant::now());
+            for _ in 0..waiting.min(MORE_THREADS) {
+                self.call(&mut state);
+            }
+        }
+        waiting > 0
+    }
+
+    /// Ends all threads when no job is left.
+    pub(super) fn end(&self) {
+        self.state.lock().has_ended = true;
+        self.work.notify_all();
+    }
+
+    /// Calls an idle thread, or starts another one.
+    fn call(self: &Arc<Self>, state: &mut State) {
+        if state.idle > 0 {
+            state.idle -= 1;
+            state.called += 1;
+            self.work.notify_one();
+            return;
+        }
+        if state.threads >= MAX_THREADS {
+            return;
+        }
+        let pool = Arc::clone(self);
+        let name = format!("door-{}", state.next_thread);
+        match thread::Builder::new().name(name).spawn(move || pool.work()) {
+            Ok(_) => {
+                state.next_thread += 1;
+                state.threads += 1;
+            }
+            Err(error) => {
+                synod_base::warn!("door: cannot start a thread: {error}");
+                if state.threads == 0 {
+                    // No thread will ever take these jobs, which closes their connections.
+                    state.jobs.clear();
+                }
+            }
+        }
+    }
+
+    fn work(&self) {
+        let mut state = self.state.lock();
+        loop {
+            while let Some(Job { run, is_aside }) = state.jobs.pop_front() {
+                state.last_progress = Some(Instant::now());
+                state.aside += usize::from(is_aside);
+                MutexGuard::unlocked(&mut state, || {
+                    // Unwind safe: a job owns all that it changes, or shares it behind locks.
+                    if panic::catch_unwind(AssertUnwindSafe(run)).is_err() {
+                        synod_base::error!("door: a connection has ended in a panic; this is a bug");
+                    }
+                });
+                state.aside -= usize::from(is_aside);
+            }
+            state.idle += 1;
+            self.work.wait_while_for(&mut state, |state| state.called == 0 && !state.has_ended, STAY);
+            if state.called == 0 {
+                state.idle -= 1;
+                state.threads -= 1;
+                return;
+            }
+            state.called -= 1;
+        }
+    }
+}

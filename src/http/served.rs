@@ -1,0 +1,61 @@
+//! What a service can ask and say about the client of the call that its thread serves.
+
+use std::cell::RefCell;
+use std::os::fd::AsFd;
+use std::sync::Arc;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::deferred::ReplySender;
+
+/// The connection whose call a thread serves.
+struct Served {
+    reply_sender: Arc<ReplySender>,
+    /// Whether the caller is another node of the cluster.
+    is_node: bool,
+}
+
+thread_local! {
+    static SERVED: RefCell<Option<Served>> = const { RefCell::new(None) };
+}
+
+/// Notes that this thread serves a call from now on.
+pub(super) fn begin(reply_sender: Arc<ReplySender>, is_node: bool) {
+    SERVED.set(Some(Served { reply_sender, is_node }));
+}
+
+/// Notes the end of the call. Returns whether its client is another node of the cluster.
+pub(super) fn end() -> bool {
+    SERVED.take().is_some_and(|served| served.is_node)
+}
+
+/// Whether the client of the call that this thread serves has ended its connection, so that it will not read the
+/// answer. A client that ends only its own side counts as gone, too, as with a [`Stream`](super::Stream).
+#[doc(hidden)]
+pub fn caller_is_gone() -> bool {
+    SERVED.with_borrow(|served| {
+        let Some(Served { reply_sender, .. }) = served else { return false };
+        let socket = reply_sender.socket();
+        let mut look = [PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)];
+        // Readable can mean the end, an error, or a request that comes too early.
+        poll(&mut look, Some(&Timespec::default())).is_ok_and(|count| count > 0)
+            && !socket.peek(&mut [0]).is_ok_and(|count| count > 0)
+    })
+}
+
+/// Notes that the client of the call that this thread serves is another node of the cluster. Its connection never makes
+/// room for others.
+#[doc(hidden)]
+pub fn caller_is_a_node() {
+    SERVED.with_borrow_mut(|served| served.iter_mut().for_each(|served| served.is_node = true));
+}
+
+/// Runs something that blocks this thread. If the thread serves a call, another one serves further calls meanwhile.
+#[doc(hidden)]
+pub fn while_blocked<T>(run: impl FnOnce() -> T) -> T {
+    let reply_sender = SERVED.with_borrow(|served| served.as_ref().map(|served| Arc::clone(&served.reply_sender)));
+    match reply_sender {
+        Some(reply_sender) => reply_sender.poller().while_blocked(run),
+        None => run(),
+    }
+}

@@ -1,0 +1,287 @@
+//! TLS: rustls is the client, and each test makes its own certificates.
+
+use std::fs;
+use std::path::PathBuf;
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use tempfile::TempDir;
+
+use super::super::{Certified, TlsError};
+use super::*;
+
+/// A directory with a certificate for `localhost`, its key, the authority behind it, and a client's certificate.
+struct Files {
+    directory: TempDir,
+}
+
+impl Files {
+    fn make() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let mut authority = CertificateParams::new(Vec::new()).unwrap();
+        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+        fs::write(directory.path().join("ca.pem"), authority.pem()).unwrap();
+        for (name, host) in [("server", "localhost"), ("client", "client.example")] {
+            let key = KeyPair::generate().unwrap();
+            let params = CertificateParams::new(vec![host.to_owned()]).unwrap();
+            let certificate = params.signed_by(&key, &authority).unwrap();
+            fs::write(directory.path().join(format!("{name}.pem")), certificate.pem()).unwrap();
+            fs::write(directory.path().join(format!("{name}.key")), key.serialize_pem()).unwrap();
+        }
+        Self { directory }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn certified(&self) -> Certified {
+        Certified::read(&self.path("server.pem"), &self.path("server.key")).unwrap()
+    }
+
+    fn options(&self) -> Options {
+        Options { tls: Some(self.certified()), ..patient() }
+    }
+
+    fn client(&self, version: &'static rustls::SupportedProtocolVersion, certified: bool) -> ClientConfig {
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_file(self.path("ca.pem")).unwrap()).unwrap();
+        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_protocol_versions(&[version])
+            .unwrap()
+            .with_root_certificates(roots);
+        if certified {
+            let chain = vec![CertificateDer::from_pem_file(self.path("client.pem")).unwrap()];
+            let key = PrivateKeyDer::from_pem_file(self.path("client.key")).unwrap();
+            builder.with_client_auth_cert(chain, key).unwrap()
+        } else {
+            builder.with_no_client_auth()
+        }
+    }
+}
+
+type Stream = StreamOwned<ClientConnection, TcpStream>;
+
+fn connect(addr: SocketAddr, config: ClientConfig) -> Stream {
+    let name = ServerName::try_from("localhost").unwrap();
+    StreamOwned::new(ClientConnection::new(Arc::new(config), name).unwrap(), Client::to(addr).stream)
+}
+
+/// Reads one answer: its status and its body.
+fn answer(stream: &mut Stream) -> (u16, String) {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        let mut byte = [0];
+        stream.read_exact(&mut byte).unwrap();
+        head.push(byte[0]);
+    }
+    let head = String::from_utf8(head).unwrap();
+    let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: ")).unwrap();
+    let mut body = vec![0; length.parse().unwrap()];
+    stream.read_exact(&mut body).unwrap();
+    (head.split(' ').nth(1).unwrap().parse().unwrap(), String::from_utf8(body).unwrap())
+}
+
+#[test]
+fn calls_come_and_go_as_in_the_clear() {
+    let files = Files::make();
+    let fixture = open(files.options());
+    for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
+        let mut stream = connect(fixture.server.local_addr(), files.client(version, false));
+        let large = "x".repeat(3_000_000);
+        for body in ["hello", large.as_str(), "again"] {
+            stream.write_all(post(body).as_bytes()).unwrap();
+            assert!(answer(&mut stream) == (200, body.to_owned()));
+        }
+        let calls: String = (0..1_000).map(|n| post(&n.to_string())).collect();
+        let mut sent = calls.as_bytes();
+        for n in 0..1_000 {
+            if let Some((piece, rest)) = sent.split_at_checked(20_000.min(sent.len())) {
+                stream.write_all(piece).unwrap();
+                sent = rest;
+            }
+            assert_eq!(answer(&mut stream), (200, n.to_string()));
+        }
+        let own = "POST / HTTP/1.1\r\nHost: localhost\r\nOrigin: https://localhost\r\nContent-Length: 2\r\n\r\nhi";
+        stream.write_all(own.as_bytes()).unwrap();
+        assert_eq!(answer(&mut stream).0, 200);
+        stream.write_all(own.replace("https", "http").as_bytes()).unwrap();
+        assert_eq!(answer(&mut stream).0, 403, "a page in the clear is not ours");
+        // Without a `close_notify` this would be an error.
+        assert_eq!(stream.read(&mut [0]).unwrap(), 0);
+    }
+    fixture.wait_for_connections(0);
+}
+
+#[test]
+fn closing_says_farewell() {
+    let files = Files::make();
+    let fixture = open(files.options());
+    let addr = fixture.server.local_addr();
+    let mut idle = connect(addr, files.client(&rustls::version::TLS13, false));
+    let mut busy = connect(addr, files.client(&rustls::version::TLS12, false));
+    idle.write_all(post("hello").as_bytes()).unwrap();
+    assert_eq!(answer(&mut idle).0, 200);
+    busy.write_all(post("wait").as_bytes()).unwrap();
+    fixture.entered.recv().unwrap();
+    // In one TLS record, which the session already holds when the server reads the first call.
+    busy.write_all([post("second"), post("third")].concat().as_bytes()).unwrap();
+    thread::scope(|scope| {
+        let closing = scope.spawn(|| fixture.server.close(PATIENCE));
+        assert_eq!(idle.read(&mut [0]).unwrap(), 0);
+        fixture.go_on.send(()).unwrap();
+        for body in ["waited", "second", "third"] {
+            assert_eq!(answer(&mut busy), (200, body.to_owned()));
+        }
+        assert_eq!(busy.read(&mut [0]).unwrap(), 0);
+        closing.join().unwrap();
+    });
+}
+
+#[test]
+fn who_speaks_no_tls_hears_an_alert_and_the_end() {
+    let fixture = open(Files::make().options());
+    let mut client = fixture.connect();
+    client.send(post(&"x".repeat(100_000)));
+    while client.more().unwrap() {}
+    assert_eq!(client.ahead.first(), Some(&21), "an alert: {:?}", client.ahead);
+    drop(client);
+    fixture.wait_for_connections(0);
+}
+
+#[test]
+fn a_handshake_ends_by_its_deadline() {
+    let fixture = open(Options { head_deadline: SHORT, ..Files::make().options() });
+    let mut silent = fixture.connect();
+    let mut slow = fixture.connect();
+    // The beginning of a TLS record, whose rest does not come.
+    slow.send([22, 3, 1, 2, 0, 1]);
+    let mut trickling = fixture.connect();
+    trickling.send([22, 3, 1, 2, 0, 1, 0]);
+    wait_until("the end of a trickled handshake", || {
+        trickling.stream.write_all(&[0]).is_err() || fixture.server.connections() == 0
+    });
+    silent.closed();
+    slow.closed();
+    fixture.wait_for_connections(0);
+}
+
+#[test]
+fn clients_may_show_a_certificate() {
+    let files = Files::make();
+    let certified =
+        Certified::read_for_clients_of(&files.path("server.pem"), &files.path("server.key"), &files.path("ca.pem"));
+    let fixture = open(Options { tls: Some(certified.unwrap()), ..patient() });
+    let addr = fixture.server.local_addr();
+    let mut known = connect(addr, files.client(&rustls::version::TLS13, true));
+    known.write_all(post("hello").as_bytes()).unwrap();
+    assert_eq!(answer(&mut known).0, 200);
+    let mut unknown = connect(addr, files.client(&rustls::version::TLS13, false));
+    unknown.write_all(post("hello").as_bytes()).unwrap();
+    assert_eq!(answer(&mut unknown).0, 200);
+}
+
+#[test]
+fn what_is_wrong_with_a_file_is_said() {
+    let files = Files::make();
+    let (certificate, key, client_key) = (files.path("server.pem"), files.path("server.key"), files.path("client.key"));
+    fs::write(files.path("empty"), "").unwrap();
+    fs::write(files.path("damaged"), "-----BEGIN CERTIFICATE-----\nMII!\n-----END CERTIFICATE-----\n").unwrap();
+    let (missing, empty, damaged) = (files.path("missing"), files.path("empty"), files.path("damaged"));
+    type Kind = fn(&TlsError) -> bool;
+    let checks: [(_, _, _, Kind); 6] = [
+        (&missing, &key, &missing, |e| matches!(e, TlsError::Unreadable { .. })),
+        (&certificate, &missing, &missing, |e| matches!(e, TlsError::Unreadable { .. })),
+        (&empty, &key, &empty, |e| matches!(e, TlsError::Missing { .. })),
+        (&certificate, &certificate, &certificate, |e| matches!(e, TlsError::Form { .. })),
+        (&damaged, &key, &damaged, |e| matches!(e, TlsError::Damaged { .. })),
+        (&certificate, &client_key, &client_key, |e| matches!(e, TlsError::Mismatch { .. })),
+    ];
+    for (certificate, key, named, is_kind) in checks {
+        let error = Certified::read(certificate, key).unwrap_err();
+        assert!(is_kind(&error), "{error:?}");
+        assert!(error.to_string().contains(named.to_str().unwrap()), "{error}");
+    }
+    let authority = Certified::read_for_clients_of(&certificate, &key, &key).unwrap_err();
+    assert!(authority.to_string().contains(key.to_str().unwrap()), "{authority}");
+}
+
+/// As OpenSSL makes it if it is told no more than to sign.
+#[test]
+fn a_certificate_of_version_1_is_refused_with_what_to_do() {
+    let made = |name: &str| synod_testkit::root().join("tests/certificates").join(name);
+    let node = Certified::read(&made("version-1.pem"), &made("ecdsa.key")).unwrap_err().to_string();
+    assert!(node.contains("-extfile") && node.contains("subjectAltName"), "{node}");
+}
+
+/// The files in `tests/certificates` are as OpenSSL writes them.
+#[test]
+fn all_kinds_of_keys_and_all_forms_of_files_are_served() {
+    let made = |name: &str| fs::read_to_string(synod_testkit::root().join("tests/certificates").join(name)).unwrap();
+    let files = Files::make();
+    fs::write(files.path("ca.pem"), made("ca.pem")).unwrap();
+    let kinds = ["rsa", "ecdsa", "ed25519", "chain"].map(|name| (name, name.to_owned()));
+    let older = [("rsa", "rsa-pkcs1".to_owned()), ("ecdsa", "ecdsa-sec1".to_owned())];
+    for (certificate, key) in kinds.into_iter().chain(older) {
+        let (pem, key_pem) = (made(&format!("{certificate}.pem")), made(&format!("{key}.key")));
+        let windows = |text: &str| text.replace('\n', "\r\n");
+        let both = format!("{key_pem}{pem}");
+        for (pem, key_pem) in [(&pem, &key_pem), (&windows(&pem), &windows(&key_pem)), (&both, &both)] {
+            fs::write(files.path("server.pem"), pem).unwrap();
+            fs::write(files.path("server.key"), key_pem).unwrap();
+            let fixture = open(files.options());
+            let mut stream = connect(fixture.server.local_addr(), files.client(&rustls::version::TLS13, false));
+            stream.write_all(post("hello").as_bytes()).unwrap();
+            assert_eq!(answer(&mut stream), (200, "hello".to_owned()), "{key}");
+        }
+    }
+}
+
+#[test]
+fn a_certificate_counts_only_in_its_time() {
+    let files = Files::make();
+    let good = files.certified();
+    let key = KeyPair::generate().unwrap();
+    fs::write(files.path("server.key"), key.serialize_pem()).unwrap();
+    for (begins, expires, says) in [
+        (2001, 2002, "this certificate expired on 2002-01-01"),
+        (4000, 4001, "this certificate is valid only from 4000-01-01 on"),
+    ] {
+        let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
+        (params.not_before, params.not_after) = (date_time_ymd(begins, 1, 1), date_time_ymd(expires, 1, 1));
+        fs::write(files.path("server.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
+        let error = files.certified().check().unwrap_err().to_string();
+        assert!(error.contains(says) && error.contains("server.pem"), "{error}");
+        // It never takes the place of a good one.
+        assert_eq!(good.reload().unwrap_err().to_string(), error);
+        assert!(good.check().is_ok());
+    }
+}
+
+#[test]
+fn new_connections_get_a_certificate_that_was_read_again() {
+    let (files, others) = (Files::make(), Files::make());
+    let certified = files.certified();
+    let fixture = open(Options { tls: Some(certified.clone()), ..patient() });
+    let addr = fixture.server.local_addr();
+    let say = |stream: &mut Stream| {
+        stream.write_all(post("hello").as_bytes())?;
+        stream.read_exact(&mut [0])
+    };
+    let connect_to = |files: &Files| connect(addr, files.client(&rustls::version::TLS13, false));
+    let mut old = connect_to(&files);
+    old.write_all(post("hello").as_bytes()).unwrap();
+    assert_eq!(answer(&mut old).0, 200);
+
+    fs::copy(others.path("server.pem"), files.path("server.pem")).unwrap();
+    assert!(matches!(certified.reload(), Err(TlsError::Mismatch { .. })), "the key is still the old one");
+    assert!(say(&mut connect_to(&files)).is_ok());
+    fs::copy(others.path("server.key"), files.path("server.key")).unwrap();
+    certified.reload().unwrap();
+    assert!(say(&mut connect_to(&others)).is_ok() && say(&mut connect_to(&files)).is_err());
+    old.write_all(post("again").as_bytes()).unwrap();
+    assert_eq!(answer(&mut old), (200, "again".to_owned()));
+}

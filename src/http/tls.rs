@@ -1,0 +1,535 @@
+//! TLS: the session between the socket and the buffer of a [`Wire`](super::wire::Wire), and the files with certificates
+//! and keys.
+
+use std::fmt;
+use std::fs;
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use parking_lot::RwLock;
+use rustls::client::verify_server_name;
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
+use rustls::{RootCertStore, ServerConfig, ServerConnection};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::parse_x509_certificate;
+use x509_parser::time::ASN1Time;
+use x509_parser::x509::X509Version;
+
+use super::wire::{Socket, Stop};
+
+/// What stands before the name of a client whose certificate is also one for a server, as those of nodes are. So a node
+/// cannot call as a user who has the same name. No user of HTTP Basic has a colon in the name.
+pub const OF_SERVER: &str = "node:";
+
+/// Why the files of a TLS server cannot be used. Every text names the file.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    /// The file cannot be read.
+    #[error("cannot read {}: {source}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The file is not PEM, or its PEM is damaged.
+    #[error("{}: the PEM is damaged: {source}", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// The damage.
+        source: pem::Error,
+    },
+    /// The file does not hold a certificate or a key, as it should.
+    #[error("{}: there is no {what} in it, which begins with {begins}", path.display())]
+    Missing {
+        /// The file.
+        path: PathBuf,
+        /// The missing item.
+        what: &'static str,
+        /// The first line of the PEM that is missing.
+        begins: &'static str,
+    },
+    /// The file holds a certificate or key in a form that the server cannot use.
+    #[error("{}: {what}", path.display())]
+    Form {
+        /// The file.
+        path: PathBuf,
+        /// The form, and what the operator can do.
+        what: &'static str,
+    },
+    /// The certificate has expired.
+    #[error("{}: this certificate expired on {at}: make a new one, for example with 'synod certs node'", path.display())]
+    Expired {
+        /// The file.
+        path: PathBuf,
+        /// When it expired.
+        at: String,
+    },
+    /// The certificate is not valid yet.
+    #[error("{}: this certificate is valid only from {at} on: is the clock of this machine right?", path.display())]
+    TooEarly {
+        /// The file.
+        path: PathBuf,
+        /// When it becomes valid.
+        at: String,
+    },
+    /// The key belongs to another certificate.
+    #[error(
+        "{}: this private key does not belong to the first certificate in {}; the node's own certificate must stand \
+         before those of its authorities",
+        key.display(),
+        certificates.display()
+    )]
+    Mismatch {
+        /// The file with the certificates.
+        certificates: PathBuf,
+        /// The file with the key.
+        key: PathBuf,
+    },
+    /// The certificates and the key cannot be used together, or one of them cannot be used at all.
+    #[error("{} with the key {}: {source}", certificates.display(), key.display())]
+    Unusable {
+        /// The file with the certificates.
+        certificates: PathBuf,
+        /// The file with the key.
+        key: PathBuf,
+        /// The error of the TLS library.
+        source: rustls::Error,
+    },
+    /// A certificate of the clients' authority cannot be used.
+    #[error("{}: not usable as an authority: {source}", path.display())]
+    Authority {
+        /// The file.
+        path: PathBuf,
+        /// The error of the TLS library.
+        source: VerifierBuilderError,
+    },
+}
+
+/// The certificate and the private key that a [`Server`](super::Server) shows its clients, with TLS 1.2 and 1.3. Both
+/// can be read again while the server runs: new connections then get the new certificate, and the others continue.
+/// Clones share the certificate.
+#[derive(Clone)]
+pub struct Certified(Arc<Inner>);
+
+struct Inner {
+    files: Files,
+    loaded: RwLock<Loaded>,
+}
+
+/// Where the certificates and the key are.
+struct Files {
+    certificates: PathBuf,
+    key: PathBuf,
+    /// The authorities of the clients' certificates, if clients may show one.
+    client_authorities: Option<PathBuf>,
+}
+
+/// What was in the files.
+struct Loaded {
+    config: Arc<ServerConfig>,
+    certificate: CertificateDer<'static>,
+    /// When the certificate becomes valid, and when it expires.
+    validity: [ASN1Time; 2],
+}
+
+impl Certified {
+    /// Reads a certificate and its key. `certificates` holds the chain, the server's own certificate first. `key` holds
+    /// the private key (PKCS#8, PKCS#1 or SEC1). Both are PEM files.
+    ///
+    /// # Errors
+    ///
+    /// A file cannot be read or holds the wrong items, or the key does not belong to the certificate.
+    pub fn read(certificates: &Path, key: &Path) -> Result<Self, TlsError> {
+        Self::of(Files { certificates: certificates.to_owned(), key: key.to_owned(), client_authorities: None })
+    }
+
+    /// Like [`Certified::read`], but clients may show a certificate that one of those in `authorities` has signed: see
+    /// [`Request::certified`](super::Request::certified). A client with a certificate of another authority gets no
+    /// connection.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Certified::read`].
+    pub fn read_for_clients_of(certificates: &Path, key: &Path, authorities: &Path) -> Result<Self, TlsError> {
+        let client_authorities = Some(authorities.to_owned());
+        Self::of(Files { certificates: certificates.to_owned(), key: key.to_owned(), client_authorities })
+    }
+
+    fn of(files: Files) -> Result<Self, TlsError> {
+        let loaded = RwLock::new(Loaded::read(&files)?);
+        Ok(Self(Arc::new(Inner { files, loaded })))
+    }
+
+    /// Reads the same files again.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Certified::read`], or the new certificate is not valid now; then the old one stays in use.
+    pub fn reload(&self) -> Result<(), TlsError> {
+        let new = Loaded::read(&self.0.files)?;
+        new.check(&self.0.files.certificates)?;
+        *self.0.loaded.write() = new;
+        Ok(())
+    }
+
+    /// Checks whether the certificate is valid now. The server shows it in any case, and clients decide.
+    ///
+    /// # Errors
+    ///
+    /// The certificate has expired, or is not valid yet.
+    pub fn check(&self) -> Result<(), TlsError> {
+        self.0.loaded.read().check(&self.0.files.certificates)
+    }
+
+    /// Whether the certificate is valid for this host name.
+    #[must_use]
+    pub fn names(&self, host: &str) -> bool {
+        let loaded = self.0.loaded.read();
+        let (Ok(certificate), Ok(name)) =
+            (ParsedCertificate::try_from(&loaded.certificate), ServerName::try_from(host))
+        else {
+            return false;
+        };
+        verify_server_name(&certificate, &name).is_ok()
+    }
+
+    /// The seconds until the certificate expires; negative if it has.
+    #[must_use]
+    pub fn expires_in(&self) -> i64 {
+        self.0.loaded.read().validity[1].timestamp().saturating_sub(now())
+    }
+
+    /// The configuration for a new connection.
+    pub(super) fn config(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.0.loaded.read().config)
+    }
+}
+
+impl fmt::Debug for Certified {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Certified({})", self.0.files.certificates.display())
+    }
+}
+
+/// The time in seconds since 1970.
+fn now() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(now.as_secs()).unwrap_or(i64::MAX)
+}
+
+impl Loaded {
+    fn read(files: &Files) -> Result<Self, TlsError> {
+        let chain = certificates(&files.certificates)?;
+        let key = private_key(&files.key)?;
+        let certificate = chain[0].clone();
+        let damaged = |_| TlsError::Form { path: files.certificates.clone(), what: "its first certificate is damaged" };
+        let (_, parsed) = parse_x509_certificate(&certificate).map_err(damaged)?;
+        if let Some(what) = too_old(&parsed) {
+            return Err(TlsError::Form { path: files.certificates.clone(), what });
+        }
+        let validity = [parsed.validity().not_before, parsed.validity().not_after];
+        let config = configure(files, chain, key)?;
+        Ok(Self { config, certificate, validity })
+    }
+
+    fn check(&self, path: &Path) -> Result<(), TlsError> {
+        let (path, [begins, expires]) = (path.to_owned(), self.validity);
+        let date = |time: ASN1Time| time.to_datetime().date().to_string();
+        if expires.timestamp() < now() {
+            return Err(TlsError::Expired { path, at: date(expires) });
+        }
+        if begins.timestamp() > now() {
+            return Err(TlsError::TooEarly { path, at: date(begins) });
+        }
+        Ok(())
+    }
+}
+
+/// The advice for a certificate of a version that TLS libraries refuse; `None` if it is not.
+fn too_old(certificate: &X509Certificate<'_>) -> Option<&'static str> {
+    (certificate.version() != X509Version::V3).then_some(
+        "this certificate has version 1, which can name no host, and Synod needs version 3: sign it again with 'openssl \
+         x509 -req -extfile FILE', where FILE has the line 'subjectAltName = DNS:HOST' or 'subjectAltName = IP:ADDRESS'",
+    )
+}
+
+/// Checks that a client can show a certificate with this private key, which is in PEM form. The HTTP client would panic.
+#[doc(hidden)]
+pub fn check_identity(certificate: &[u8], key: &[u8]) -> Result<(), String> {
+    let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| "the certificate is damaged")?;
+    if let Some(what) = too_old(&parsed) {
+        return Err(what.to_owned());
+    }
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| error.to_string())?;
+    let chain = vec![CertificateDer::from(certificate.to_vec())];
+    match CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()) {
+        Ok(_) => Ok(()),
+        Err(rustls::Error::InconsistentKeys(_)) => Err("its private key belongs to another certificate".to_owned()),
+        Err(error) => Err(format!("this certificate and its key cannot be used: {error}")),
+    }
+}
+
+fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let bytes = read(path)?;
+    let form = |what| TlsError::Form { path: path.to_owned(), what };
+    // First, because an encrypted key in the old format would look damaged below.
+    if let Some(what) = encrypted(&bytes) {
+        return Err(form(what));
+    }
+    let key = PrivateKeyDer::from_pem_slice(&bytes).map_err(|source| match source {
+        pem::Error::NoItemsFound => other_form(&bytes, KEYS).map_or_else(
+            || TlsError::Missing { path: path.to_owned(), what: "private key", begins: "-----BEGIN PRIVATE KEY-----" },
+            form,
+        ),
+        source => TlsError::Damaged { path: path.to_owned(), source },
+    })?;
+    if rustls::crypto::ring::sign::any_supported_type(&key).is_err() {
+        return Err(form(
+            "this private key is of a kind or size that Synod cannot use: make one of RSA with 2048 to 8192 bits, of \
+             ECDSA with P-256 or P-384, or of Ed25519 ('openssl genpkey -algorithm ed25519')",
+        ));
+    }
+    Ok(key)
+}
+
+fn configure(
+    files: &Files,
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<Arc<ServerConfig>, TlsError> {
+    let (certificates_path, key_path) = (&files.certificates, &files.key);
+    let unusable = |source| {
+        let (certificates, key) = (certificates_path.clone(), key_path.clone());
+        match source {
+            rustls::Error::InconsistentKeys(_) => TlsError::Mismatch { certificates, key },
+            source => TlsError::Unusable { certificates, key, source },
+        }
+    };
+    // Explicit, so that another crate's default provider has no effect here.
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
+        .with_safe_default_protocol_versions()
+        .map_err(unusable)?;
+    let builder = match &files.client_authorities {
+        None => builder.with_no_client_auth(),
+        Some(path) => {
+            let unusable = |source| TlsError::Authority { path: path.clone(), source };
+            let mut roots = RootCertStore::empty();
+            for root in certificates(path)? {
+                roots.add(root).map_err(|_| unusable(VerifierBuilderError::NoRootAnchors))?;
+            }
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
+            let verifier = verifier.allow_unauthenticated().build();
+            builder.with_client_cert_verifier(verifier.map_err(unusable)?)
+        }
+    };
+    let mut config = builder.with_single_cert(chain, key).map_err(unusable)?;
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    Ok(Arc::new(config))
+}
+
+/// The certificates in a PEM file, at least one.
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let bytes = read(path)?;
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
+    match found {
+        Ok(found) if found.is_empty() => Err(not_a_certificate(&bytes).map_or_else(
+            || TlsError::Missing { path: path.to_owned(), what: "certificate", begins: "-----BEGIN CERTIFICATE-----" },
+            |what| TlsError::Form { path: path.to_owned(), what },
+        )),
+        Ok(found) => Ok(found),
+        Err(source) => Err(TlsError::Damaged { path: path.to_owned(), source }),
+    }
+}
+
+/// Pairs: the first line of a PEM file in an unsuitable form, and the advice for the operator.
+type Forms = &'static [(&'static str, &'static str)];
+
+const KEYS: Forms = &[
+    (
+        "-----BEGIN CERTIFICATE-----",
+        "this is a certificate; its private key is needed: are the two files interchanged?",
+    ),
+    (
+        "-----BEGIN OPENSSH PRIVATE KEY-----",
+        "this private key is in OpenSSH's own form: convert a copy of it with 'ssh-keygen -p -N \"\" -m PKCS8 -f FILE'",
+    ),
+    (
+        "-----BEGIN DSA PRIVATE KEY-----",
+        "this is a private key of DSA, which TLS has given up: make one of RSA, ECDSA or Ed25519",
+    ),
+    ("-----BEGIN PUBLIC KEY-----", "this is a public key; its private key is needed, which is in a file of its own"),
+    (
+        "-----BEGIN RSA PUBLIC KEY-----",
+        "this is a public key; its private key is needed, which is in a file of its own",
+    ),
+    (
+        "-----BEGIN CERTIFICATE REQUEST-----",
+        "this is a request for a certificate; the private key that it was made with is needed",
+    ),
+];
+
+const CERTIFICATES: Forms = &[
+    (
+        "-----BEGIN CERTIFICATE REQUEST-----",
+        "this is a request for a certificate; the certificate that an authority makes of it is needed",
+    ),
+    (
+        "-----BEGIN NEW CERTIFICATE REQUEST-----",
+        "this is a request for a certificate; the certificate that an authority makes of it is needed",
+    ),
+    (
+        "-----BEGIN TRUSTED CERTIFICATE-----",
+        "this certificate is in OpenSSL's own form: convert it with 'openssl x509 -in FILE'",
+    ),
+    (
+        "-----BEGIN PKCS7-----",
+        "these certificates are in PKCS#7: convert them with 'openssl pkcs7 -in FILE -print_certs'",
+    ),
+    ("PRIVATE KEY-----", "this is a private key; the certificate is needed: are the two files interchanged?"),
+];
+
+/// The advice for a private key that is encrypted with a password; `None` if it is not.
+fn encrypted(bytes: &[u8]) -> Option<&'static str> {
+    let text = String::from_utf8_lossy(bytes);
+    let has = |what: &str| text.lines().any(|line| line.trim() == what);
+    let is_old = text.lines().any(|line| {
+        line.strip_prefix("Proc-Type:")
+            .is_some_and(|rest| rest.trim_start().starts_with('4') && rest.contains("ENCRYPTED"))
+    });
+    (is_old || has("-----BEGIN ENCRYPTED PRIVATE KEY-----")).then_some(
+        "the private key is encrypted; Synod cannot ask for the password: decrypt it with 'openssl pkey -in FILE -out \
+         NEWFILE', and protect the new file",
+    )
+}
+
+/// The advice for a file that holds one of the unsuitable forms.
+fn other_form(bytes: &[u8], forms: Forms) -> Option<&'static str> {
+    let text = String::from_utf8_lossy(bytes);
+    let found = forms.iter().find(|(begins, _)| text.lines().any(|line| line.trim().ends_with(begins)));
+    if found.is_none() && bytes.first() == Some(&0x30) {
+        return Some(
+            "this is DER or PKCS#12, not PEM: convert it with 'openssl x509 -inform DER', 'openssl pkey -inform DER' or \
+             'openssl pkcs12 -nodes'",
+        );
+    }
+    found.map(|(_, what)| *what)
+}
+
+/// The advice for a file without a certificate in PEM, if it holds one of the unsuitable forms.
+#[doc(hidden)]
+pub fn not_a_certificate(bytes: &[u8]) -> Option<&'static str> {
+    other_form(bytes, CERTIFICATES)
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
+    fs::read(path).map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })
+}
+
+/// The server's side of one TLS session. It owns no socket: each operation borrows one. Each can be repeated after a
+/// [`Stop::Later`], and then continues.
+pub(super) struct Session {
+    connection: ServerConnection,
+}
+
+impl Session {
+    pub(super) fn new(config: Arc<ServerConfig>) -> Result<Self, rustls::Error> {
+        ServerConnection::new(config).map(|connection| Self { connection })
+    }
+
+    /// The common name in the certificate that the client has shown. A certificate with several has none that counts.
+    /// The name in the certificate of a server follows [`OF_SERVER`].
+    pub(super) fn client_name(&self) -> Option<Arc<str>> {
+        let (_, certificate) = parse_x509_certificate(self.connection.peer_certificates()?.first()?).ok()?;
+        let mut names = certificate.subject().iter_common_name();
+        let name = names.next().filter(|_| names.next().is_none())?.as_str().ok()?;
+        let usage = certificate.extended_key_usage().ok()?;
+        let is_server = usage.is_some_and(|usage| usage.value.server_auth);
+        Some(if is_server { format!("{OF_SERVER}{name}").into() } else { name.into() })
+    }
+
+    /// Completes the handshake.
+    pub(super) fn handshake(&mut self, socket: &mut Socket) -> Result<(), Stop> {
+        self.flush(socket)?;
+        while self.connection.is_handshaking() {
+            self.receive(socket)?;
+        }
+        Ok(())
+    }
+
+    /// Reads at least one byte of plain text; returns 0 at the end of the session.
+    pub(super) fn read(&mut self, socket: &mut Socket, room: &mut [u8]) -> Result<usize, Stop> {
+        loop {
+            match self.connection.reader().read(room) {
+                Ok(count) => return Ok(count),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.receive(socket)?,
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Whether the session can supply plain text without reading from the socket.
+    pub(super) fn holds_more(&mut self) -> bool {
+        self.connection.process_new_packets().is_ok_and(|state| state.plaintext_bytes_to_read() > 0)
+    }
+
+    /// Whether the session holds bytes for the client.
+    pub(super) fn has_unsent(&self) -> bool {
+        self.connection.wants_write()
+    }
+
+    /// Takes some of `bytes`, and returns their number; the session sends them now or when this is called again.
+    pub(super) fn send(&mut self, socket: &mut Socket, bytes: &[u8]) -> Result<usize, Stop> {
+        self.flush(socket)?;
+        let mut taken = 0;
+        while taken < bytes.len() {
+            // The session buffers only a part of the bytes at a time.
+            taken += self.connection.writer().write(&bytes[taken..])?;
+            match self.flush(socket) {
+                Ok(()) => {}
+                Err(Stop::Later) => break,
+                Err(stop) => return Err(stop),
+            }
+        }
+        Ok(taken)
+    }
+
+    /// Sends a `close_notify` if the handshake was complete, and ignores errors.
+    pub(super) fn end(&mut self, socket: &mut Socket) {
+        if !self.connection.is_handshaking() {
+            self.connection.send_close_notify();
+        }
+        if let Err(stop) = self.flush(socket) {
+            synod_base::debug!("door: the end of a TLS session was not heard: {stop}");
+        }
+    }
+
+    /// Reads from the socket once, and sends what the session has to answer.
+    fn receive(&mut self, socket: &mut Socket) -> Result<(), Stop> {
+        // An end without a `close_notify` is a normal end: HTTP detects a truncated message by its length.
+        if self.connection.read_tls(socket)? == 0 {
+            return Err(Stop::End);
+        }
+        let processed = self.connection.process_new_packets();
+        // Also after an error: the session sends the client an alert.
+        let flushed = self.flush(socket);
+        processed.map_err(|error| Stop::Broken(io::Error::new(ErrorKind::InvalidData, error)))?;
+        flushed
+    }
+
+    fn flush(&mut self, socket: &mut Socket) -> Result<(), Stop> {
+        while self.connection.wants_write() {
+            if self.connection.write_tls(socket)? == 0 {
+                return Err(Stop::Broken(ErrorKind::WriteZero.into()));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,94 @@
+//! The sockets that the poller watches.
+
+use std::io::{self, ErrorKind};
+use std::os::fd::RawFd;
+use std::time::Duration;
+
+use mio::unix::SourceFd;
+use mio::{Interest, Poll, Registry, Token, Waker};
+
+/// The token of the waker; no connection has so high an id.
+const WAKE: Token = Token(usize::MAX);
+/// The most events that the poller takes at once.
+const EVENTS: usize = 1024;
+
+/// Watches sockets, and wakes the poller.
+pub(super) struct Watcher {
+    registry: Registry,
+    waker: Waker,
+}
+
+/// What happens to the watched sockets. It belongs to the poller's thread.
+pub(super) struct Events {
+    poll: Poll,
+    events: mio::Events,
+}
+
+/// Something has happened to a watched socket.
+pub(super) struct Event {
+    /// The id of the connection.
+    pub(super) id: u64,
+    pub(super) happened: Happened,
+}
+
+/// What has happened to a socket.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Happened {
+    /// Bytes have come, or the connection has ended.
+    pub(super) is_readable: bool,
+    /// The socket takes bytes again, or the connection has ended.
+    pub(super) is_writable: bool,
+    /// The client has ended its side.
+    pub(super) is_read_closed: bool,
+}
+
+impl Watcher {
+    pub(super) fn new() -> io::Result<(Self, Events)> {
+        let poll = Poll::new()?;
+        let registry = poll.registry().try_clone()?;
+        let waker = Waker::new(&registry, WAKE)?;
+        Ok((Self { registry, waker }, Events { poll, events: mio::Events::with_capacity(EVENTS) }))
+    }
+
+    /// Watches the socket of a connection until it is closed. What has already happened to it is an event, too. After
+    /// that there is an event only when something new happens: bytes that were left unread cause none.
+    pub(super) fn watch(&self, id: u64, descriptor: RawFd) -> io::Result<()> {
+        // Ids are counted from 0, so they fit.
+        let token = Token(id as usize);
+        self.registry.register(&mut SourceFd(&descriptor), token, Interest::READABLE | Interest::WRITABLE)
+    }
+
+    /// Stops watching an open socket.
+    pub(super) fn forget(&self, descriptor: RawFd) {
+        if let Err(error) = self.registry.deregister(&mut SourceFd(&descriptor)) {
+            synod_base::debug!("door: a connection was not watched: {error}");
+        }
+    }
+
+    /// Ends the poller's current or next wait.
+    pub(super) fn wake(&self) {
+        if let Err(error) = self.waker.wake() {
+            synod_base::warn!("door: cannot wake the poller: {error}");
+        }
+    }
+}
+
+impl Events {
+    /// Waits until something happens or `timeout` has passed, and returns what has happened.
+    pub(super) fn wait(&mut self, timeout: Option<Duration>) -> io::Result<impl Iterator<Item = Event>> {
+        match self.poll.poll(&mut self.events, timeout) {
+            Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+            _ => {}
+        }
+        let events = self.events.iter().filter(|event| event.token() != WAKE);
+        Ok(events.map(|event| {
+            let (is_read_closed, has_failed) = (event.is_read_closed(), event.is_error());
+            let happened = Happened {
+                is_readable: event.is_readable() || is_read_closed || has_failed,
+                is_writable: event.is_writable() || event.is_write_closed() || has_failed,
+                is_read_closed,
+            };
+            Event { id: event.token().0 as u64, happened }
+        }))
+    }
+}

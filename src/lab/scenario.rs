@@ -1,0 +1,322 @@
+//! The parameters of a simulated run. A trace header records them, so that the simulator can repeat the run.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::trace::Header;
+
+/// A protocol that the simulation can test.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Protocol {
+    /// Single-decree Paxos.
+    #[default]
+    Paxos,
+    /// The replicated log with its elections and services.
+    Log,
+    /// Elections, with the log's epochs behind them.
+    Bully,
+    /// The eventually consistent board.
+    Eventual,
+    /// The quorum register.
+    Register,
+    /// Overlays: a hash table, flooding and an index. `dht` names it too.
+    Overlay,
+    /// Two-phase commit.
+    Tpc,
+}
+
+impl Protocol {
+    /// All of them.
+    pub const ALL: [Self; 7] =
+        [Self::Paxos, Self::Log, Self::Bully, Self::Eventual, Self::Register, Self::Overlay, Self::Tpc];
+
+    /// The name for `--protocol`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Paxos => "paxos",
+            Self::Log => "log",
+            Self::Bully => "bully",
+            Self::Eventual => "eventual",
+            Self::Register => "register",
+            Self::Overlay => "overlay",
+            Self::Tpc => "tpc",
+        }
+    }
+
+    /// The default length of the storm in protocol steps: enough for clients to get many answers.
+    #[must_use]
+    pub const fn steps(self) -> u64 {
+        match self {
+            Self::Paxos | Self::Eventual | Self::Register | Self::Tpc => 1500,
+            Self::Log => 6000,
+            Self::Bully => 4000,
+            Self::Overlay => 12_000,
+        }
+    }
+
+    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde hands over a reference")]
+    #[doc(hidden)]
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The default options.
+    #[must_use]
+    pub fn options(self) -> Options {
+        Options { protocol: self, nodes: None, steps: self.steps(), faults: Filter::default() }
+    }
+}
+
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for Protocol {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let names: Vec<&str> = Self::ALL.into_iter().map(Self::name).collect();
+        Self::ALL
+            .into_iter()
+            .find(|protocol| protocol.name() == text || (*protocol, text) == (Self::Overlay, "dht"))
+            .ok_or_else(|| format!("'{text}' is no protocol that can be simulated; there is {}", names.join(", ")))
+    }
+}
+
+/// The parameters of a run besides its seed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Options {
+    /// The protocol whose clients make calls and whose invariants are checked. The nodes run only what it needs.
+    pub protocol: Protocol,
+    /// The number of nodes, at most `sim::MAX_NODES`; if absent, the seed selects 3, 4, 5 or 7.
+    pub nodes: Option<u32>,
+    /// The length of the storm in protocol steps.
+    pub steps: u64,
+    /// The enabled faults, of those that the seed has.
+    pub faults: Filter,
+}
+
+impl Options {
+    /// The options that, with its seed, give this run again; `None` for a run of real nodes.
+    #[must_use]
+    pub fn of(header: &Header) -> Option<Self> {
+        let protocol = header.protocol.as_deref().map_or_else(|| Ok(Protocol::default()), str::parse).ok()?;
+        // A header from a file may name more nodes than possible; the simulation takes as many as it can.
+        let nodes = header.founders.or_else(|| u32::try_from(header.nodes.len()).ok());
+        Some(Self { protocol, nodes, steps: header.steps?, faults: header.faults.as_deref()?.parse().ok()? })
+    }
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Protocol::Paxos.options()
+    }
+}
+
+/// The kinds of faults. Each description ends with the fault's occasion: every time it may strike.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fault {
+    /// A message is lost; each direction of each link has its own rate. Each message.
+    Loss,
+    /// A message arrives twice. Each message, except those that nodes never send twice
+    /// ([`crate::protocol::strong::Message::is_sent_once`]).
+    Duplication,
+    /// A message takes longer, sometimes very long. Each message.
+    Delay,
+    /// A message may overtake earlier ones on its link. Each message.
+    Reorder,
+    /// Links are cut, in one of the shapes of `sim::network::Shape`, and are restored after a while. Each tick.
+    Cut,
+    /// A node is suspended (SIGSTOP) and continues later; its messages wait. Each tick of a node.
+    Pause,
+    /// A node crashes, at a tick or during a batch, and loses part of the unsynced records. Each tick of a node, and
+    /// each batch.
+    Crash,
+    /// A crash leaves an incomplete record, which recovery removes. Each crash.
+    Tear,
+    /// A synced record is damaged: the node notices when it starts, and stays down. Each crash of a node, while a
+    /// majority is intact.
+    Rot,
+    /// Part of the disk, or all of it, returns to an older state. Each crash, if the other nodes can compensate;
+    /// `sim::disk` describes what the store notices.
+    Stale,
+    /// A sync takes longer, and inputs that arrive meanwhile join the batch. Each batch.
+    Sync,
+    /// A node's clock stops for a while, or jumps ahead. Each tick of a node.
+    Clock,
+    /// The lab restarts most of its nodes at once, with a new generation. Each tick.
+    Restart,
+    /// The disk is lost, and the node returns with an empty one. Each crash, while enough other nodes remember
+    /// everything that it can ask N - m + 1 of them.
+    Wipe,
+    /// A disk is full: for a while the node lives on its reserve; or it cannot save a batch, returns to the state on
+    /// its disk, and is unavailable for a while. Each batch with records that must be saved.
+    Full,
+    /// Nodes do not send their incarnation, like those of an earlier version, so no node notices a disk that was rolled
+    /// back. The whole run. **Disabled unless requested by name**: Paxos does not survive it.
+    Unsaid,
+}
+
+impl Fault {
+    /// All faults in the order of their indices.
+    pub const ALL: [Self; Self::COUNT] = [
+        Self::Loss,
+        Self::Duplication,
+        Self::Delay,
+        Self::Reorder,
+        Self::Cut,
+        Self::Pause,
+        Self::Crash,
+        Self::Tear,
+        Self::Rot,
+        Self::Stale,
+        Self::Sync,
+        Self::Clock,
+        Self::Restart,
+        Self::Wipe,
+        Self::Full,
+        Self::Unsaid,
+    ];
+    /// How many there are.
+    pub const COUNT: usize = 16;
+
+    /// The name for `--faults`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Loss => "loss",
+            Self::Duplication => "duplication",
+            Self::Delay => "delay",
+            Self::Reorder => "reorder",
+            Self::Cut => "cut",
+            Self::Pause => "pause",
+            Self::Crash => "crash",
+            Self::Tear => "tear",
+            Self::Rot => "rot",
+            Self::Stale => "stale",
+            Self::Sync => "sync",
+            Self::Clock => "clock",
+            Self::Restart => "restart",
+            Self::Wipe => "wipe",
+            Self::Full => "full",
+            Self::Unsaid => "unsaid",
+        }
+    }
+
+    /// The position in [`Self::ALL`].
+    #[must_use]
+    pub const fn index(self) -> usize {
+        self as usize
+    }
+}
+
+/// The enabled strikes: for each fault those numbered `from..to`, counted from 0 in each run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Filter([(u32, u32); Fault::COUNT]);
+
+impl Filter {
+    /// The range of all strikes.
+    pub const ANY: (u32, u32) = (0, u32::MAX);
+
+    /// No faults.
+    pub const NONE: Self = Self([(0, 0); Fault::COUNT]);
+
+    /// The enabled strikes of a fault.
+    #[must_use]
+    pub const fn window(&self, fault: Fault) -> (u32, u32) {
+        self.0[fault.index()]
+    }
+
+    /// The same filter with another range for one fault.
+    #[must_use]
+    pub const fn with(mut self, fault: Fault, window: (u32, u32)) -> Self {
+        self.0[fault.index()] = window;
+        self
+    }
+
+    /// Whether this strike of a fault is enabled.
+    #[must_use]
+    pub const fn lets(&self, fault: Fault, number: u32) -> bool {
+        let (from, to) = self.0[fault.index()];
+        from <= number && number < to
+    }
+}
+
+impl Default for Filter {
+    /// All faults that the protocols must survive.
+    fn default() -> Self {
+        Self([Self::ANY; Fault::COUNT]).with(Fault::Unsaid, (0, 0))
+    }
+}
+
+impl fmt::Display for Filter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if *self == Self::default() {
+            return f.write_str("all");
+        }
+        let mut first = true;
+        for fault in Fault::ALL {
+            let (from, to) = self.window(fault);
+            if from >= to {
+                continue;
+            }
+            f.write_str(if first { "" } else { "," })?;
+            first = false;
+            match (from, to) {
+                Self::ANY => f.write_str(fault.name())?,
+                (from, u32::MAX) => write!(f, "{}={from}..", fault.name())?,
+                (from, to) => write!(f, "{}={from}..{to}", fault.name())?,
+            }
+        }
+        f.write_str(if first { "none" } else { "" })
+    }
+}
+
+impl FromStr for Filter {
+    type Err = String;
+
+    /// Parses `all`, `none`, or names separated by commas; `crash=2..3` enables only the third crash.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut filter = Self::NONE;
+        for word in text.split(',') {
+            let (name, window) = word.split_once('=').map_or((word, None), |(name, window)| (name, Some(window)));
+            if window.is_none() && matches!(name, "all" | "none") {
+                filter = if name == "all" { Self::default() } else { Self::NONE };
+                continue;
+            }
+            let fault = Fault::ALL.into_iter().find(|fault| fault.name() == name).ok_or_else(|| {
+                let names: Vec<&str> = Fault::ALL.into_iter().map(Fault::name).collect();
+                format!("'{name}' is no fault; there are all, none, {}", names.join(", "))
+            })?;
+            let window = window.map_or(Some(Self::ANY), |window| {
+                let (from, to) = window.split_once("..")?;
+                Some((from.parse().ok()?, if to.is_empty() { u32::MAX } else { to.parse().ok()? }))
+            });
+            let window =
+                window.ok_or_else(|| format!("'{word}' should look like {name}=2..3: the third strike only"))?;
+            filter = filter.with(fault, window);
+        }
+        Ok(filter)
+    }
+}
+
+impl TryFrom<String> for Filter {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl From<Filter> for String {
+    fn from(filter: Filter) -> Self {
+        filter.to_string()
+    }
+}

@@ -1,0 +1,399 @@
+//! The protocols, pure: no clock, no thread, no socket, no file, no randomness but a seeded generator handed in.
+//!
+//! # The contract
+//!
+//! A protocol is a plain struct. It is handed inputs (`on_message`, `on_tick`, a client's request) and appends
+//! [`Effect`]s to an [`Out`]; it does nothing else. Handlers return `()`: an answer to a message is another message.
+//!
+//! **The order of effects is the safety argument.** The driver completes every [`Effect::Save`] before any
+//! later [`Effect::Send`] or [`Effect::Notify`]: a promise is on disk before anyone hears of it. What need not wait is
+//! emitted before the `Save`. An [`Effect::Note`] is kept when there is an occasion, in order with the `Save`s, and may
+//! be lost in a crash of the machine: what a node can learn again from others.
+//!
+//! A node may send to itself: the runner hands such a message back as an input.
+//!
+//! The same inputs give the same effects, byte for byte: sets are ordered, and the generator is seeded.
+//!
+//! Two worlds run these structs: [`crate::node`] with threads, SQLite and HTTP, and [`crate::sim`] with virtual time.
+//!
+//! # The parts
+//!
+//! [`host::Host`] is one node's protocols and its generation; [`ask`] is what clients ask of them; [`registry`] lists the protocols that the
+//! rest of the program runs without knowing them; [`paxos`] decides single values; [`bully`] elects, [`log`]
+//! replicates, and [`strong`] joins the two to the services; [`eventual`] is the board that asks no other node, [`register`] the
+//! one that asks a quorum; [`overlay`] finds who holds a key in three other ways;
+//! [`durable`] is what a node remembers, rebuilt from its records, and [`recovery`] how it finds out what it forgot;
+//! [`cluster`] is the cluster's identity; [`clock`] counts events.
+
+// ALIASES
+#[doc(hidden)]
+pub extern crate self as protocol;
+#[doc(hidden)]
+pub use synod_xmlrpc as xmlrpc;
+// END
+
+#[macro_use]
+pub mod mutants;
+
+pub mod about;
+#[doc(hidden)]
+pub mod answer;
+pub mod ask;
+pub mod bully;
+pub mod clock;
+pub mod cluster;
+mod compat;
+pub mod delivery;
+pub mod durable;
+pub mod eventual;
+pub mod faults;
+pub mod host;
+pub mod log;
+pub mod method;
+pub mod overlay;
+pub mod paxos;
+pub mod quorum;
+pub mod recovery;
+pub mod register;
+pub mod registry;
+#[doc(hidden)]
+pub mod restart_count;
+pub mod rules;
+pub mod service;
+pub mod strong;
+#[cfg(test)]
+mod testing;
+pub mod text;
+pub mod tpc;
+#[doc(hidden)]
+pub mod type_encoding;
+pub mod types;
+pub mod values;
+pub(crate) mod wire;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::de::Deserializer;
+use serde::ser::{Error as _, Serialize, Serializer};
+use synod_base::debug;
+
+use ask::Done;
+use types::{Ballot, Instance, NodeId, RequestId, Value};
+
+/// Whether this build is for tests only. It then has every mutant, and sizes so small that short runs exceed them.
+const TESTING: bool = cfg!(any(test, feature = "testing"));
+
+/// What a step asks of the world, in an order that matters.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Effect {
+    /// Make this durable before anything that follows.
+    Save(Record),
+    /// Keep this too, without haste: nothing that follows rests on it.
+    Note(Record),
+    /// Send this one way. It may be lost, doubled, late; the protocol copes.
+    Send {
+        /// The receiver; may be the sender itself, or the guest whose message is being answered.
+        to: NodeId,
+        /// What to send.
+        message: Message,
+    },
+    /// Something that the outside wants to know.
+    Notify(Event),
+}
+
+/// All that nodes say to each other.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Message {
+    /// Single-decree Paxos.
+    Paxos(paxos::Message),
+    /// The replicated log.
+    Log(log::Message),
+    /// Who coordinates.
+    Bully(bully::Message),
+    /// Calls on their way to the leader, and back.
+    Strong(strong::Message),
+    /// Who remembers what.
+    Recovery(recovery::Message),
+    /// A protocol of the [`registry`].
+    Registered(registry::Message),
+    /// "I live in a later generation", the answer to a message of an earlier one. The envelope says which.
+    Elsewhere,
+}
+
+/// Lists the protocols whose messages travel as methods with one struct of members; those of single-decree Paxos travel as a
+/// student would write them ([`paxos::wire`]).
+macro_rules! methods {
+    ($($Protocol:ident($message:ty)),+) => {
+        impl Message {
+            /// The methods of all these messages, without those of single-decree Paxos.
+            #[doc(hidden)] pub fn methods() -> impl Iterator<Item = &'static str> {
+                let own = [$(wire::names::<$message>()),+];
+                own.into_iter().flatten().copied().chain(registry::Message::methods())
+            }
+
+            /// The method of this message; `None` for one that is only ever the result of a call.
+            #[doc(hidden)] pub fn method(&self) -> Option<&'static str> {
+                match self {
+                    $(Self::$Protocol(message) => Some(wire::name(message)),)+
+                    Self::Registered(message) => Some(message.method()),
+                    Self::Paxos(message) => message.method(),
+                    Self::Elsewhere => None,
+                }
+            }
+
+            /// The message of a method, from its members.
+            pub(crate) fn read<'de, D: Deserializer<'de>>(method: &str, members: D) -> Result<Self, D::Error> {
+                $(if wire::names::<$message>().contains(&method) {
+                    return wire::read(method, members).map(Self::$Protocol);
+                })+
+                registry::Message::read(method, members).map(Self::Registered)
+            }
+        }
+
+        /// Writes the members of such a message.
+        impl Serialize for Members<'_> {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                match self.0 {
+                    $(Message::$Protocol(message) => wire::write(message, serializer),)+
+                    Message::Registered(message) => message.write(serializer),
+                    Message::Paxos(_) | Message::Elsewhere => Err(S::Error::custom("this is no method of its own")),
+                }
+            }
+        }
+    };
+}
+
+methods! {
+    Bully(bully::Message),
+    Log(log::Message),
+    Recovery(recovery::Message),
+    Strong(strong::Message)
+}
+
+impl Message {
+    /// How many bytes it takes, about, where that can be many.
+    #[doc(hidden)]
+    pub fn weight(&self) -> usize {
+        match self {
+            Self::Paxos(message) => message.weight(),
+            Self::Log(message) => message.weight(),
+            Self::Strong(message) => message.weight(),
+            Self::Recovery(message) => message.weight(),
+            Self::Registered(message) => message.weight(),
+            Self::Bully(_) | Self::Elsewhere => 0,
+        }
+    }
+
+    /// Whether it is periodic maintenance, which nodes exchange without any client call.
+    #[doc(hidden)]
+    pub fn is_upkeep(&self) -> bool {
+        match self {
+            Self::Bully(message) => message.is_upkeep(),
+            Self::Registered(message) => message.is_upkeep(),
+            Self::Recovery(message) => message.is_upkeep(),
+            Self::Paxos(_) | Self::Log(_) | Self::Strong(_) | Self::Elsewhere => false,
+        }
+    }
+}
+
+/// The members of a message.
+#[doc(hidden)]
+pub struct Members<'a>(pub &'a Message);
+
+/// What a protocol tells the outside.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Event {
+    /// What a client asked for has come to its end.
+    Done {
+        /// The number under which it was asked.
+        request: RequestId,
+        /// What became of it.
+        done: Done,
+    },
+    /// Whom this node may have something to say to has changed: the members, and those who come and go.
+    Correspondents {
+        /// They, and where they listen.
+        addresses: BTreeMap<NodeId, Arc<str>>,
+    },
+    /// A proposer starts a ballot.
+    Proposing {
+        /// In which instance.
+        instance: Instance,
+        /// The ballot.
+        ballot: Ballot,
+    },
+    /// This node now knows what was chosen.
+    Decided {
+        /// In which instance.
+        instance: Instance,
+        /// The ballot in which this node learned it.
+        ballot: Ballot,
+        /// The value.
+        value: Value,
+    },
+    /// This node forgot its single decisions; if the generation is a new one, everything else too.
+    Restarted {
+        /// The generation in which it lives now.
+        generation: u64,
+    },
+    /// This lab node deleted its state of one instance.
+    Reset {
+        /// The instance.
+        instance: Instance,
+    },
+    /// A message was dropped without effect.
+    Ignored {
+        /// Who sent it.
+        from: NodeId,
+        /// Why it was dropped.
+        reason: &'static str,
+    },
+}
+
+/// What a node makes durable. Applied in order to an empty [`durable::Durable`] they give its memory back.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Record {
+    /// The acceptor will accept nothing below this ballot.
+    Promise {
+        /// In which instance.
+        instance: Instance,
+        /// What is promised.
+        ballot: Ballot,
+    },
+    /// The acceptor accepted; raises the promise to the same ballot.
+    Accept {
+        /// In which instance.
+        instance: Instance,
+        /// In which ballot.
+        ballot: Ballot,
+        /// What was accepted.
+        value: Value,
+    },
+    /// The acceptor takes over what another one accepted, in place of what it forgot; see [`recovery`].
+    Inherit {
+        /// In which instance.
+        instance: Instance,
+        /// In which ballot.
+        ballot: Ballot,
+        /// What was accepted.
+        value: Value,
+    },
+    /// This node learned what was chosen. May stand twice: once noted, and saved before this node tells a node or a
+    /// client.
+    Decide {
+        /// In which instance.
+        instance: Instance,
+        /// The ballot in which this node learned it.
+        ballot: Ballot,
+        /// What was chosen.
+        value: Value,
+    },
+    /// Something about the replicated log.
+    Log(log::memory::Record),
+    /// Something about this node's memory itself, or about the other nodes'.
+    Recovery(recovery::memory::Record),
+    /// What a protocol of the [`registry`] saves.
+    Registered(Box<registry::Record>),
+    /// Earlier records of single-decree Paxos are void: all after a restart, those of the instance `default` after a
+    /// reset (see [`host`]).
+    Restart {
+        /// The restarts in this generation (lower 32 bits) and the resets since the last one (upper 32 bits). The record
+        /// is a reset if the latter are not 0.
+        restarts: u64,
+    },
+    /// All earlier records are void; a new generation begins, or a followed one is claimed (see [`host`]).
+    Generation {
+        /// Its number.
+        generation: u64,
+        /// Whether the node merely followed the others into it.
+        followed: bool,
+    },
+}
+
+/// Collects the effects of steps, in order.
+#[derive(Debug, Default, Clone)]
+pub struct Out {
+    effects: Vec<Effect>,
+}
+
+impl Out {
+    /// Durable before anything that follows.
+    pub fn save(&mut self, record: Record) {
+        self.effects.push(Effect::Save(record));
+    }
+
+    /// Without haste.
+    pub fn note(&mut self, record: Record) {
+        self.effects.push(Effect::Note(record));
+    }
+
+    /// One way, to one node.
+    pub fn send(&mut self, to: NodeId, message: impl Into<Message>) {
+        self.effects.push(Effect::Send { to, message: message.into() });
+    }
+
+    /// Tells the outside.
+    pub fn notify(&mut self, event: Event) {
+        self.effects.push(Effect::Notify(event));
+    }
+
+    /// Tells a client what became of what it asked for.
+    pub fn done(&mut self, request: RequestId, done: Done) {
+        self.notify(Event::Done { request, done });
+    }
+
+    /// Drops a message: says why in the log and to a caller who waits, and changes nothing.
+    pub fn ignore(&mut self, from: NodeId, reason: &'static str) {
+        debug!("ignored a message of {from}: {reason}");
+        self.notify(Event::Ignored { from, reason });
+    }
+
+    /// An effect as it stands.
+    #[cfg(test)]
+    pub(crate) fn push(&mut self, effect: Effect) {
+        self.effects.push(effect);
+    }
+
+    /// How many effects there are.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.effects.len()
+    }
+
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.effects.is_empty()
+    }
+
+    /// Hands the effects over, in order, and forgets them.
+    pub fn drain(&mut self) -> std::vec::Drain<'_, Effect> {
+        mutants::tamper(&mut self.effects);
+        self.effects.drain(..)
+    }
+}
+
+impl From<strong::Message> for Message {
+    fn from(message: strong::Message) -> Self {
+        Self::Strong(message)
+    }
+}
+
+impl From<log::Message> for Message {
+    fn from(message: log::Message) -> Self {
+        Self::Log(message)
+    }
+}
+
+impl From<paxos::Message> for Message {
+    fn from(message: paxos::Message) -> Self {
+        Self::Paxos(message)
+    }
+}
+
+impl From<bully::Message> for Message {
+    fn from(message: bully::Message) -> Self {
+        Self::Bully(message)
+    }
+}

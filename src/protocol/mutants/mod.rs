@@ -1,0 +1,240 @@
+//! Defects put in on purpose: a suite that has never failed proves nothing.
+//!
+//! Where a protocol could go wrong it says `mutant!(NameOfTheDefect)`. That is the constant `false`, and nothing of the
+//! defect is compiled in, with three exceptions:
+//!
+//! | build | mutants | switched on |
+//! |---|---|---|
+//! | this crate's tests, and the feature `testing` | all | by `with`, for one thread, so that seeds can run side by side |
+//! | with debug assertions | those of single-decree Paxos | by `SYNOD_MUTANT=Name`, for the process of a lab node |
+//! | every build | those of the museum | by `show`, for one thread, while it computes a step of a simulated cluster |
+//!
+//! So a real node of a release build cannot have a defect: only the simulator calls `show`.
+//!
+//! The slow tests (`tests/slow`) look for every defect: with golden scripts, tables and models in this crate, and with
+//! seeds in the simulator's.
+//!
+//! Defects in the *order* of effects need no mark in a protocol: `tamper` drops the `Save` in question from a step's
+//! effects, or moves it to their end.
+//!
+//! # To add a mutant
+//!
+//! Name it in `mutants/list.rs`, with what it does and who must find it, and write `mutant!(Name)` where it strikes (or
+//! add its record to `tamper`). If nothing finds it, it changes nothing that matters, or the suite misses something: find
+//! out which.
+
+/// Whether a defect is put in at present; a constant `false` if this build does not have it.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! mutant {
+    ($name:ident) => {
+        (const { $crate::mutants::Mutant::$name.is_compiled_in() }
+            && $crate::mutants::is_active($crate::mutants::Mutant::$name))
+    };
+}
+
+mod list;
+
+use std::cell::Cell;
+use std::thread::LocalKey;
+
+#[doc(hidden)]
+pub use list::{Finder, Mutant};
+
+use crate::protocol::eventual::Eventual;
+use crate::protocol::log::memory::Record as log;
+use crate::protocol::register::Register;
+use crate::protocol::registry::Registered;
+use crate::protocol::{Effect, Message, Record, TESTING, paxos};
+
+impl Mutant {
+    /// Whether this build can switch it on.
+    pub const fn is_compiled_in(self) -> bool {
+        TESTING || self.is_in_museum() || (cfg!(debug_assertions) && self.is_single_decree())
+    }
+
+    /// Whether an exhibit of [`crate::sim::museum`] needs it.
+    pub const fn is_in_museum(self) -> bool {
+        matches!(
+            self,
+            Self::AcceptsLower
+                | Self::PromisesLower
+                | Self::AdoptsNothing
+                | Self::PromiseHidesAccepted
+                | Self::OwnAcceptanceForgotten
+                | Self::AdoptsLowest
+                | Self::MajorityMinusOne
+                | Self::CountsTwice
+                | Self::AcceptBeforeMajority
+                | Self::LatePromiseCounts
+                | Self::CommitBeforeMajority
+                | Self::AcceptKeepsPromise
+                | Self::PromiseUnsaved
+                | Self::BallotUnsaved
+                | Self::AcceptBeforeSave
+                | Self::KeepsLostMajority
+                | Self::VictoryIsAuthority
+                | Self::ReadsUnconfirmed
+                | Self::ForgetsThatItForgot
+                | Self::CoveredComesBack
+                | Self::LastArrivalWins
+                | Self::ReadsDoNotWriteBack
+                | Self::WriteQuorumMinusOne
+                | Self::DhtOlderReplaces
+                | Self::TpcCommitsWithoutAll
+                | Self::TpcLocksNothing
+        )
+    }
+
+    /// These come first in the list.
+    const fn is_single_decree(self) -> bool {
+        self as usize <= Self::ServiceFollows as usize
+    }
+}
+
+thread_local! {
+    /// The defect that a test looks for.
+    static TESTED: Cell<Option<Mutant>> = const { Cell::new(None) };
+    /// The defects of an exhibit of the museum.
+    static SHOWN: Cell<&'static [Mutant]> = const { Cell::new(&[]) };
+}
+
+/// The defect of this process, which is a lab node.
+#[cfg(debug_assertions)]
+static OF_PROCESS: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
+
+fn of_process() -> Option<Mutant> {
+    #[cfg(debug_assertions)]
+    return OF_PROCESS.get().copied();
+    #[cfg(not(debug_assertions))]
+    None
+}
+
+fn tested() -> Option<Mutant> {
+    if TESTING { TESTED.get() } else { None }
+}
+
+#[doc(hidden)]
+#[inline]
+pub fn is_active(mutant: Mutant) -> bool {
+    tested().or_else(of_process) == Some(mutant) || SHOWN.get().contains(&mutant)
+}
+
+/// Whether a defect is on so that its consequences can be seen. The assertions of debug builds would stop the node first.
+pub(crate) fn is_shown() -> bool {
+    of_process().is_some() || !SHOWN.get().is_empty()
+}
+
+/// The mutants that [`switch_on`] knows, each with its name and its defect. Only in builds with debug assertions.
+#[cfg(debug_assertions)]
+#[must_use]
+pub fn single_decree() -> Vec<(String, &'static str)> {
+    let known = Mutant::ALL.iter().filter(|mutant| mutant.is_single_decree());
+    known.map(|mutant| (format!("{mutant:?}"), mutant.what())).collect()
+}
+
+/// Gives all nodes of this process a defect, until it ends. Only in builds with debug assertions.
+///
+/// # Errors
+/// The name is none of [`single_decree`] (the text lists them), or the process has a mutant already.
+#[cfg(debug_assertions)]
+pub fn switch_on(name: &str) -> Result<(), String> {
+    let found = Mutant::ALL.iter().find(|mutant| mutant.is_single_decree() && format!("{mutant:?}") == name);
+    let mutant = found.ok_or_else(|| {
+        let known: Vec<String> = single_decree().into_iter().map(|(name, _)| name).collect();
+        format!("'{name}' is no mutant of single-decree Paxos; there are {}", known.join(", "))
+    })?;
+    OF_PROCESS.set(*mutant).map_err(|_| "this process has a mutant already".to_owned())
+}
+
+/// From now on a panic of what runs with a defect makes no noise.
+#[cfg(any(test, feature = "testing"))]
+pub(crate) fn quiet() {
+    static QUIET: std::sync::Once = std::sync::Once::new();
+    QUIET.call_once(|| {
+        let loud = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |info| {
+            if tested().is_none() {
+                loud(info);
+            }
+        }));
+    });
+}
+
+/// Runs a test with this defect, on this thread.
+#[cfg(any(test, feature = "testing"))]
+pub(crate) fn with<T>(mutant: Option<Mutant>, run: impl FnOnce() -> T) -> T {
+    set_during(&TESTED, mutant, run)
+}
+
+/// Runs a check with a defect, or without, and returns its error or the message of its panic.
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub fn failure(mutant: Option<Mutant>, check: impl FnOnce() -> Result<(), String>) -> Option<String> {
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    quiet();
+    match with(mutant, || catch_unwind(AssertUnwindSafe(check))) {
+        Ok(result) => result.err(),
+        Err(panic) => Some(match panic.downcast::<String>() {
+            Ok(text) => *text,
+            Err(panic) => panic.downcast::<&str>().map_or_else(|_| "a panic".to_owned(), |text| (*text).to_owned()),
+        }),
+    }
+}
+
+/// Runs a simulation with these defects, on this thread.
+#[doc(hidden)]
+pub fn show<T>(mutants: &'static [Mutant], run: impl FnOnce() -> T) -> T {
+    set_during(&SHOWN, mutants, run)
+}
+
+fn set_during<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: impl FnOnce() -> T) -> T {
+    /// Puts back what was there, also after a panic.
+    struct Restore<V: Copy + 'static>(&'static LocalKey<Cell<V>>, V);
+    impl<V: Copy> Drop for Restore<V> {
+        fn drop(&mut self) {
+            self.0.set(self.1);
+        }
+    }
+    let _restore = Restore(variable, variable.replace(value));
+    run()
+}
+
+/// Drops the `Save` that the present defect is about from a step's effects, or moves it behind them.
+pub(crate) fn tamper(effects: &mut Vec<Effect>) {
+    if tested().is_none() && !is_shown() {
+        return;
+    }
+    let prepares = |effect: &Effect| {
+        matches!(effect, Effect::Send { message: Message::Paxos(paxos::Message::Prepare { .. }), .. })
+    };
+    let own = effects.iter().any(prepares);
+    let mut late = Vec::new();
+    effects.retain(|effect| {
+        let Effect::Save(record) = effect else { return true };
+        let (drops, moves) = match record {
+            Record::Promise { .. } if own => (mutant!(BallotUnsaved), mutant!(BallotBeforeSave)),
+            Record::Promise { .. } => (mutant!(PromiseUnsaved), mutant!(PromiseBeforeSave)),
+            Record::Accept { .. } => (mutant!(AcceptUnsaved), mutant!(AcceptBeforeSave)),
+            Record::Decide { .. } => (mutant!(DecisionUnsaved), mutant!(DecisionBeforeSave)),
+            Record::Generation { .. } => (mutant!(GenerationUnsaved), mutant!(GenerationBeforeSave)),
+            Record::Log(log::Promise { .. }) => (mutant!(EpochPromiseUnsaved), mutant!(EpochPromiseBeforeSave)),
+            Record::Log(log::Append { .. }) => (mutant!(EntriesUnsaved), mutant!(EntriesBeforeSave)),
+            Record::Log(log::Sync { .. } | log::Install { .. }) => {
+                (mutant!(BeginningUnsaved), mutant!(BeginningBeforeSave))
+            }
+            _ if Eventual::saved(record).is_some() => (mutant!(BoardUnsaved), mutant!(BoardBeforeSave)),
+            _ if Register::saved(record).is_some() => (mutant!(RegisterUnsaved), mutant!(RegisterBeforeSave)),
+            _ => (false, false),
+        };
+        if moves {
+            late.push(effect.clone());
+        }
+        !drops && !moves
+    });
+    effects.append(&mut late);
+}
+
+#[cfg(test)]
+mod tests;

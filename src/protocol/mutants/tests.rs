@@ -1,0 +1,163 @@
+//! Every mutant that a golden script or a table must find is killed. The simulator's tests search for the others.
+
+mod overlays;
+
+use std::io::Write as _;
+
+use comfy_table::{Table, presets};
+use rayon::prelude::*;
+
+use super::{Finder, Mutant, failure};
+use crate::protocol::bully::tests::{properties as elections, scripts as bully, strangers};
+use crate::protocol::eventual::tests::scripts as weak;
+use crate::protocol::host::tests::{self as host, lifecycle, memories};
+use crate::protocol::log::tests as log;
+use crate::protocol::log::tests::{changes, forgetful, replicas, transfers};
+use crate::protocol::paxos::tests::{acceptor, learning, proposing, scripts};
+use crate::protocol::service::kv::history::tests as history;
+use crate::protocol::service::locks::tests as locks;
+use crate::protocol::service::sessions::tests as sessions;
+use crate::protocol::service::txn::tests as txn;
+use crate::protocol::strong::age::tests as age;
+use crate::protocol::strong::calls::tests as calls;
+use crate::protocol::strong::deadlines::tests as deadlines;
+use crate::protocol::strong::forwarded::tests as forwarded;
+use crate::protocol::strong::room::tests as room;
+use crate::protocol::strong::transfer::tests as transfer;
+
+/// Tables that find what no script is about.
+const TABLES: &[(&str, fn())] = &[
+    ("prepares", acceptor::prepares),
+    ("accepts", acceptor::accepts),
+    ("leaps", acceptor::leaps),
+    ("adopts_the_highest", proposing::adopts_the_highest_in_every_order),
+    ("accepts_leave_with_a_majority", proposing::accepts_leave_with_a_majority_of_promises),
+    ("a_new_ballot_is_above_all", proposing::a_new_ballot_is_above_all_that_was_heard_of),
+    ("acceptances_count_once", learning::acceptances_count_once_per_node_and_within_one_ballot),
+    ("lessons_of_a_stranger", learning::lessons_of_a_stranger_are_ignored),
+    ("messages_across_generations", host::messages_across_generations),
+    ("a_stranger_is_not_followed", host::a_stranger_is_not_followed_and_a_guest_has_no_generation),
+    ("restarts", host::restarts),
+    ("a_node_in_service_stays", host::a_node_in_service_stays_in_its_generation),
+    ("log_adopts", log::the_log_of_the_highest_epoch_is_adopted),
+    ("log_counts", log::what_belongs_to_another_epoch_is_not_counted),
+    ("log_reads", log::reads_wait_for_a_round_of_their_own),
+    (
+        "an_earlier_leader",
+        calls::what_an_earlier_leader_may_have_is_not_refused_for_certain_because_a_later_one_has_not,
+    ),
+    ("a_leader_ends", calls::a_leader_that_ends_takes_back_only_what_it_has_kept_to_itself),
+    ("handed_over_twice", forwarded::a_call_that_arrives_twice_becomes_one_entry),
+    ("another_snapshot", log::a_snapshot_is_of_this_very_log_and_newer_than_the_last),
+    ("a_new_leader", deadlines::a_new_leader_gives_every_session_its_full_time),
+    ("a_session_ends", sessions::all_that_lives_by_a_session_ends_with_it_in_one_entry),
+    ("no_room", room::what_was_not_saved_and_has_not_left_did_not_happen),
+    ("a_newcomer", strangers::a_newcomer_that_does_not_know_yet_makes_a_majority),
+    ("a_stranger", strangers::a_member_hears_a_newer_one_of_which_it_does_not_know),
+    ("a_removed_node", strangers::a_removed_node_is_not_heard),
+    ("a_leader_that_leaves", changes::a_leader_that_removes_itself_leads_on_without_counting_itself),
+    ("another_membership", changes::promises_are_counted_by_the_members_of_the_log_that_is_adopted),
+    ("a_promise", changes::a_promise_names_the_members_of_its_log),
+    ("joint_commit", changes::a_joint_configuration_commits_with_both_majorities),
+    ("joint_election", changes::a_joint_configuration_elects_with_both_majorities),
+    ("last_of_two", changes::the_last_of_two_leads_alone_without_its_commit_index),
+    ("repair_and_elections", transfers::a_repair_goes_on_through_elections),
+    ("repair_resumes", transfers::a_repair_resumes_with_the_next_source),
+    ("a_new_member", replicas::a_node_has_the_log_before_it_becomes_a_member),
+    ("a_learner", replicas::a_learner_gets_the_log_and_no_majority_counts_it),
+    ("a_successor", replicas::a_leader_hands_over_when_its_successor_has_everything),
+    ("transfers_in_a_row", transfer::transfers_in_a_row_take_one_epoch_each_and_the_last_one_stands),
+    ("a_slow_successor", transfer::a_successor_with_a_slow_disk_keeps_the_place),
+    ("a_leaders_word", replicas::only_its_leader_tells_a_node_to_lead),
+    ("a_stolen_lock", locks::a_stolen_lock_is_the_new_owners),
+    ("a_writer", locks::a_writer_that_waits_is_before_later_readers),
+    ("an_age", age::the_state_is_as_old_as_the_read_that_confirmed_it),
+    ("a_source_forgets", changes::what_a_node_has_lost_is_not_fetched_from_it),
+    ("a_change_waits", changes::a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_change_before),
+    ("an_unchosen_removal", memories::a_third_member_is_asked_until_its_removal_is_chosen),
+    ("a_loss", memories::promises_of_before_a_loss_do_not_count),
+    ("a_loss_told", memories::nor_do_they_if_another_node_tells_of_the_loss),
+    ("a_loss_told_by_the_lost", memories::nor_if_that_node_is_not_heard_itself),
+    ("an_answer_before_a_loss", memories::answers_of_before_a_loss_do_not_count),
+    ("a_repair_without_room", memories::a_repair_that_finds_no_room_asks_again),
+    ("behind_a_gap", forgetful::what_it_had_accepted_behind_a_gap_is_not_given_up_in_that_epoch),
+    ("a_forgotten_part", memories::who_has_forgotten_a_part_tells_nothing_of_it),
+    ("damage_is_no_blank", memories::who_has_found_damage_does_not_say_that_it_has_no_memory),
+    ("an_older_epoch", memories::an_epoch_older_than_the_entries_is_noticed_at_the_start),
+    ("votes_again", forgetful::it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch),
+    ("promised_again", forgetful::it_promises_again_what_the_others_promised),
+    ("a_late_promise", forgetful::its_vote_stands_with_its_log_in_any_order_of_its_promises),
+    ("a_later_snapshot", forgetful::what_it_has_of_a_later_epoch_commits_nothing_for_an_earlier_one),
+    ("a_gap", forgetful::a_gap_is_filled_by_nothing_but_what_was_there),
+    ("asked_again", changes::who_joined_later_is_asked_again_in_answer),
+    ("a_refused_transaction", txn::what_is_too_much_is_refused),
+    ("events_of_a_transaction", txn::events_of_a_transaction_stay_together),
+    ("shared_locks_and_queues", locks::shares::all_steps),
+    ("a_late_history", history::a_history_that_begins_late_knows_no_earlier_state),
+    ("a_deleted_key", history::a_restart_keeps_the_past_of_a_deleted_key),
+    ("another_chain", log::a_log_that_continues_another_chain_is_not_acknowledged),
+    ("contacts", lifecycle::contacts_are_not_the_members),
+    ("corrupt_entry", lifecycle::a_node_with_a_corrupt_entry_does_not_answer),
+    ("wiped_first_member", lifecycle::a_wiped_first_member_listens_for_its_peers),
+    ("rolled_back_alone", lifecycle::a_member_rolled_back_to_when_it_was_alone_does_not_lead),
+    ("two_clusters", lifecycle::nodes_of_different_clusters_ignore_each_other),
+    ("back_off", lifecycle::elections_back_off_until_responses_arrive_in_time),
+    ("handoff", lifecycle::old_acceptors_retire_only_after_their_state_is_copied),
+];
+
+/// The same for elections.
+const ELECTIONS: &[(&str, fn())] = &[
+    ("all_up", elections::all_up),
+    ("one_is_down_from_the_start", elections::one_is_down_from_the_start),
+    ("the_coordinator_dies", elections::the_coordinator_dies_and_another_takes_over),
+    ("an_election_is_short_and_cheap", elections::an_election_is_short_and_cheap),
+    ("elections_by_hand_do_not_set_each_other_off", elections::elections_by_hand_do_not_set_each_other_off),
+    ("quorum_loss_and_back", elections::quorum_loss_and_back),
+];
+
+fn script_fails(mutant: Option<Mutant>, holds: fn(&str) -> bool, name: &str) -> bool {
+    failure(mutant, || if holds(name) { Ok(()) } else { Err(name.to_owned()) }).is_some()
+}
+
+fn table_fails(mutant: Option<Mutant>, table: fn()) -> bool {
+    let check = || {
+        table();
+        Ok(())
+    };
+    failure(mutant, check).is_some()
+}
+
+/// The first script or table that fails with a defect, or without one.
+fn first_to_fail(mutant: Option<Mutant>) -> Option<&'static str> {
+    let elections = if mutant.is_none_or(|mutant| mutant.finder() == Finder::Elections) { ELECTIONS } else { &[] };
+    let paxos = scripts::NAMES.iter().copied().filter(|name| script_fails(mutant, scripts::holds, name));
+    let bully = bully::NAMES.iter().copied().filter(|name| script_fails(mutant, bully::holds, name));
+    let weak = weak::NAMES.iter().copied().filter(|name| script_fails(mutant, weak::holds, name));
+    let failing = |tables: &'static [(&'static str, fn())]| {
+        tables.iter().filter(move |(_, table)| table_fails(mutant, *table)).map(|(name, _)| *name)
+    };
+    // What takes longest comes last: most defects show before.
+    paxos.chain(weak).chain(failing(TABLES)).chain(bully).chain(failing(elections)).next()
+}
+
+/// Asserts that `killer` names a failing test for each mutant of these finders, and prints the names.
+fn assert_killed(finders: &[Finder], killer: fn(Mutant) -> Option<&'static str>) {
+    let mutants = Mutant::ALL.par_iter().filter(|mutant| finders.contains(&mutant.finder()));
+    let found: Vec<(Mutant, Option<&str>)> = mutants.map(|&mutant| (mutant, killer(mutant))).collect();
+    let mut table = Table::new();
+    table.load_style(presets::UTF8_BORDERS_ONLY).set_header(["the node …", "killed by"]);
+    for (mutant, killer) in &found {
+        table.add_row([mutant.what(), killer.unwrap_or("NOTHING")]);
+    }
+    // Not `println!`, whose output `cargo test` captures.
+    writeln!(std::io::stdout().lock(), "\n{} mutants\n{table}", found.len()).unwrap();
+    let survivors: Vec<_> = found.iter().filter(|(_, killer)| killer.is_none()).map(|(mutant, _)| mutant).collect();
+    assert!(!found.is_empty() && survivors.is_empty(), "survivors: {survivors:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn mutants_of_the_scripts_are_killed() {
+    assert_killed(&[Finder::Scripts, Finder::Weak, Finder::Elections], |mutant| first_to_fail(Some(mutant)));
+    assert_eq!(first_to_fail(None), None, "without a mutant");
+}

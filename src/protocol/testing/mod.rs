@@ -1,0 +1,3 @@
+//! Harnesses for the tests of the protocols.
+
+pub(crate) mod explore;

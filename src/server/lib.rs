@@ -1,0 +1,27 @@
+//! A Synod node: start-up, the driver, the RPC methods and transport, and the web pages.
+//!
+//! Use it through the crate `synod`, which re-exports these modules ([`startup`] as `synod::server`).
+
+// ALIASES
+use startup as server;
+use {
+    synod_history as history, synod_lab as lab, synod_protocol as protocol, synod_store as store,
+    synod_xmlrpc as xmlrpc,
+};
+// END
+
+pub mod api;
+mod compat;
+pub mod control;
+pub mod formats;
+pub mod guide;
+pub mod node;
+#[cfg(test)]
+mod record;
+pub mod rpc;
+pub mod startup;
+mod web;
+
+use synod_base::sync;
+#[doc(hidden)]
+pub use web::assets::{ICON, STYLE};

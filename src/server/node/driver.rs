@@ -1,0 +1,603 @@
+//! The driver: it owns a node's protocols and its store.
+//!
+//! In one turn the driver takes all inputs that are waiting, steps the protocols, writes all records of the batch in
+//! one transaction, and then releases the messages and answers that depend on these records. Only one thread at a time
+//! runs the driver (see `super::combining_queue`), and nothing else touches the protocols, so they have no locks.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use jiff::Zoned;
+use synod_base::{info, warn};
+
+use super::Transport;
+use super::batch_queue::{BatchQueues, Uses};
+use super::decided_files::{FileWriter, Job, Task};
+use super::disk_space::DiskSpace;
+use super::input::{Action, Answering, Ending, Input, Reaction, Watch};
+use super::latency::Recent;
+use super::reports::Reports;
+use super::snapshot_writer::SnapshotWriter;
+use super::status::{CommitStall, Counters, MemoryStatus};
+use super::tracer::{Tracer, concerns_leader};
+use super::watches::Watches;
+use crate::lab::links::Fate;
+use crate::lab::trace::Kind;
+use crate::lab::trace::ring::Ring;
+use crate::protocol::about::About;
+use crate::protocol::ask::{Ask, Done};
+use crate::protocol::clock::{Clocks, Stamp};
+use crate::protocol::cluster::ClusterId;
+use crate::protocol::delivery::{Arrival, Outgoing};
+use crate::protocol::host::{Host, Sender};
+use crate::protocol::log::Log;
+use crate::protocol::log::memory::Snapshot;
+use crate::protocol::method::Topic;
+use crate::protocol::paxos::Proposal;
+use crate::protocol::strong::Strong;
+use crate::protocol::strong::snapshots::Due;
+use crate::protocol::types::{Ballot, NodeId, RequestId};
+use crate::protocol::values::shown;
+use crate::protocol::{Effect, Event, Out, Record};
+use crate::store::decided_files::Line;
+use crate::store::{Store, StoreError};
+
+/// The length of a tick.
+pub const TICK: Duration = Duration::from_millis(10);
+/// After a stall the driver makes up for at most this many ticks and forgets the others. The only effect is that
+/// deadlines last longer.
+const MAX_LATE_TICKS: u32 = 5;
+/// After this many ticks without an input the store may checkpoint its log.
+const IDLE_TICKS: u32 = 50;
+/// How often the driver updates the text about what this node may have forgotten, in ticks.
+const MISSING_TICKS: u64 = 20;
+
+/// What the thread that ran a turn does next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum After {
+    /// It runs another turn: a queue holds calls that the driver can use.
+    More,
+    /// It waits for the next input or tick.
+    Wait,
+    /// It ends the driver.
+    Stop,
+}
+
+pub(crate) struct Driver {
+    pub(super) host: Host,
+    pub(super) store: Box<dyn Store>,
+    batch_queues: Arc<BatchQueues>,
+    pub(super) peers: Arc<dyn Transport>,
+    pub(super) file_writer: FileWriter,
+    snapshot_writer: SnapshotWriter,
+    /// The clients whose calls are under way.
+    waiting: BTreeMap<RequestId, Ending>,
+    /// How much space the disk has.
+    pub(super) disk_space: DiskSpace,
+    watches: Watches,
+    pub(super) clocks: Clocks,
+    pub(super) tracer: Tracer,
+    next_request: u64,
+    now_ticks: u64,
+    /// The start of the clock that the protocols see.
+    began: Instant,
+    next_tick: Instant,
+    idle_ticks: u32,
+    pub(super) out: Out,
+    pub(super) actions: Vec<Action>,
+    /// Records that the next transaction writes, and the decided files that follow them. Notes wait here for the next
+    /// save or tick.
+    pub(super) records: Vec<Record>,
+    pub(super) tasks: Vec<Task>,
+    pub(super) counters: Counters,
+    pub(super) commit_stall: CommitStall,
+    /// The last known leader and its epoch.
+    leader: Option<(NodeId, Ballot)>,
+    /// Whether keys and values had nearly reached a limit after the last turn.
+    nearly_full: bool,
+    /// What the log tells an operator.
+    reports: Reports,
+    /// How long the last syncs took.
+    syncs: Recent,
+    /// The cluster ID that callers see.
+    cluster_id: Option<ClusterId>,
+}
+
+impl Driver {
+    pub(crate) fn new(
+        host: Host,
+        store: Box<dyn Store>,
+        (batch_queues, peers): (Arc<BatchQueues>, Arc<dyn Transport>),
+        (file_writer, snapshot_writer): (FileWriter, SnapshotWriter),
+        (first_request, ring): (u64, Arc<Ring>),
+    ) -> Self {
+        let mut driver = Self {
+            clocks: Clocks::new(host.id()),
+            tracer: Tracer::new(ring),
+            host,
+            store,
+            batch_queues,
+            peers,
+            file_writer,
+            snapshot_writer,
+            waiting: BTreeMap::new(),
+            disk_space: DiskSpace::default(),
+            watches: Watches::default(),
+            // Random: an answer that a peer sends to a call from before a restart must not match a call from after it.
+            // The shift leaves at least half of the range of an XML-RPC integer to count up.
+            next_request: first_request >> 2,
+            now_ticks: 0,
+            began: Instant::now(),
+            next_tick: Instant::now(),
+            idle_ticks: 0,
+            out: Out::default(),
+            actions: Vec::new(),
+            records: Vec::new(),
+            tasks: Vec::new(),
+            counters: Counters::default(),
+            commit_stall: CommitStall::default(),
+            leader: None,
+            nearly_full: false,
+            reports: Reports::default(),
+            syncs: Recent::default(),
+            cluster_id: None,
+        };
+        driver.host.addresses().into_iter().for_each(|addresses| driver.peers.set_peers(addresses));
+        driver.publish_cluster_id();
+        driver
+    }
+
+    fn publish_cluster_id(&mut self) {
+        if self.host.cluster().id != self.cluster_id {
+            self.cluster_id = self.host.cluster().id;
+            *self.batch_queues.cluster_id.lock() = self.cluster_id.map(|id| id.to_string().into());
+        }
+    }
+
+    /// Records the start in the trace.
+    pub(super) fn begin(&mut self) {
+        let generation = self.host.generation();
+        self.tracer.record(&mut self.clocks, Kind::Start, || About::text(format!("generation {generation}")));
+    }
+
+    /// The time of the next tick, when the next turn must run at the latest.
+    pub(super) const fn next_tick(&self) -> Instant {
+        self.next_tick
+    }
+
+    /// Steps the protocols with these inputs and with the calls in the batch queues, and carries out the effects.
+    pub(super) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<After, StoreError> {
+        if !batch.is_empty() {
+            self.idle_ticks = 0;
+        }
+        self.set_clock();
+        let mut stopping = false;
+        while let Some(input) = batch.pop_front() {
+            stopping |= matches!(input, Input::Stop);
+            self.step(input);
+        }
+        let due = self.ticks_due();
+        self.batch_queues.take(self.uses(due > 0), &mut batch);
+        // Again, because a TTL must not start before its call was sent.
+        self.set_clock();
+        for input in batch.drain(..) {
+            self.step(input);
+        }
+        let before = self.now_ticks;
+        self.now_ticks += u64::from(due);
+        if !self.disk_space.is_exhausted() {
+            self.pass(due);
+        }
+        self.publish_cluster_id();
+        self.perform(due > 0 || stopping)?;
+        self.check_disk_space()?;
+        if let Some(due) = self.host.strong_mut().and_then(Strong::take_due) {
+            self.snapshot_writer.write(due, self.store.state_writer());
+        }
+        self.note_leader();
+        self.note_usage();
+        self.watches.look(&mut self.host, self.now_ticks, due > 0);
+        if before / MISSING_TICKS != self.now_ticks / MISSING_TICKS {
+            *self.batch_queues.missing.lock() = MemoryStatus::of(&self.host).missing(&self.host);
+        }
+        if due > 0 {
+            self.reports.look(&self.host);
+            self.commit_stall.observe(&self.host, due);
+            self.peers.release_due();
+            self.idle_ticks = self.idle_ticks.saturating_add(due);
+            if self.idle_ticks >= IDLE_TICKS {
+                self.idle_ticks = 0;
+                self.store.idle()?;
+            }
+        }
+        Ok(match stopping {
+            true => After::Stop,
+            false if self.batch_queues.listen(self.uses(false)) => After::Wait,
+            false => After::More,
+        })
+    }
+
+    fn set_clock(&mut self) {
+        let clock_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.host.strong_mut().into_iter().for_each(|strong| strong.set_clock(clock_ms));
+    }
+
+    /// Passes the ticks to the protocols, and ends the batch.
+    fn pass(&mut self, ticks: u32) {
+        if ticks > 0 {
+            let latency = self.peers.round_trip() + self.syncs.typical();
+            self.host.set_latency(u64::try_from(latency.as_millis() / TICK.as_millis()).unwrap_or(u64::MAX));
+        }
+        for _ in 0..ticks {
+            self.host.on_tick(&mut self.out);
+            self.collect(None);
+            self.tracer.look(&mut self.clocks, self.host.strong());
+        }
+        // Twice: the answer of this node's own acceptor to the first messages may release more.
+        for _ in 0..2 {
+            self.host.flush(&mut self.out);
+            self.collect(None);
+        }
+    }
+
+    /// The driver can use commands unless the log is still writing a batch, and reads unless it is still confirming; at
+    /// a tick it takes both. See [`super::batch_queue`].
+    fn uses(&self, ticked: bool) -> Uses {
+        let log = self.host.strong().map(Strong::log);
+        let commands = ticked || !log.is_some_and(Log::is_writing);
+        Uses { commands, reads: ticked || !log.is_some_and(Log::is_confirming) }
+    }
+
+    fn ticks_due(&mut self) -> u32 {
+        let now = Instant::now();
+        let mut due = 0;
+        while self.next_tick <= now && due < MAX_LATE_TICKS {
+            self.next_tick += TICK;
+            due += 1;
+        }
+        if self.next_tick <= now {
+            self.next_tick = now + TICK;
+        }
+        due
+    }
+
+    fn step(&mut self, input: Input) {
+        if self.disk_space.is_exhausted() {
+            return self.step_with_full_disk(input);
+        }
+        match input {
+            Input::Call { sender, message, clock, reply } => {
+                self.receive(Arrival { sender, message, clock }, Some(reply));
+            }
+            Input::Arrived(messages) => {
+                messages.into_iter().for_each(|arrival| self.receive(arrival, None));
+            }
+            Input::Ask { ask, deadline_ticks, end } => self.ask(ask, deadline_ticks, end),
+            Input::Act(act) => {
+                let then = act(Some((&mut self.host, &mut self.out)));
+                self.collect(None);
+                self.tracer.look(&mut self.clocks, self.host.strong());
+                self.actions.push(Action::Then(then));
+            }
+            Input::Look(look) => self.actions.push(Action::Look(look)),
+            Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
+            Input::Restart { all, reply } => {
+                // Held and delayed messages belong to the experiment that ends here.
+                self.peers.end_faults();
+                self.tracer.record(&mut self.clocks, Kind::Restart, || About::text("told to restart"));
+                let restart = if all { Host::restart } else { Host::restart_agreement };
+                restart(&mut self.host, &mut self.out);
+                self.collect(None);
+                let generation = self.host.generation();
+                self.actions.push(Action::Then(Box::new(move |saved| reply(saved.then_some(generation)))));
+            }
+            Input::Reset { reply } => {
+                self.host.reset_default_instance(&mut self.out);
+                self.collect(None);
+                let resets = self.host.resets();
+                self.actions.push(Action::Then(Box::new(move |saved| reply(saved.then_some(resets)))));
+            }
+            Input::Disconnected(peer) => {
+                self.host.disconnected(peer, &mut self.out);
+                self.collect(None);
+                self.tracer.look(&mut self.clocks, self.host.strong());
+            }
+            Input::StateWritten(written) => self.finish_snapshot(written),
+            Input::Status { from, limit, reply } => self.actions.push(Action::Status { from, limit, reply }),
+            Input::Waiting | Input::Stop => {}
+        }
+    }
+
+    /// Makes a snapshot valid whose state is on disk.
+    fn finish_snapshot(&mut self, written: Option<Box<Due>>) {
+        let Some(strong) = self.host.strong_mut() else { return };
+        let Some(due) = written else {
+            strong.give_snapshot_up();
+            return self.note_shortage();
+        };
+        let old = strong.log().memory().snapshot.clone();
+        let forgotten = strong.snapshot_written(*due, &mut self.out);
+        let slot = |snapshot: &Option<Snapshot>| snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
+        let new = slot(&strong.log().memory().snapshot);
+        if new > slot(&old) {
+            self.reports.snapshot_written(new);
+        }
+        self.snapshot_writer.free(old, forgotten);
+        self.collect(None);
+    }
+
+    /// Starts a client's call under a new request number.
+    fn ask(&mut self, ask: Ask, deadline_ticks: u64, end: Ending) {
+        self.next_request += 1;
+        let request = RequestId(self.next_request);
+        if let Ask::Propose(Proposal { instance, value, .. }) = &ask {
+            self.counters.proposals += 1;
+            self.tracer.record(&mut self.clocks, Kind::Call, || About::wish(instance, value));
+        }
+        self.waiting.insert(request, end);
+        if !self.host.ask(request, ask, deadline_ticks, &mut self.out) {
+            // Dropping the sender tells the client that there is no answer.
+            self.waiting.remove(&request);
+        }
+        self.collect(None);
+    }
+
+    pub(super) fn watch(&mut self, topic: Topic, watch: Watch, deadline_ticks: u64) {
+        self.watches.add(topic, self.now_ticks.saturating_add(deadline_ticks), watch);
+    }
+
+    /// Handles one message, and advances the logical clocks by those of its sender.
+    fn receive(&mut self, arrival: Arrival, reply: Option<Answering<Reaction>>) {
+        let Arrival { sender, message, clock } = arrival;
+        self.counters.messages_in += 1;
+        match &clock {
+            Some(clock) => self.clocks.receive(clock),
+            None => self.clocks.tick(),
+        };
+        self.tracer.received(&self.clocks, sender.from, clock.as_ref(), &message);
+        let concerns_leader = concerns_leader(&message);
+        let from = sender.from;
+        self.host.on_message(sender, message, &mut self.out);
+        self.collect(reply.map(|reply| (from, reply)));
+        if concerns_leader {
+            self.tracer.look(&mut self.clocks, self.host.strong());
+        }
+    }
+
+    /// Counts a change of the leader or of its epoch.
+    fn note_leader(&mut self) {
+        let leader = self.host.strong().and_then(Strong::leader);
+        if leader.is_some() && leader != self.leader {
+            self.leader = leader;
+            self.counters.leader_changes += 1;
+        }
+    }
+
+    /// Warns when keys and values nearly reach a limit, and not again until they were below.
+    fn note_usage(&mut self) {
+        let usage = self.host.strong().map(|strong| strong.services().kv_usage()).unwrap_or_default();
+        let was_nearly_full = std::mem::replace(&mut self.nearly_full, usage.is_alarming());
+        // This runs in each turn, so it makes no text in vain.
+        if self.nearly_full
+            && !was_nearly_full
+            && let Some(alarm) = usage.alarm()
+        {
+            warn!("{alarm}");
+        }
+    }
+
+    /// Turns the effects of one step into actions. The first message to the caller becomes the answer to its call.
+    /// Messages of the node to itself are handled at once.
+    pub(super) fn collect(&mut self, mut caller: Option<(NodeId, Answering<Reaction>)>) {
+        let me = self.host.id();
+        let mut own = VecDeque::new();
+        let (generation, clock, fate) = (self.host.generation(), self.clocks.now().clone(), Fate::Passes);
+        let identity = self.host.identity().clone();
+        let mut reaction = Reaction { from: me, identity, generation, clock, message: None, ignored: None, fate };
+        loop {
+            for effect in self.out.drain() {
+                match effect {
+                    Effect::Save(record) => {
+                        if !matches!(record, Record::Recovery(_)) {
+                            self.tracer.saves(&mut self.clocks, &record);
+                        }
+                        self.actions.push(Action::Save(record));
+                    }
+                    Effect::Note(record) => self.actions.push(Action::Note(record)),
+                    Effect::Send { to, message } => {
+                        // A message of the node to itself belongs to the event that caused it, so it gets no stamp of
+                        // its own.
+                        let clock = if to == me { Stamp::default() } else { self.clocks.tick() };
+                        let (generation, identity) = (self.host.generation(), self.host.identity().clone());
+                        let outgoing = Outgoing { to, generation, identity, clock, message };
+                        if to != me {
+                            self.tracer.sent(me, &outgoing.clock, to, &outgoing.message);
+                        }
+                        if to == me {
+                            own.extend(self.peers.admit(outgoing));
+                        } else if reaction.message.is_none() && caller.as_ref().is_some_and(|(from, _)| *from == to) {
+                            (reaction.message, reaction.clock) = (Some(outgoing.message), outgoing.clock);
+                        } else {
+                            self.actions.push(Action::Send(outgoing));
+                        }
+                    }
+                    Effect::Notify(event @ Event::Ignored { reason, .. }) => {
+                        self.tracer.told(&mut self.clocks, &event);
+                        reaction.ignored = Some(reason);
+                    }
+                    // At once: messages of this same step may go to the new peers.
+                    Effect::Notify(event @ Event::Correspondents { .. }) => {
+                        self.tracer.told(&mut self.clocks, &event);
+                        if let Event::Correspondents { addresses } = event {
+                            self.peers.set_peers(addresses);
+                        }
+                    }
+                    Effect::Notify(event) => {
+                        self.tracer.told(&mut self.clocks, &event);
+                        Self::notify(event, &mut self.waiting, &mut self.counters, &mut self.actions);
+                    }
+                }
+            }
+            let Some(outgoing) = own.pop_front() else { break };
+            let sender = Sender { from: me, generation: Some(outgoing.generation), identity: None };
+            self.host.on_message(sender, outgoing.message, &mut self.out);
+        }
+        if let Some((from, reply)) = caller.take() {
+            self.actions.push(Action::React(from, reply, reaction));
+        }
+    }
+
+    fn notify(
+        event: Event,
+        waiting: &mut BTreeMap<RequestId, Ending>,
+        counters: &mut Counters,
+        actions: &mut Vec<Action>,
+    ) {
+        match event {
+            Event::Done { request, done } => {
+                match &done {
+                    Done::Applied { result: Err(_), .. } => counters.commands_failed += 1,
+                    Done::Readable(Err(_)) => counters.reads_failed += 1,
+                    _ => {}
+                }
+                if let Some(end) = waiting.remove(&request) {
+                    actions.push(Action::End(end, done));
+                }
+            }
+            Event::Decided { instance, value, .. } => {
+                counters.decisions += 1;
+                let line = Line::new(instance, &local_time(), &shown(&value));
+                actions.push(Action::Write(Task::Write(line)));
+            }
+            Event::Restarted { generation } => {
+                info!("restarted: this is generation {generation}");
+                actions.push(Action::Write(Task::Clear));
+            }
+            Event::Reset { instance } => {
+                info!("reset the instance '{instance}'");
+                actions.push(Action::Write(Task::Remove(instance)));
+            }
+            Event::Proposing { .. } => counters.ballots += 1,
+            // `collect` has handled these.
+            Event::Ignored { .. } | Event::Correspondents { .. } => {}
+        }
+    }
+
+    /// Carries out the actions of a batch. Messages and results of calls that precede the first save leave at once,
+    /// messages first. Then one transaction writes all records, and the other messages and answers follow. Last come
+    /// the decided files, and the clients that wait for them.
+    fn perform(&mut self, ticked: bool) -> Result<(), StoreError> {
+        let is_time_for_notes = ticked && !self.records.is_empty();
+        if self.actions.is_empty() && !is_time_for_notes {
+            return Ok(());
+        }
+        let (mut saves, mut urgent) = (false, ticked);
+        let (mut early, mut later, mut last) = (Vec::new(), Vec::new(), Vec::new());
+        for action in self.actions.drain(..) {
+            match action {
+                Action::Save(record) => {
+                    saves = true;
+                    self.records.push(record);
+                }
+                Action::Note(record) => self.records.push(record),
+                Action::Write(task) => self.tasks.push(task),
+                action @ (Action::End(_, Done::Chosen(_)) | Action::Then(_)) => {
+                    urgent = true;
+                    last.push(action);
+                }
+                Action::Send(outgoing) if !saves => self.peers.send(outgoing),
+                // What a status shows must be on disk, notes included: it is never less after a crash.
+                action @ Action::Status { .. } => {
+                    urgent = true;
+                    later.push(action);
+                }
+                // A look is not early: it would show the effects of the whole batch, saved or not. A confirmed read
+                // waits for the save of the commands that were appended with it.
+                action @ Action::End(..) if !saves => early.push(action),
+                action => later.push(action),
+            }
+        }
+        early.into_iter().for_each(|action| self.act(action));
+        // Notes alone wait for the next save, or for the next tick.
+        let writes = saves || urgent;
+        let records = if writes { std::mem::take(&mut self.records) } else { Vec::new() };
+        let mut took = Duration::ZERO;
+        if !records.is_empty() {
+            self.counters.batches += 1;
+            self.counters.records += records.len() as u64;
+            let began = Instant::now();
+            match self.store.write(&records, &local_time(), saves) {
+                Ok(()) => {}
+                Err(error @ StoreError::NoRoom { .. }) => {
+                    later.extend(last);
+                    return self.return_to_disk(later, &error);
+                }
+                Err(error) => {
+                    // The clients that wait learn that the node stopped: a record that was not written is never
+                    // acknowledged.
+                    warn!("the store failed, so this node stops: {error}");
+                    return Err(error);
+                }
+            }
+            if saves {
+                self.host.set_progress(self.store.progress());
+                took = began.elapsed();
+                self.counters.syncs.observe(took);
+                self.syncs.add(took);
+            }
+        }
+        later.into_iter().for_each(|action| self.act(action));
+        // After the answers, because the log may be slow.
+        self.reports.synced(took);
+        let tasks = if writes { std::mem::take(&mut self.tasks) } else { Vec::new() };
+        if tasks.is_empty() {
+            last.into_iter().for_each(|action| self.act(action));
+        } else {
+            let answer = move || last.into_iter().for_each(answer_without_host);
+            self.file_writer.hand_over(Job { tasks, then: Box::new(answer) });
+        }
+        Ok(())
+    }
+
+    /// Carries out an action that needs no transaction of its own.
+    fn act(&mut self, action: Action) {
+        match action {
+            Action::Send(outgoing) => self.peers.send(outgoing),
+            Action::React(to, caller, reaction) => {
+                let fate = self.peers.fate(to);
+                if let (Fate::Lost, Some(message)) = (fate, &reaction.message) {
+                    self.tracer.lost(self.host.id(), &reaction.clock, to, message);
+                }
+                caller(Reaction { fate, ..reaction });
+            }
+            Action::End(end, done) => end(Some(&self.host), done),
+            Action::Look(look) => look(&self.host),
+            // The client may have gone.
+            Action::Status { from, limit, reply } => _ = reply.send(self.snapshot(from.as_ref(), limit)),
+            Action::Then(then) => then(true),
+            Action::Save(_) | Action::Note(_) | Action::Write(_) => {}
+        }
+    }
+}
+
+/// Answers a client that waited for the decided files. The file writer's thread runs this, without access to the host.
+fn answer_without_host(action: Action) {
+    match action {
+        Action::End(end, done) => end(None, done),
+        Action::Then(then) => then(true),
+        _ => {}
+    }
+}
+
+/// Drops the calls in the batch queues, so that their clients learn that there will be no answer.
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.batch_queues.close();
+    }
+}
+
+/// The local time, `2026-11-20 09:44:00`.
+fn local_time() -> String {
+    Zoned::now().strftime("%Y-%m-%d %H:%M:%S").to_string()
+}

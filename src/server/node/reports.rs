@@ -1,0 +1,155 @@
+//! The lines in the log that tell an operator what happened to the cluster and to the disk.
+//!
+//! A state, such as the leader, is reported when it differs from the last report. If the rate limiter does not allow
+//! the line yet, a later look reports it, so the last line of a kind is always true.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use synod_base::{info, warn};
+
+use super::rate_limiter::RateLimiter;
+use super::status::left_behind;
+use crate::protocol::cluster::Cluster;
+use crate::protocol::host::Host;
+use crate::protocol::strong::Strong;
+use crate::protocol::types::{Ballot, NodeId};
+
+/// A synced transaction that takes longer is reported.
+const SLOW_SYNC: Duration = Duration::from_millis(100);
+
+type Addresses = BTreeMap<NodeId, Arc<str>>;
+
+/// What was reported last, and when.
+#[derive(Default)]
+pub(super) struct Reports {
+    leader: Option<(NodeId, Ballot)>,
+    members: Addresses,
+    later_generation: Option<u64>,
+    foreign: Option<(NodeId, Cluster)>,
+    foreign_heard: RateLimiter,
+    leader_found: RateLimiter,
+    leader_lost: RateLimiter,
+    members_changed: RateLimiter,
+    snapshot: RateLimiter,
+    slow_sync: RateLimiter,
+}
+
+impl Reports {
+    /// Reports another leader and other members, and that the other nodes have left this one behind.
+    pub(super) fn look(&mut self, host: &Host) {
+        if let Some(later) = host.later_generation().filter(|later| self.later_generation != Some(*later)) {
+            warn!("{}", left_behind(host.id(), host.generation(), later));
+            self.later_generation = Some(later);
+        }
+        if let Some((node, theirs)) = host.foreign()
+            && host.foreign() != self.foreign.as_ref()
+            && self.foreign_heard.allows(Instant::now())
+        {
+            warn!(
+                "node {node} belongs to another cluster ({}) than this node ({}), and is ignored: correct its address, or empty \
+                 the data directory of the node that is in the wrong cluster and start it with --join, not --new",
+                described(theirs),
+                described(host.cluster())
+            );
+            self.foreign = host.foreign().cloned();
+        }
+        let Some(strong) = host.strong() else { return };
+        let (now, members) = (Instant::now(), strong.log().membership().addresses());
+        if strong.leader() != self.leader {
+            let limiter = if strong.leader().is_some() { &mut self.leader_found } else { &mut self.leader_lost };
+            if limiter.allows(now) {
+                info!("{}", leader_line(strong, host.id(), self.leader));
+                self.leader = strong.leader();
+            }
+        }
+        // The first members are those that the node was started with.
+        if self.members.is_empty() {
+            self.members.clone_from(members);
+        } else if *members != self.members && self.members_changed.allows(now) {
+            info!("the members have changed: {}", changes(&self.members, members));
+            self.members.clone_from(members);
+        }
+    }
+
+    /// Reports a snapshot that covers the log up to this slot.
+    pub(super) fn snapshot_written(&mut self, slot: u64) {
+        if self.snapshot.allows(Instant::now()) {
+            info!("a snapshot is written: it has the log up to entry {slot}");
+        }
+    }
+
+    /// Reports a synced transaction if it was slow.
+    pub(super) fn synced(&mut self, took: Duration) {
+        if took > SLOW_SYNC && self.slow_sync.allows(Instant::now()) {
+            info!("a write to the disk took {} ms, and clients had to wait for it", took.as_millis());
+        }
+    }
+}
+
+fn described(cluster: &Cluster) -> String {
+    let initial: Vec<String> =
+        cluster.initial.iter().flat_map(|initial| initial.iter()).map(|node| node.to_string()).collect();
+    let id = cluster.id.map_or_else(|| "no ID yet".to_owned(), |id| format!("ID {id}"));
+    if initial.is_empty() { id } else { format!("{id}, initial members {}", initial.join(", ")) }
+}
+
+/// Who leads now; or why the node that did does no longer, as far as this node knows.
+fn leader_line(strong: &Strong, me: NodeId, before: Option<(NodeId, Ballot)>) -> String {
+    let members = strong.log().membership().addresses();
+    if let Some((leader, epoch)) = strong.leader() {
+        let whose = if leader == me { ", which is this node," } else { "" };
+        return format!("{}{whose} leads, in epoch {}", named(leader, members), epoch.round);
+    }
+    let Some((leader, _)) = before else { return "no leader is known".to_owned() };
+    let status = strong.bully().status();
+    let why = if !status.eligible {
+        "this node does not hear a majority of the members"
+    } else if leader == me || status.hears.contains(&leader) {
+        "it has stepped down"
+    } else {
+        "it is not heard any more"
+    };
+    format!("no leader is known: {} led, and {why}", named(leader, members))
+}
+
+/// The differences between two memberships.
+fn changes(before: &Addresses, now: &Addresses) -> String {
+    let added = now.iter().filter_map(|(node, address)| match before.get(node) {
+        None => Some(format!("{} was added", named(*node, now))),
+        Some(old) if old != address => Some(format!("node {node} moved from {old} to {address}")),
+        Some(_) => None,
+    });
+    let removed = before
+        .keys()
+        .filter(|node| !now.contains_key(node))
+        .map(|node| format!("{} was removed", named(*node, before)));
+    added.chain(removed).collect::<Vec<_>>().join(", ")
+}
+
+/// A node with its address, if that is known.
+fn named(node: NodeId, addresses: &Addresses) -> String {
+    addresses.get(&node).map_or_else(|| format!("node {node}"), |address| format!("node {node} at {address}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_of_the_members_name_node_and_address() {
+        let members = |all: &[(u32, &str)]| -> Addresses {
+            all.iter().map(|(id, address)| (NodeId::new(*id).unwrap(), Arc::from(*address))).collect()
+        };
+        let before = members(&[(1, "a:1"), (2, "b:2"), (3, "c:3")]);
+        for (now, said) in [
+            (members(&[(1, "a:1"), (2, "b:2"), (3, "c:3"), (4, "d:4")]), "node 4 at d:4 was added"),
+            (members(&[(1, "a:1"), (3, "c:3")]), "node 2 at b:2 was removed"),
+            (members(&[(1, "a:1"), (2, "x:2"), (3, "c:3")]), "node 2 moved from b:2 to x:2"),
+            (members(&[(1, "a:1"), (2, "b:2"), (4, "d:4")]), "node 4 at d:4 was added, node 3 at c:3 was removed"),
+        ] {
+            assert_eq!(changes(&before, &now), said);
+        }
+    }
+}

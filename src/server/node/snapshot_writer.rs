@@ -1,0 +1,75 @@
+//! Writes the states of snapshots, each in a new thread that ends with it. This takes time and is rare, and there is
+//! never more than one at once.
+
+use std::io;
+use std::sync::Arc;
+use std::thread;
+
+#[cfg(target_os = "linux")]
+use rustix::process::setpriority_process;
+use synod_base::{debug, warn};
+
+use super::combining_queue::CombiningQueue;
+use super::input::Input;
+use crate::protocol::log::entries::Forgotten;
+use crate::protocol::log::memory::Snapshot;
+use crate::protocol::strong::snapshots::Due;
+use crate::protocol::types::NodeId;
+use crate::store::{StateWriter, StoreError};
+
+/// How far these threads stand back: they get a tenth of what the others get.
+#[cfg(target_os = "linux")]
+const NICENESS: i32 = 10;
+
+/// The driver's end.
+pub(crate) struct SnapshotWriter {
+    id: NodeId,
+    inputs: Arc<CombiningQueue>,
+}
+
+impl SnapshotWriter {
+    pub(crate) const fn new(id: NodeId, inputs: Arc<CombiningQueue>) -> Self {
+        Self { id, inputs }
+    }
+
+    /// Writes the state of a snapshot, and reports to the driver by an input.
+    pub(crate) fn write(&self, due: Due, write: StateWriter) {
+        let (own, inputs) = (due.clone(), self.inputs.clone());
+        let run = move || {
+            let written = match write(own.state()) {
+                Err(error @ StoreError::NoRoom { .. }) => {
+                    warn!("no snapshot: {error}");
+                    None
+                }
+                // After another error the store tries to write the state itself. If it fails too, the node stops.
+                Ok(()) | Err(_) => Some(Box::new(own)),
+            };
+            // If the driver has ended, the snapshot is not needed.
+            _ = inputs.send(Input::StateWritten(written));
+        };
+        if let Err(error) = self.spawn(run) {
+            warn!("no thread could be started for a snapshot, so everything waits for it: {error}");
+            _ = self.inputs.send(Input::StateWritten(Some(Box::new(due))));
+        }
+    }
+
+    /// Drops the last copy of an old state, and the entries since: this visits all that has changed, and clients would
+    /// wait for it.
+    pub(crate) fn free(&self, old: Option<Snapshot>, entries: Forgotten) {
+        // Without a thread the closure is dropped here, and the copy with it.
+        _ = self.spawn(move || drop((old, entries)));
+    }
+
+    /// Runs something for which no client waits: where processors are few, the other threads go first.
+    fn spawn(&self, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        let run = move || {
+            // On Linux each thread has a priority of its own. Elsewhere this would change the whole process.
+            #[cfg(target_os = "linux")]
+            if let Err(error) = setpriority_process(None, NICENESS) {
+                debug!("a snapshot is written at the usual priority: {error}");
+            }
+            run();
+        };
+        thread::Builder::new().name(format!("{} snapshot", self.id)).spawn(run).map(|_| ())
+    }
+}

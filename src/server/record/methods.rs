@@ -1,0 +1,28 @@
+//! The methods and the faults, as `system.*` and `synod.faults` tell of them, and who may call which method where.
+
+use std::fmt::Write as _;
+
+use crate::rpc::exchange;
+use synod_testkit::golden;
+
+/// All that is told of a method.
+fn told(method: &str) -> String {
+    let mut text = format!("== {method}\nfor {}\n", exchange::callers(method));
+    for types in exchange::signatures(method) {
+        let (result, parameters) = types.split_first().unwrap();
+        writeln!(text, "{result} ({})", parameters.join(", ")).unwrap();
+    }
+    text + "\n" + &exchange::help(method) + "\n\n"
+}
+
+#[test]
+fn methods_and_faults_are_what_they_were() {
+    let mut text: String = exchange::methods().into_iter().map(told).collect();
+    writeln!(text, "== capabilities\n{}\n", exchange::capabilities()).unwrap();
+    text.push_str("== faults\n");
+    for (code, name, is_definite, meaning) in exchange::faults() {
+        let effect = if is_definite { "no effect" } else { "perhaps an effect" };
+        writeln!(text, "{code} {name}, {effect}: {meaning}").unwrap();
+    }
+    golden("methods.txt", &text);
+}

@@ -1,0 +1,187 @@
+//! The tables of the README and the guide that repeat definitions of the library.
+
+use crate::guide::CHAPTERS;
+use crate::protocol::faults::FAULTS;
+use crate::protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
+use crate::protocol::method::limits::{LIMITS, Limit, Unit};
+use crate::protocol::method::{MAX_DEADLINE, Role};
+use crate::protocol::overlay::{self, items};
+use crate::protocol::service::calls::MAX_ENTRY_BYTES;
+use crate::protocol::service::kv::history::HistoryLimits;
+use crate::protocol::service::kv::limits::KvLimits;
+use crate::protocol::service::limits::Limits;
+use crate::protocol::service::txn;
+use crate::protocol::types::Instance;
+use crate::protocol::{paxos, register, values};
+use crate::rpc::methods::{METHODS, Method};
+use crate::rpc::node::STATUS_BYTES;
+use crate::xmlrpc;
+use synod_testkit::golden_tables;
+
+#[test]
+fn tables_say_what_the_definitions_say() {
+    golden_tables("src/", |path, _| match path {
+        "src/server/guide/mod.rs" => chapters(),
+        "src/server/rpc/methods.rs" => methods(),
+        "src/protocol/faults.rs" => faults(),
+        "src/protocol/service/limits.rs" => limits(),
+        "src/protocol/method/limits.rs" => parameter_limits(),
+        _ => panic!("there are no definitions for a table in {path}"),
+    });
+}
+
+fn chapters() -> String {
+    let row = |name, summary| format!("| [{name}](docs/{name}.md) | {summary} |\n");
+    let rows: String = CHAPTERS.iter().map(|chapter| row(chapter.name, chapter.summary)).collect();
+    format!("| chapter | what it is about |\n|---|---|\n{rows}")
+}
+
+/// All but the messages that only nodes send, those without a family first.
+fn methods() -> String {
+    let mut methods: Vec<_> = METHODS.iter().filter(|method| !method.help.starts_with("For nodes")).collect();
+    methods.sort_by_key(|method| method.name.split_once('.').map(|(family, _)| family));
+    let row = |method: &&Method| {
+        let whose = match (method.role, method.lab) {
+            (Role::Reader | Role::Client, false) => "",
+            (Role::Reader | Role::Client, true) => " In a lab.",
+            (_, false) => " For administrators.",
+            (_, true) => " For administrators, in a lab.",
+        };
+        format!("| `{}({})` | {}.{whose} |\n", method.name, method.usage, beginning(method.help))
+    };
+    format!("| method | what it does |\n|---|---|\n{}", methods.iter().map(row).collect::<String>())
+}
+
+/// The first statement of a text: what follows gives details. It ends where a colon, a semicolon or a full stop does,
+/// outside of parentheses.
+fn beginning(help: &str) -> &str {
+    let mut depth = 0;
+    for (at, c) in help.char_indices() {
+        match c {
+            '(' => depth += 1,
+            ')' => depth -= 1,
+            '.' | ':' | ';' if depth == 0 && help[at + 1..].chars().next().is_none_or(char::is_whitespace) => {
+                return &help[..at];
+            }
+            _ => {}
+        }
+    }
+    help
+}
+
+fn faults() -> String {
+    let rows = FAULTS.iter().map(|fault| {
+        let effect = if fault.definite { "none" } else { "perhaps" };
+        let meaning = fault.meaning.split_whitespace().collect::<Vec<_>>().join(" ");
+        format!("| `{}` {} | {effect} | {meaning} |\n", fault.code, fault.name)
+    });
+    format!("| fault | effect of the call | meaning |\n|---|---|---|\n{}", rows.collect::<String>())
+}
+
+/// Names every field, so that a new limit must be given a row.
+fn limits() -> String {
+    let Limits {
+        name_bytes,
+        key_bytes,
+        text_bytes,
+        posts,
+        board_bytes,
+        files,
+        file_bytes,
+        files_bytes,
+        locks,
+        waiters,
+        items,
+        items_bytes,
+        lock_ms,
+        clients,
+        clients_bytes,
+        tombstones,
+        events,
+        events_bytes,
+    } = Limits::default();
+    let KvLimits { keys, bytes: kv_bytes, value_bytes } = KvLimits::default();
+    let request = xmlrpc::Limits::default();
+    let both = |number: u64, of: u64| format!("{}, and {} in all", count(number), bytes(of));
+    let rows = [
+        ("a value that is proposed", bytes(values::MAX_VALUE_BYTES)),
+        ("the name of an instance", bytes(Instance::MAX_BYTES)),
+        ("instances", count(paxos::Options::default().max_instances)),
+        ("a key", bytes(key_bytes)),
+        ("the value of a key, unless `kv.set_limits` sets less", bytes(value_bytes)),
+        ("keys, unless `kv.set_limits` sets another limit", both(keys, kv_bytes)),
+        ("a transaction, and what it reads", format!("{}, and {}", bytes(txn::MOST_BYTES), bytes(Limits::PAGE_BYTES))),
+        ("comparisons of a transaction, and operations in each list", count(txn::MOST)),
+        ("changes of keys that are kept, unless `kv.set_limits` sets another limit", kept(HistoryLimits::default())),
+        ("a post, or what is appended to a file at once", bytes(text_bytes)),
+        ("posts on the board", both(posts, board_bytes)),
+        ("a file", bytes(file_bytes)),
+        ("files", both(files, files_bytes)),
+        ("the name of a file, a lock, an owner or a client", bytes(name_bytes)),
+        ("locks that are held", count(locks)),
+        ("owners that wait for locks", count(waiters)),
+        ("items in queues", both(items, items_bytes)),
+        ("sessions that are open", count(Limits::SESSIONS)),
+        ("keys of one session", count(Limits::PAGE as u64)),
+        ("the time to live of a key", format!("{} days", Limits::KEY_MS / 86_400_000)),
+        (
+            "the time for which a lock is taken or waited for, and that of a session",
+            format!("{} hours", lock_ms / 3_600_000),
+        ),
+        ("clients whose last answer is kept", count(clients)),
+        ("results of transactions among these answers", bytes(clients_bytes)),
+        ("earlier clients whose last request is still refused when it is repeated", count(tombstones)),
+        ("changes that a watch can still be told of, for each service", both(events, events_bytes)),
+        ("the name of a register", bytes(register::MAX_NAME_BYTES)),
+        ("the value of a register", bytes(register::MAX_VALUE_BYTES)),
+        ("a key of an overlay", bytes(overlay::Key::MAX_BYTES)),
+        ("keys of an overlay on one node", both(items::MAX_KEYS as u64, items::MAX_BYTES as u64)),
+        ("members of a cluster", count(MAX_MEMBERS)),
+        ("`deadline_ms` and `timeout_ms`", format!("{} seconds", MAX_DEADLINE.as_secs())),
+        ("a request", format!("{} values, and {} in all", count(request.values), bytes(request.body_bytes))),
+        ("the address of a member", bytes(MAX_ADDRESS)),
+        ("an entry of the replicated log", bytes(MAX_ENTRY_BYTES)),
+        ("values of instances in `status`", bytes(STATUS_BYTES)),
+    ];
+    let rows = rows.map(|(what, most)| format!("| {what} | {most} |\n"));
+    format!("| what | at most |\n|---|---|\n{}", rows.concat())
+}
+
+fn parameter_limits() -> String {
+    let list = |names: Vec<String>, all: &str| if names.is_empty() { all.to_owned() } else { names.join(", ") };
+    let row = |limit: &Limit| {
+        let method = |prefix: &&str| format!("`{prefix}{}`", if prefix.ends_with('.') { "*" } else { "" });
+        let methods = list(limit.methods.iter().map(method).collect(), "all");
+        let (other, max) = match limit.unit {
+            Unit::Bytes => ("any other string", bytes(limit.max)),
+            Unit::Elements => ("any other array", format!("{} elements", count(limit.max))),
+        };
+        let names = list(limit.names.iter().map(|name| format!("`{name}`")).collect(), other);
+        format!("| {methods} | {names} | {max} | {} |\n", limit.fault.code)
+    };
+    let rows: String = LIMITS.iter().map(row).collect();
+    format!("| methods | parameter, option or member | at most | fault |\n|---|---|---|---|\n{rows}")
+}
+
+fn kept(HistoryLimits { history_ms, history_bytes }: HistoryLimits) -> String {
+    format!("{}, and {} minutes", bytes(history_bytes), history_ms / 60_000)
+}
+
+/// With the largest unit in which it is a whole number.
+fn bytes(number: impl TryInto<u64>) -> String {
+    let number = number.try_into().unwrap_or(u64::MAX);
+    match number {
+        _ if number.is_multiple_of(1 << 30) => format!("{} GiB", number >> 30),
+        _ if number.is_multiple_of(1 << 20) => format!("{} MiB", number >> 20),
+        _ if number.is_multiple_of(1 << 10) => format!("{} KiB", number >> 10),
+        _ => format!("{number} bytes"),
+    }
+}
+
+/// With commas between thousands.
+fn count(number: impl TryInto<u64>) -> String {
+    let digits = number.try_into().unwrap_or(u64::MAX).to_string();
+    let groups: Vec<&str> =
+        digits.as_bytes().rchunks(3).rev().map(|group| str::from_utf8(group).unwrap_or_default()).collect();
+    groups.join(",")
+}

@@ -1,0 +1,430 @@
+//! The files with credentials: the callers with their hashed secrets, and the cluster's secret.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use argon2::password_hash::phc::PasswordHash;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::{Deserialize, Serialize};
+
+use super::super::http::OF_SERVER;
+use super::{NODE_NAME, hashing};
+use crate::protocol::method::Role;
+use crate::protocol::rules::{Rule, Rules};
+
+const SECRET_BYTES: usize = 24;
+
+/// Why credentials cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum AccessError {
+    /// The file cannot be read or written.
+    #[error("{path}: {source}")]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// Changing the file would have changed its owner or group.
+    #[error("{path}: its owner and group cannot be kept: {source}; nothing was changed")]
+    Owner {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The credentials file has a caller of this name already.
+    #[error(
+        "{path}: {name} is in it already, and a new secret would end the old one: give --replace if you want that; \
+         nothing was changed"
+    )]
+    Exists {
+        /// The file.
+        path: PathBuf,
+        /// The caller's name.
+        name: String,
+    },
+    /// The secret or the confirmation could not be written to standard output, so nothing was done.
+    #[error("cannot write to stdout: {0}; nothing was changed")]
+    Untold(io::Error),
+    /// The content of the file is invalid.
+    #[error("{path}: {what}")]
+    Malformed {
+        /// The file.
+        path: PathBuf,
+        /// What is invalid.
+        what: String,
+    },
+}
+
+/// One entry of the credentials file.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Entry {
+    pub(super) role: Role,
+    /// An Argon2 hash in PHC form.
+    pub(super) secret: String,
+    /// The names that the caller may use. Without this member it may use all, and with an empty list none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) allow: Rules,
+}
+
+impl Entry {
+    /// What is wrong with the role and the rules together.
+    fn fault(&self, name: &str) -> Option<String> {
+        let rules = self.allow.as_deref()?;
+        match self.role {
+            Role::Admin => Some(format!("{name} has the role admin, which may do everything, and so takes no rules")),
+            Role::Reader if rules.iter().any(Rule::writes) => {
+                Some(format!("{name} has the role reader, so its rules can only allow 'read'"))
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(super) type Entries = BTreeMap<String, Entry>;
+
+/// Adds a caller to a credentials file, as a client if no role is given. With rules it may use only the names in them. If
+/// `replaces` is set, a caller that is in the file gets a new secret, and keeps its role and its rules unless there are new
+/// ones; if it becomes an administrator, its rules end. `tell` must show the secret to the operator, since it is stored
+/// nowhere else; if `tell` fails, the file does not change.
+///
+/// # Errors
+/// The name is invalid or in the file already, the role takes no such rules, the file cannot be read or written, or
+/// `tell` fails.
+pub fn add(
+    path: &Path,
+    name: &str,
+    role: Option<Role>,
+    rules: Option<Vec<Rule>>,
+    replaces: bool,
+    tell: impl FnOnce(&str) -> io::Result<()>,
+) -> Result<(), AccessError> {
+    let word = name.strip_prefix(OF_SERVER).unwrap_or(name);
+    let is_name = !word.is_empty() && word.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b));
+    if !is_name || name == NODE_NAME {
+        let what = format!("'{}' is not a name: use letters, digits, '-', '_' and '.'", name.escape_debug());
+        return Err(AccessError::Malformed { path: path.to_owned(), what });
+    }
+    let whole = Whole::open(path)?;
+    let mut entries = if whole.target.exists() { read_entries(path)? } else { Entries::new() };
+    let old = entries.get(name);
+    if !replaces && old.is_some() {
+        return Err(AccessError::Exists { path: path.to_owned(), name: name.to_owned() });
+    }
+    let (old_role, old_rules) = old.map(|old| (old.role, old.allow.clone())).unzip();
+    let old_rules = old_rules.flatten().filter(|_| role != Some(Role::Admin));
+    let secret = random_secret()?;
+    let entry = Entry {
+        role: role.or(old_role).unwrap_or(Role::Client),
+        secret: hash(&secret)?,
+        allow: rules.map(Arc::from).or(old_rules),
+    };
+    if let Some(what) = entry.fault(name) {
+        return Err(AccessError::Malformed { path: path.to_owned(), what: format!("{what}; nothing was changed") });
+    }
+    entries.insert(name.to_owned(), entry);
+    whole.replace(&entries, || tell(&secret))
+}
+
+/// Gives a caller with rules further ones, and calls `tell`. Its secret stays the same.
+///
+/// # Errors
+/// The caller is not in the file or has no rules, its role takes no such rules, the file cannot be read or written, or
+/// `tell` fails; then the file does not change.
+pub fn allow(
+    path: &Path,
+    name: &str,
+    rules: Vec<Rule>,
+    tell: impl FnOnce() -> io::Result<()>,
+) -> Result<(), AccessError> {
+    let whole = Whole::open(path)?;
+    let mut entries = read_entries(path)?;
+    let wrong = |what: &str| {
+        let what = format!("{what}; nothing was changed");
+        AccessError::Malformed { path: path.to_owned(), what }
+    };
+    let entry = entries.get_mut(name).ok_or_else(|| wrong(&format!("{name} is not in it")))?;
+    let Some(old) = &entry.allow else {
+        return Err(wrong(&format!("{name} has no rules, and may use all names; a rule would take the others away")));
+    };
+    let new: Vec<Rule> = rules.into_iter().filter(|rule| !old.contains(rule)).collect();
+    entry.allow = Some(old.iter().cloned().chain(new).collect());
+    if let Some(what) = entry.fault(name) {
+        return Err(wrong(&what));
+    }
+    whole.replace(&entries, tell)
+}
+
+/// Removes a caller from a credentials file, and calls `tell`. If the caller is not in the file, this returns `false`
+/// without calling `tell` or writing the file.
+///
+/// # Errors
+/// The file cannot be read or written, or `tell` fails; then the file does not change.
+pub fn remove(path: &Path, name: &str, tell: impl FnOnce() -> io::Result<()>) -> Result<bool, AccessError> {
+    let whole = Whole::open(path)?;
+    let mut entries = read_entries(path)?;
+    if entries.remove(name).is_none() {
+        return Ok(false);
+    }
+    whole.replace(&entries, tell)?;
+    Ok(true)
+}
+
+/// The callers in a credentials file, with their roles and rules.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn list(path: &Path) -> Result<Vec<(String, Role, Rules)>, AccessError> {
+    Ok(read_entries(path)?.into_iter().map(|(name, entry)| (name, entry.role, entry.allow)).collect())
+}
+
+/// Writes a new cluster secret to a new file, and calls `tell`. If `tell` fails, it removes the file.
+///
+/// # Errors
+/// The file already exists, it cannot be written, or `tell` fails.
+pub fn make_cluster_secret(path: &Path, tell: impl FnOnce() -> io::Result<()>) -> Result<(), AccessError> {
+    let secret = random_secret()?;
+    let io = |source| AccessError::Io { path: path.to_owned(), source };
+    let path = &target_of(path).map_err(io)?;
+    let mut file = private(path, true).map_err(io)?;
+    let written = file.write_all(format!("{secret}\n").as_bytes()).and_then(|()| file.sync_all()).map_err(io);
+    let told = written.and_then(|()| tell().map_err(AccessError::Untold));
+    if told.is_err() {
+        // The operator does not know of the file, so it must not stay.
+        _ = fs::remove_file(path);
+    }
+    told
+}
+
+pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
+    let text = fs::read_to_string(path).map_err(|source| AccessError::Io { path: path.to_owned(), source })?;
+    let malformed = |what: String| AccessError::Malformed { path: path.to_owned(), what };
+    let entries: Entries = toml::from_str(&text).map_err(|error| malformed(error.to_string()))?;
+    for (name, entry) in &entries {
+        PasswordHash::new(&entry.secret).map_err(|error| malformed(format!("the secret of {name}: {error}")))?;
+        if entry.role == Role::Peer {
+            return Err(malformed(format!("{name} has the role peer, which only the cluster's own secret gives")));
+        }
+        if let Some(what) = entry.fault(name) {
+            return Err(malformed(what));
+        }
+    }
+    Ok(entries)
+}
+
+/// A file that is replaced as a whole: the new content is written to a temporary file beside it, which is then renamed.
+/// If `path` is a symbolic link, the file behind it is replaced, and keeps its mode, owner and group. Until this value
+/// is dropped, it locks out other writers that use this type, so that no change is lost.
+struct Whole {
+    path: PathBuf,
+    target: PathBuf,
+    /// The locked directory.
+    _lock: Option<File>,
+}
+
+impl Whole {
+    fn open(path: &Path) -> Result<Self, AccessError> {
+        let io = |source| AccessError::Io { path: path.to_owned(), source };
+        let target = target_of(path).map_err(io)?;
+        if fs::metadata(&target).is_ok_and(|found| !found.is_file()) {
+            return Err(AccessError::Malformed { path: path.to_owned(), what: "is no regular file".to_owned() });
+        }
+        let directory =
+            target.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
+        let lock = File::open(directory).and_then(|directory| directory.lock().map(|()| directory));
+        let lock = match lock {
+            Ok(lock) => Some(lock),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(io(error)),
+            Err(error) => {
+                // Some file systems have no locks, and some directories can be written but not read.
+                synod_base::warn!("{} cannot be locked against a second writer: {error}", directory.display());
+                None
+            }
+        };
+        Ok(Self { path: path.to_owned(), target, _lock: lock })
+    }
+
+    /// Writes the file, if `tell` succeeds.
+    fn replace(&self, entries: &Entries, tell: impl FnOnce() -> io::Result<()>) -> Result<(), AccessError> {
+        let io = |source| AccessError::Io { path: self.path.clone(), source };
+        let text = toml::to_string(entries)
+            .map_err(|error| AccessError::Malformed { path: self.path.clone(), what: error.to_string() })?;
+        let mut name = self.target.file_name().unwrap_or_default().to_owned();
+        name.push(format!(".new-{}", std::process::id()));
+        let temporary = self.target.with_file_name(name);
+        let replaced = self.write(&temporary, &text).and_then(|()| {
+            // Before the new file takes effect, since `tell` can fail.
+            tell().map_err(AccessError::Untold)?;
+            match fs::rename(&temporary, &self.target) {
+                // A file that is a mount point of its own, as in containers, can only be written in place.
+                Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
+                    fs::copy(&temporary, &self.target).and_then(|_| fs::remove_file(&temporary)).map_err(io)
+                }
+                renamed => renamed.map_err(io),
+            }
+        });
+        if replaced.is_err() {
+            _ = fs::remove_file(&temporary);
+        }
+        replaced
+    }
+
+    fn write(&self, temporary: &Path, text: &str) -> Result<(), AccessError> {
+        let io = |source| AccessError::Io { path: self.path.clone(), source };
+        let mut file = private(temporary, false).map_err(io)?;
+        file.write_all(text.as_bytes()).map_err(io)?;
+        match fs::metadata(&self.target) {
+            Ok(old) => {
+                let new = file.metadata().map_err(io)?;
+                if (old.uid(), old.gid()) != (new.uid(), new.gid()) {
+                    fchown(&file, Some(old.uid()), Some(old.gid()))
+                        .map_err(|source| AccessError::Owner { path: self.path.clone(), source })?;
+                }
+                // After the owner: changing the owner may clear bits of the mode.
+                file.set_permissions(old.permissions()).map_err(io)?;
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(io(error)),
+        }
+        file.sync_all().map_err(io)
+    }
+}
+
+/// The file that a path leads to through symbolic links, even if it does not exist yet.
+fn target_of(path: &Path) -> io::Result<PathBuf> {
+    const MAX_LINKS: usize = 40;
+    let mut target = path.to_owned();
+    for _ in 0..MAX_LINKS {
+        match fs::read_link(&target) {
+            // A relative link starts at the directory of the link.
+            Ok(next) => target = target.parent().map_or_else(|| next.clone(), |parent| parent.join(&next)),
+            Err(_) => return Ok(target),
+        }
+    }
+    Err(io::Error::other("too many symbolic links"))
+}
+
+/// Opens a file that only its owner can read.
+fn private(path: &Path, must_be_new: bool) -> io::Result<File> {
+    File::options().write(true).create(true).create_new(must_be_new).truncate(!must_be_new).mode(0o600).open(path)
+}
+
+pub(super) fn random_secret() -> Result<String, AccessError> {
+    let mut bytes = [0; SECRET_BYTES];
+    getrandom::fill(&mut bytes).map_err(|error| AccessError::Io {
+        path: PathBuf::from("the system's random numbers"),
+        source: io::Error::other(error.to_string()),
+    })?;
+    Ok(URL_SAFE_NO_PAD.encode(bytes))
+}
+
+/// The hash of a secret, as it stands in the file.
+pub(super) fn hash(secret: &str) -> Result<String, AccessError> {
+    hashing::hash(secret)
+        .map_err(|error| AccessError::Malformed { path: PathBuf::from("argon2"), what: error.to_string() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::added;
+    use super::super::{Access, Secret};
+    use super::*;
+
+    #[test]
+    fn rules_are_added_to_rules_only() {
+        let dir = tempfile::TempDir::new().unwrap();
+        let file = dir.path().join("credentials.toml");
+        let rules = |texts: &[&str]| -> Vec<Rule> { texts.iter().map(|text| text.parse().unwrap()).collect() };
+        let allow = |name: &str, texts: &[&str]| allow(&file, name, rules(texts), || Ok(()));
+        let first = Some(rules(&["kv:app/* read,write"]));
+        add(&file, "ann", None, first.clone(), false, |_| Ok(())).unwrap();
+        added(&file, "bob", Role::Client).unwrap();
+        add(&file, "eve", Some(Role::Reader), Some(Vec::new()), false, |_| Ok(())).unwrap();
+        let hashes = || read_entries(&file).unwrap().into_values().map(|entry| entry.secret).collect::<Vec<_>>();
+        let before = hashes();
+        allow("ann", &["files:log read", "kv:app/* read,write"]).unwrap();
+        let found = list(&file).unwrap()[0].2.clone().unwrap();
+        assert_eq!(*found, *rules(&["kv:app/* read,write", "files:log read"]), "each once");
+        assert_eq!(hashes(), before, "the secrets stay");
+        for (name, rule) in [("bob", "kv:x read"), ("eve", "kv:x read,write"), ("nobody", "kv:x read")] {
+            let error = allow(name, &[rule]).unwrap_err().to_string();
+            assert!(error.contains(name) && error.contains("nothing was changed"), "{error}");
+        }
+        assert!(add(&file, "root", Some(Role::Admin), first, false, |_| Ok(())).is_err());
+        assert_eq!(list(&file).unwrap().len(), 3);
+    }
+
+    #[test]
+    fn a_new_secret_leaves_role_and_rules_as_they_are() {
+        use Role::{Admin, Client, Reader};
+        let dir = tempfile::TempDir::new().unwrap();
+        let file = dir.path().join("credentials.toml");
+        let rules = |text: &str| Some(vec![text.parse::<Rule>().unwrap()]);
+        let (app, log) = (rules("kv:app/* read"), rules("files:log read"));
+        add(&file, "ann", Some(Reader), app.clone(), false, |_| Ok(())).unwrap();
+        for (role, given, expected_role, expected) in [
+            (None, None, Reader, &app),
+            (Some(Client), None, Client, &app),
+            (None, log.clone(), Client, &log),
+            (Some(Admin), None, Admin, &None),
+            (None, None, Admin, &None),
+        ] {
+            let before = read_entries(&file).unwrap()["ann"].secret.clone();
+            add(&file, "ann", role, given, true, |_| Ok(())).unwrap();
+            let [(_, found_role, found)] = &list(&file).unwrap()[..] else { panic!("there is one caller") };
+            assert_eq!((*found_role, found.as_deref()), (expected_role, expected.as_deref()));
+            assert_ne!(read_entries(&file).unwrap()["ann"].secret, before);
+        }
+    }
+
+    #[test]
+    fn files_are_private_and_checked() {
+        use std::os::unix::fs::PermissionsExt;
+        let dir = tempfile::TempDir::new().unwrap();
+        let file = dir.path().join("credentials.toml");
+        added(&file, "alice", Role::Admin).unwrap();
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+        let before = fs::read(&file).unwrap();
+        assert!(matches!(added(&file, "alice", Role::Client), Err(AccessError::Exists { .. })));
+        assert_eq!(fs::read(&file).unwrap(), before);
+        assert_eq!(list(&file).unwrap(), [("alice".to_owned(), Role::Admin, None)]);
+        add(&file, "alice", Some(Role::Client), None, true, |_| Ok(())).unwrap();
+        assert_eq!(list(&file).unwrap(), [("alice".to_owned(), Role::Client, None)]);
+        assert!(remove(&file, "alice", || Ok(())).unwrap() && !remove(&file, "alice", || Ok(())).unwrap());
+        for name in ["", "a:b", "a b", NODE_NAME, "é"] {
+            assert!(added(&file, name, Role::Client).is_err(), "{name}");
+        }
+        for text in [
+            "[a]\nrole = \"client\"",
+            "[a]\nrole = \"peer\"\nsecret = \"x\"",
+            "[a]\nrole = \"client\"\nsecret = \"x\"",
+            "x",
+        ] {
+            fs::write(&file, text).unwrap();
+            assert!(Access::load(Some(&file), None).is_err(), "{text}");
+        }
+        let hash = hash("x").unwrap();
+        for (rest, is_good) in [
+            ("role = \"reader\"\nallow = []", true),
+            ("role = \"reader\"\nallow = [\"kv:* read\"]", true),
+            ("role = \"reader\"\nallow = [\"kv:* read,write\"]", false),
+            ("role = \"client\"\nallow = [\"kv:* all\"]", false),
+            ("role = \"admin\"\nallow = [\"kv:* read\"]", false),
+        ] {
+            fs::write(&file, format!("[a]\nsecret = \"{hash}\"\n{rest}")).unwrap();
+            assert_eq!(Access::load(Some(&file), None).is_ok(), is_good, "{rest}");
+        }
+        fs::write(&file, "").unwrap();
+        assert!(Access::load(Some(&file), None).is_err(), "an empty file must not open the node to all");
+        let short = dir.path().join("short");
+        fs::write(&short, "too short").unwrap();
+        assert!(Secret::read(&short).is_err() && Secret::read(&dir.path().join("none")).is_err());
+    }
+}

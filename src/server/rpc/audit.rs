@@ -1,0 +1,138 @@
+//! The audit log: what administrators did, and who was refused what.
+//!
+//! Each is one JSON object in one line of the log, under the target `audit`:
+//!
+//! | member | what it is |
+//! |---|---|
+//! | `caller` | the name in its credentials; absent if it has none, or if the node does not know the name |
+//! | `address` | where it called from |
+//! | `method` | absent if the node did not read the call |
+//! | `objects` | the names that the call concerned, as in rules; the first 16 |
+//! | `outcome` | `done`; `refused`; `failed` without effect; or `unknown`, if the call may have had its effect |
+//! | `fault` | the code of the fault that the caller got |
+//! | `unlogged` | how many refusals of callers without a name had no line since the last one |
+//!
+//! Values never stand in it, nor the parameters of calls. Callers without a name can cause one line a second. All
+//! others have a name that an administrator gave them, and each line of theirs is written: if the log cannot take it now,
+//! it waits.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use serde::Serialize;
+use synod_base::info;
+
+use super::access::Known;
+use crate::node::rate_limiter::RateLimiter;
+use crate::protocol::faults::FaultKind;
+use crate::protocol::rules::Object;
+use crate::xmlrpc::Fault;
+
+/// The target of all lines.
+const TARGET: &str = "audit";
+/// The most names in one line.
+const MAX_OBJECTS: usize = 16;
+
+/// One line.
+#[derive(Debug, Serialize)]
+struct Entry {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    caller: Option<Arc<str>>,
+    address: IpAddr,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    method: Option<&'static str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    objects: Vec<String>,
+    outcome: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fault: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unlogged: Option<u64>,
+}
+
+impl Entry {
+    fn write(&self) {
+        // All names in it are texts, so encoding it cannot fail.
+        info!(target: TARGET, "{}", serde_json::to_string(self).unwrap_or_default());
+    }
+}
+
+/// An administrator's call that is under way. It gets its line when it ends; if it is dropped before, its outcome is
+/// unknown.
+#[derive(Debug)]
+pub(super) struct Act(Option<Entry>);
+
+impl Act {
+    pub(super) fn new(known: &Known, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Self {
+        Self(Some(entry(known, method, objects)))
+    }
+
+    /// Writes the line for this outcome.
+    pub(super) fn end<T>(mut self, outcome: &Result<T, Fault>) {
+        let Some(mut entry) = self.0.take() else { return };
+        entry.outcome = match outcome {
+            Ok(_) => "done",
+            Err(fault) if FaultKind::of_code(fault.code).is_some_and(|kind| kind.definite) => "failed",
+            Err(_) => "unknown",
+        };
+        entry.fault = outcome.as_ref().err().map(|fault| fault.code);
+        entry.write();
+    }
+}
+
+impl Drop for Act {
+    fn drop(&mut self) {
+        self.0.iter().for_each(Entry::write);
+    }
+}
+
+fn entry(known: &Known, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Entry {
+    Entry {
+        caller: known.name.clone(),
+        address: known.from,
+        method: Some(method),
+        objects: objects.unwrap_or_default().iter().take(MAX_OBJECTS).map(ToString::to_string).collect(),
+        outcome: "unknown",
+        fault: None,
+        unlogged: None,
+    }
+}
+
+/// The refusals of a node.
+#[derive(Debug, Default)]
+pub(crate) struct Refusals(Mutex<Strangers>);
+
+#[derive(Debug, Default)]
+struct Strangers {
+    limiter: RateLimiter,
+    unlogged: u64,
+}
+
+impl Refusals {
+    /// Writes the line of a call that is refused with this fault.
+    pub(super) fn call(&self, known: &Known, method: &'static str, objects: Option<Vec<Object<'_>>>, fault: &Fault) {
+        self.write(Entry { outcome: "refused", fault: Some(fault.code), ..entry(known, method, objects) });
+    }
+
+    /// Writes the line of a caller whom the node does not serve, and whose call it has not read.
+    pub(crate) fn stranger(&self, address: IpAddr) {
+        let (caller, method, objects, fault, unlogged) = (None, None, Vec::new(), None, None);
+        self.write(Entry { caller, address, method, objects, outcome: "refused", fault, unlogged });
+    }
+
+    fn write(&self, entry: Entry) {
+        if entry.caller.is_some() {
+            return entry.write();
+        }
+        let mut strangers = self.0.lock();
+        if strangers.limiter.allows(Instant::now()) {
+            let unlogged = Some(std::mem::take(&mut strangers.unlogged)).filter(|&count| count > 0);
+            drop(strangers);
+            Entry { unlogged, ..entry }.write();
+        } else {
+            strangers.unlogged += 1;
+        }
+    }
+}

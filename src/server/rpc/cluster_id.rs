@@ -1,0 +1,117 @@
+//! The HTTP header `Synod-Cluster`, which keeps a client from mixing two clusters that use the same address.
+//!
+//! A node that knows its cluster's ID sends it with every response to a call. A client keeps the first ID that it receives
+//! ([`ExpectedCluster`]) and sends it with every later call. The node compares the two before it executes anything:
+//!
+//! | the node's ID | result |
+//! |---|---|
+//! | the same | the call is executed |
+//! | another | fault `OTHER_CLUSTER` |
+//! | not known yet | calls on the cluster's data wait briefly for it, and then get `UNAVAILABLE`; other calls are executed |
+//!
+//! Nodes of earlier releases ignore the header.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use synod_base::warn;
+
+use super::handle::Handle;
+use super::http::{Reply, while_blocked};
+use crate::protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
+use crate::xmlrpc::Fault;
+
+/// The name of the header.
+pub const HEADER: &str = "Synod-Cluster";
+
+/// How long a call waits for the node to learn its ID. Members learn it within a few messages of each other.
+const ID_WAIT: Duration = Duration::from_secs(1);
+const POLL: Duration = Duration::from_millis(10);
+/// A fault repeats at most this many characters of a client's header.
+const SHOWN_CHARS: usize = 64;
+
+/// The prefixes of the methods that use the replicated log.
+const LOG_METHODS: [&str; 11] = [
+    "kv.",
+    "lock.",
+    "files.",
+    "session.",
+    "queue.",
+    "election.",
+    "service.",
+    "board.strong.",
+    "cluster.",
+    "synod.outcome",
+    "system.multicall",
+];
+/// The prefixes of the methods that use the acceptors.
+const ACCEPTOR_METHODS: [&str; 2] = ["propose", "register."];
+
+/// The cluster that a group of clients calls: the first one that responds with an ID. It never changes.
+#[derive(Debug, Default)]
+pub struct ExpectedCluster {
+    id: OnceLock<String>,
+    /// The addresses that were reported for belonging to another cluster.
+    reported: Mutex<BTreeSet<String>>,
+}
+
+impl ExpectedCluster {
+    /// The cluster's ID, once a node has sent one.
+    pub fn id(&self) -> Option<&str> {
+        self.id.get().map(String::as_str)
+    }
+
+    /// Records the ID in a response. Logs a warning the first time that an address responds with another one.
+    pub(super) fn observe(&self, address: &str, id: &str) {
+        let expected = self.id.get_or_init(|| id.to_owned());
+        if expected != id && self.reported.lock().insert(address.to_owned()) {
+            warn!("the node at {address} belongs to cluster {id}, not to cluster {expected}; skipping it");
+        }
+    }
+}
+
+/// Refuses a call whose client expects another cluster than this node's.
+pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Result<(), Fault> {
+    let Some(expected) = expected else { return Ok(()) };
+    let own = match handle.cluster_id() {
+        Some(own) => own,
+        None if needs_id(method, handle.place.lab) => while_blocked(|| wait_for_id(handle))?,
+        None => return Ok(()),
+    };
+    if *own == *expected {
+        return Ok(());
+    }
+    let shown: String = expected.escape_debug().take(SHOWN_CHARS).collect();
+    Err(OTHER_CLUSTER.fault(format!("this node belongs to cluster {own}, not to cluster {shown}; nothing was done")))
+}
+
+/// Whether a node without an ID must refuse the method, because it would execute it in whichever cluster it ends up in.
+/// A lab node that was partitioned from its start still shows what a minority of acceptors does.
+fn needs_id(method: &str, is_lab: bool) -> bool {
+    let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| method.starts_with(prefix));
+    is_in(&LOG_METHODS) || (!is_lab && is_in(&ACCEPTOR_METHODS))
+}
+
+fn wait_for_id(handle: &Handle) -> Result<Arc<str>, Fault> {
+    let deadline = Instant::now() + ID_WAIT;
+    while Instant::now() < deadline {
+        thread::sleep(POLL);
+        if let Some(id) = handle.cluster_id() {
+            return Ok(id);
+        }
+    }
+    let node = handle.place.id;
+    Err(UNAVAILABLE
+        .fault(format!("unavailable: {node} does not know its cluster's ID yet; nothing was done; ask another node")))
+}
+
+/// Adds the header to a reply, if there is an ID.
+pub(super) fn with_id(reply: Reply, id: Option<&str>) -> Reply {
+    match id {
+        Some(id) => reply.with_header(HEADER, id),
+        None => reply,
+    }
+}

@@ -1,0 +1,421 @@
+//! A connection to a peer: a queue of messages, a TCP connection, and a thread.
+//!
+//! At most one call is under way. If there is none, the thread that has a message for the peer, usually the driver,
+//! writes the call itself and does not wait for the answer: waking another thread would cost more than the call. While
+//! a call is under way, further messages are queued. The next call takes them, several as one `system.multicall`. The
+//! connection's thread reads the answers, hands them to the driver as messages, and connects again when the connection
+//! breaks. If a peer is slow or down, only the queue of its own connection grows, and drops its oldest messages.
+//!
+//! To peers with TLS the connection's thread makes the calls, too, with ureq, because threads cannot share a TLS
+//! session.
+
+mod http;
+mod reachability;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use std::net::{Shutdown, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use serde::Serialize;
+use synod_base::{debug, warn};
+
+use self::http::{Answers, NoAnswer};
+use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode};
+use super::wire::{self, Envelope, Item};
+use crate::lab::links::{Late, Links};
+use crate::lab::trace::Kind as Happening;
+use crate::lab::trace::MessageId;
+use crate::lab::trace::ring::Ring;
+use crate::node::combining_queue::{CombiningQueue, Ended};
+use crate::node::input::Input;
+use crate::protocol::Message;
+use crate::protocol::answer::Answer;
+use crate::protocol::delivery::{Arrival, Kind, Outgoing};
+use crate::protocol::host::Sender;
+use crate::protocol::recovery::Identity;
+use crate::protocol::restart_count::RestartCount;
+use crate::protocol::types::NodeId;
+use crate::xmlrpc::{EncodeError, Fault, to_call};
+
+pub(super) use self::reachability::Reachability;
+
+const MAX_QUEUED: usize = 4096;
+/// The most messages in one `system.multicall`, and the most bytes of values in it.
+const MAX_TOGETHER: usize = 256;
+const MAX_TOGETHER_BYTES: usize = 1 << 20;
+
+/// What all connections of a node share.
+#[derive(Clone)]
+pub(super) struct Shared {
+    pub(super) me: NodeId,
+    pub(super) calling: Calling,
+    pub(super) links: Arc<Links>,
+    pub(super) ring: Arc<Ring>,
+    pub(super) inputs: Arc<CombiningQueue>,
+}
+
+/// A connection to a peer.
+pub(super) struct PeerConnection {
+    shared: Shared,
+    peer: Arc<Reachability>,
+    /// Makes the calls to a peer with TLS; `None` without TLS.
+    client: Option<Client>,
+    state: Mutex<State>,
+    /// Notified when the connection's thread must connect, make a call, or end.
+    filled: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    messages: VecDeque<Outgoing>,
+    /// Whether the queued messages must be sent now, although they are only Commits.
+    due: bool,
+    /// Whether the first call from the queue repeats one that had no answer.
+    again: bool,
+    closed: bool,
+    /// The open TCP connection.
+    stream: Option<Arc<TcpStream>>,
+    /// The start of every request on the TCP connection. It names the address that the node has connected to: a node
+    /// that is being added does not know yet by which name the members will call it.
+    head: String,
+    /// The call that is under way.
+    asked: Option<Asked>,
+}
+
+/// A call that is under way.
+struct Asked {
+    messages: Vec<Outgoing>,
+    since: Instant,
+    again: bool,
+}
+
+impl State {
+    /// Whether there is a message to send now. A Commit waits for the next other message or the next tick, because no
+    /// client waits for it.
+    fn is_ready(&self) -> bool {
+        !self.messages.is_empty() && (self.due || self.messages.iter().any(|message| message.kind() != Kind::Commit))
+    }
+
+    /// Takes the messages of the next call out of the queue.
+    fn take(&mut self) -> Asked {
+        let mut bytes = 0;
+        let mut count = 0;
+        for outgoing in self.messages.iter().take(MAX_TOGETHER) {
+            bytes += outgoing.message.weight();
+            if count > 0 && bytes > MAX_TOGETHER_BYTES {
+                break;
+            }
+            count += 1;
+        }
+        self.due = false;
+        let again = std::mem::take(&mut self.again);
+        Asked { messages: self.messages.drain(..count).collect(), since: Instant::now(), again }
+    }
+}
+
+/// One call of a `system.multicall`.
+#[derive(Serialize)]
+struct MultiItem<'a> {
+    #[serde(rename = "methodName")]
+    method: &'static str,
+    params: wire::Params<'a>,
+}
+
+impl PeerConnection {
+    pub(super) fn new(shared: Shared, peer: Arc<Reachability>) -> Self {
+        let client = || Client::calling(peer.address(), &shared.calling).counting(peer.traffic().clone());
+        let client = shared.calling.authorities.is_some().then(client);
+        Self { shared, peer, client, state: Mutex::default(), filled: Condvar::new() }
+    }
+
+    /// Sends a message, or queues it. It never blocks.
+    pub(super) fn push(&self, outgoing: Outgoing) {
+        let mut state = self.state.lock();
+        if state.closed {
+            return;
+        }
+        if state.messages.len() >= MAX_QUEUED {
+            state.messages.pop_front();
+        }
+        state.messages.push_back(outgoing);
+        self.proceed(state);
+    }
+
+    /// Sends queued Commits, too. The driver calls this at every tick.
+    pub(super) fn flush(&self) {
+        let mut state = self.state.lock();
+        if !state.messages.is_empty() {
+            state.due = true;
+            self.proceed(state);
+        }
+    }
+
+    /// Stops sending. A call that is under way gets no answer.
+    pub(super) fn close(&self) {
+        let mut state = self.state.lock();
+        state.closed = true;
+        if let Some(stream) = &state.stream {
+            _ = stream.shutdown(Shutdown::Both);
+        }
+        self.filled.notify_one();
+    }
+
+    /// Makes the next call, if there is a message to send and no call is under way.
+    fn proceed(&self, mut state: MutexGuard<'_, State>) {
+        if state.asked.is_some() || !state.is_ready() {
+            return;
+        }
+        let Some(stream) = state.stream.clone() else {
+            self.filled.notify_one();
+            return;
+        };
+        let asked = state.take();
+        let mut body = Vec::with_capacity(512 * asked.messages.len());
+        if let Err(error) = self.encode(&asked.messages, &mut body) {
+            warn!("a message to {} cannot be sent: {error}", self.peer.peer());
+            return;
+        }
+        self.peer.traffic().sent.fetch_add(body.len() as u64, Ordering::Relaxed);
+        state.asked = Some(asked);
+        http::send(&stream, http::request(&state.head, &body));
+    }
+
+    /// The loop of the connection's thread. It ends when the connection is closed or the driver has ended.
+    pub(super) fn run(&self) {
+        let mut thread = Thread { connection: self, doubtful: false };
+        while thread.waits() {
+            let goes_on = match &self.client {
+                Some(client) => thread.call_by(client),
+                None => match http::connect(self.peer.address(), PEER_TIMEOUT) {
+                    Ok(stream) => thread.serve(&Arc::new(stream)),
+                    Err(error) => thread.cannot_connect(error),
+                },
+            };
+            if goes_on.is_err() {
+                return;
+            }
+        }
+    }
+
+    pub(super) fn encode(&self, messages: &[Outgoing], body: &mut Vec<u8>) -> Result<(), EncodeError> {
+        let mut calls: Vec<_> = messages.iter().filter_map(|outgoing| self.call(outgoing)).collect();
+        match calls.pop() {
+            Some((method, params)) if calls.is_empty() => to_call(method, &params, body),
+            last => {
+                let items = calls.into_iter().chain(last).map(|(method, params)| MultiItem { method, params });
+                to_call("system.multicall", &(items.collect::<Vec<_>>(),), body)
+            }
+        }
+    }
+
+    fn call<'a>(&self, outgoing: &'a Outgoing) -> Option<(&'static str, wire::Params<'a>)> {
+        let Outgoing { generation, clock, identity, .. } = outgoing;
+        let (generation, clock, life) = (*generation, Some(clock.clone()), Some(identity.clone()));
+        let (from, to, cluster, alone) =
+            (self.shared.me, self.peer.peer(), wire::cluster_of(identity), identity.lacks_contacts);
+        wire::call(&outgoing.message, Envelope { from, to, generation, clock, life, cluster, alone })
+    }
+
+    /// The peer's messages in the answer to a call.
+    pub(super) fn decode(&self, asked: &[Outgoing], body: &[u8]) -> Result<Vec<Arrival>, CallError> {
+        let answers: Vec<Result<Answer, Fault>> = match asked {
+            [_] => vec![decode(body)?],
+            _ => decode::<Vec<Item>>(body)??.into_iter().map(|item| item.0).collect(),
+        };
+        let mut arrived = Vec::with_capacity(answers.len());
+        for (asked, answer) in asked.iter().zip(answers) {
+            match answer {
+                Ok(answer) => arrived.extend(self.understand(asked, answer)),
+                Err(fault) => debug!("{} refused a message: {fault}", self.peer.peer()),
+            }
+        }
+        Ok(arrived)
+    }
+
+    /// The answer to one message, as a message of the peer. If the answer says only that the peer lives in another
+    /// generation, view or cluster, that is a message, too. If the peer's link delays the answer, it is kept until the delay is over.
+    fn understand(&self, asked: &Outgoing, mut answer: Answer) -> Option<Arrival> {
+        let (generation, clock) = (answer.generation?, answer.clock.take());
+        if answer.from.is_some_and(|from| from != self.peer.peer()) {
+            return None;
+        }
+        let identity = wire::identity(answer.life.take(), answer.cluster.take(), false);
+        let late = answer.late_ms.map(|ms| Duration::from_millis(ms.into()));
+        self.peer.note_delay(late.unwrap_or_default());
+        if let Some(reason) = &answer.ignored {
+            debug!("{} ignored a message: {reason}", self.peer.peer());
+        }
+        let ours = RestartCount::from(asked.identity.restarts);
+        let is_news = |theirs: &Arc<Identity>| {
+            RestartCount::from(theirs.restarts) > ours
+                || answer.ignored.is_some() && theirs.cluster != asked.identity.cluster
+        };
+        let elsewhere =
+            (generation != asked.generation || identity.as_ref().is_some_and(is_news)).then_some(Message::Elsewhere);
+        let message = answer.understood(&asked.message).or(elsewhere)?;
+        let sender = Sender { from: self.peer.peer(), generation: Some(generation), identity };
+        let arrival = Arrival { sender, message, clock };
+        let Some(delay) = late else { return Some(arrival) };
+        if !self.shared.links.postpone(Late::Arrives(arrival), delay) {
+            debug!("too much is late: the link of {} lost an answer", self.peer.peer());
+        }
+        None
+    }
+
+    /// Fails if the answer to the call under way has taken too long.
+    fn may_wait(&self) -> io::Result<()> {
+        match &self.state.lock().asked {
+            Some(asked) if asked.since.elapsed() > PEER_TIMEOUT => {
+                Err(io::Error::new(ErrorKind::TimedOut, "it took too long"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Whether one of the messages must not be sent twice.
+fn once(messages: &[Outgoing]) -> bool {
+    messages.iter().any(|outgoing| matches!(&outgoing.message, Message::Strong(call) if call.is_sent_once()))
+}
+
+/// The state of the connection's thread.
+struct Thread<'a> {
+    connection: &'a PeerConnection,
+    /// Whether a connection ended after it had been used, so that the peer may be down.
+    doubtful: bool,
+}
+
+impl Thread<'_> {
+    /// Waits until the thread must connect or make a call. Returns `false` once the connection is closed.
+    fn waits(&self) -> bool {
+        let mut state = self.connection.state.lock();
+        self.connection.filled.wait_while(&mut state, |state| !state.is_ready() && !state.closed && !self.doubtful);
+        !state.closed
+    }
+
+    /// Reads the answers on a TCP connection until it ends.
+    fn serve(&mut self, stream: &Arc<TcpStream>) -> Result<(), Ended> {
+        let connection = self.connection;
+        {
+            let mut state = connection.state.lock();
+            if state.closed {
+                return Ok(());
+            }
+            let address =
+                stream.peer_addr().map_or_else(|_| connection.peer.address().to_owned(), |address| address.to_string());
+            state.head = http::request_head(&address, connection.shared.calling.authorization.as_deref());
+            state.stream = Some(stream.clone());
+            connection.proceed(state);
+        }
+        let (mut answers, mut is_used) = (Answers::new(), false);
+        let no_answer = loop {
+            let answer = match answers.next(&**stream, || connection.may_wait()) {
+                Ok(answer) => answer,
+                Err(no_answer) => break no_answer,
+            };
+            let mut state = connection.state.lock();
+            let Some(asked) = state.asked.take() else { break NoAnswer::Garbled("nothing was asked".to_owned()) };
+            if answer.is_last {
+                state.stream = None;
+            }
+            // Sends the next call before it handles this answer, which may take a while.
+            connection.proceed(state);
+            is_used = true;
+            connection.peer.traffic().received.fetch_add(answer.body.len() as u64, Ordering::Relaxed);
+            connection.peer.traffic().round_trips.lock().observe(asked.since.elapsed());
+            connection.peer.note_round_trip(asked.since.elapsed());
+            match connection.decode(&asked.messages, &answer.body) {
+                Ok(arrived) => self.deliver(arrived)?,
+                Err(error) => self.fails(&asked.messages, &error)?,
+            }
+            if answer.is_last {
+                break NoAnswer::Closed(io::Error::other("the peer has closed the connection"));
+            }
+        };
+        _ = stream.shutdown(Shutdown::Both);
+        self.has_ended(no_answer, is_used)
+    }
+
+    fn has_ended(&mut self, no_answer: NoAnswer, is_used: bool) -> Result<(), Ended> {
+        let asked = {
+            let mut state = self.connection.state.lock();
+            state.stream = None;
+            match state.asked.take() {
+                // The peer's server may have closed an idle connection. The call is repeated once, unless one of its
+                // messages must not be sent twice.
+                Some(asked) if matches!(no_answer, NoAnswer::Closed(_)) && !asked.again && !once(&asked.messages) => {
+                    asked.messages.into_iter().rev().for_each(|message| state.messages.push_front(message));
+                    (state.again, state.due) = (true, true);
+                    return Ok(());
+                }
+                asked => asked,
+            }
+        };
+        self.doubtful = is_used;
+        match (asked, no_answer) {
+            (None, NoAnswer::Closed(_)) => Ok(()),
+            (asked, no_answer) => {
+                let error = match no_answer {
+                    NoAnswer::Garbled(why) => CallError::Garbled(why),
+                    NoAnswer::Closed(error) | NoAnswer::Broken(error) => CallError::NoAnswer(error.into()),
+                };
+                self.fails(&asked.map_or_else(Vec::new, |asked| asked.messages), &error)
+            }
+        }
+    }
+
+    fn cannot_connect(&mut self, error: io::Error) -> Result<(), Ended> {
+        self.doubtful = false;
+        let asked = self.connection.state.lock().take();
+        self.fails(&asked.messages, &CallError::Unreachable(error.into()))
+    }
+
+    /// Makes one call with ureq, and handles the answer.
+    fn call_by(&mut self, client: &Client) -> Result<(), Ended> {
+        let asked = self.connection.state.lock().take();
+        let mut body = Vec::with_capacity(512 * asked.messages.len());
+        let arrived = self.connection.encode(&asked.messages, &mut body).map_err(CallError::from).and_then(|()| {
+            let answer = client.post(&body, !once(&asked.messages))?;
+            self.connection.peer.note_round_trip(asked.since.elapsed());
+            self.connection.decode(&asked.messages, &answer)
+        });
+        match arrived {
+            Ok(arrived) => self.deliver(arrived),
+            Err(error) => self.fails(&asked.messages, &error),
+        }
+    }
+
+    fn deliver(&mut self, arrived: Vec<Arrival>) -> Result<(), Ended> {
+        let PeerConnection { shared, peer, .. } = self.connection;
+        peer.answers();
+        if arrived.is_empty() { Ok(()) } else { shared.inputs.send(Input::Arrived(arrived)) }
+    }
+
+    fn fails(&mut self, messages: &[Outgoing], error: &CallError) -> Result<(), Ended> {
+        let PeerConnection { shared, peer, client, .. } = self.connection;
+        if client.is_none() {
+            // A [`Client`] counts its own failures.
+            peer.traffic().failures.fetch_add(1, Ordering::Relaxed);
+        }
+        // A connection that this node has closed fails, too.
+        if !self.connection.state.lock().closed {
+            peer.fails(error);
+        }
+        if !error.is_refused() {
+            return Ok(());
+        }
+        // The peer refused the connection, so these messages are lost. If a call was sent and had no answer, its
+        // messages may have arrived.
+        for Outgoing { clock, message, .. } in messages {
+            shared.ring.message(Happening::Lose, clock, Some(MessageId::of(shared.me, clock)), peer.peer(), message);
+        }
+        // The peer's process has ended. The driver learns this at once instead of after a timeout.
+        shared.inputs.send(Input::Disconnected(peer.peer()))
+    }
+}

@@ -1,0 +1,93 @@
+//! What the connections to one peer share: counters, the round trip, and whether the log says that the peer answers.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use synod_base::info;
+
+use crate::node::latency::Recent;
+use crate::node::rate_limiter::RateLimiter;
+use crate::protocol::types::NodeId;
+use crate::rpc::client::Traffic;
+
+/// A peer as its connections find it.
+#[derive(Debug)]
+pub(in crate::rpc) struct Reachability {
+    peer: NodeId,
+    address: String,
+    traffic: Arc<Traffic>,
+    told: Mutex<Told>,
+    timing: Mutex<Timing>,
+}
+
+/// A peer whose last response is older has no influence on timeouts.
+const STALE: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+struct Timing {
+    round_trips: Recent,
+    last: Option<Instant>,
+    /// By how much the peer's lab link delayed its last response.
+    delay: Duration,
+}
+
+/// The last line about the peer in the log.
+#[derive(Debug, Default)]
+struct Told {
+    is_down: bool,
+    /// Keep the lines about a peer that comes and goes from filling the log.
+    lost: RateLimiter,
+    back: RateLimiter,
+}
+
+impl Reachability {
+    pub(in crate::rpc) fn new(peer: NodeId, address: String) -> Self {
+        Self { peer, address, traffic: Arc::default(), told: Mutex::default(), timing: Mutex::default() }
+    }
+
+    pub(in crate::rpc) const fn peer(&self) -> NodeId {
+        self.peer
+    }
+
+    pub(in crate::rpc) fn address(&self) -> &str {
+        &self.address
+    }
+
+    pub(in crate::rpc) const fn traffic(&self) -> &Arc<Traffic> {
+        &self.traffic
+    }
+
+    pub(super) fn note_round_trip(&self, took: Duration) {
+        let mut timing = self.timing.lock();
+        timing.round_trips.add(took);
+        timing.last = Some(Instant::now());
+    }
+
+    pub(super) fn note_delay(&self, delay: Duration) {
+        self.timing.lock().delay = delay;
+    }
+
+    /// The typical round trip of recent calls, with the peer's sync; `None` if the peer has not responded lately.
+    pub(in crate::rpc) fn round_trip(&self) -> Option<Duration> {
+        let timing = self.timing.lock();
+        timing.last.filter(|last| last.elapsed() < STALE).map(|_| timing.round_trips.typical() + timing.delay)
+    }
+
+    pub(super) fn answers(&self) {
+        let mut told = self.told.lock();
+        if told.is_down && told.back.allows(Instant::now()) {
+            told.is_down = false;
+            info!("node {} at {} answers again", self.peer, self.address);
+        }
+    }
+
+    pub(super) fn fails(&self, error: &dyn Display) {
+        let mut told = self.told.lock();
+        if !told.is_down && told.lost.allows(Instant::now()) {
+            told.is_down = true;
+            info!("node {} at {} does not answer: {error}", self.peer, self.address);
+        }
+    }
+}

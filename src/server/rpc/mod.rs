@@ -1,0 +1,35 @@
+//! The transport: XML-RPC over HTTP, in ([`http`]) and out ([`peers`]), and the methods in between. Clients may also call
+//! with JSON (`json`).
+
+pub mod access;
+pub(crate) mod audit;
+mod budget;
+pub mod client;
+pub mod cluster_id;
+mod connection;
+mod encoders;
+#[cfg(test)]
+pub(crate) mod exchange;
+pub(crate) mod handle;
+pub(crate) mod json;
+pub mod lab;
+pub mod methods;
+mod multicall;
+pub mod node;
+pub(crate) mod openapi;
+pub mod peers;
+pub(crate) mod problem;
+pub mod reply_head;
+mod run;
+pub(crate) mod service;
+mod size;
+pub mod system;
+mod transport;
+mod validator1;
+pub mod wire;
+pub mod xray;
+
+#[doc(inline)]
+pub use synod_http as http;
+
+pub use crate::compat::in_rpc::*;

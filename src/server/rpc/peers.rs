@@ -1,0 +1,323 @@
+//! HTTP to the peers: two connections (`super::connection`) to each, and the lab's gates and links before them.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use parking_lot::{Mutex, RwLock};
+use synod_base::{debug, info, warn};
+
+use super::client::{Calling, Traffic};
+use super::connection::{PeerConnection, Reachability, Shared};
+pub use crate::compat::in_rpc_peers::*;
+use crate::lab::gates::Gates;
+use crate::lab::links::{Fate, Late, Links};
+use crate::lab::trace::Kind as Happening;
+use crate::lab::trace::MessageId;
+use crate::lab::trace::ring::Ring;
+use crate::node::Transport;
+use crate::node::combining_queue::CombiningQueue;
+use crate::node::input::Input;
+use crate::protocol::Message;
+use crate::protocol::delivery::Arrival;
+pub use crate::protocol::delivery::{Kind, Outgoing}; // public for compatibility: see `compat`
+use crate::protocol::host::Sender;
+use crate::protocol::types::NodeId;
+
+/// The connections to all peers of a node, and the gates and links before them.
+pub(crate) struct Peers {
+    shared: Shared,
+    gates: Gates,
+    /// The other nodes in the start options, and where they listen.
+    contacts: BTreeMap<NodeId, String>,
+    /// The address of this node in the list of members; `None` until the node has seen it there.
+    own: RwLock<Option<Arc<str>>>,
+    connections: RwLock<BTreeMap<NodeId, Connections>>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+/// The connections to one peer.
+struct Connections {
+    peer: Arc<Reachability>,
+    /// For the messages of elections. On the other connection a heartbeat may wait behind a megabyte of the log, and
+    /// the followers would replace a leader that is only busy.
+    elections: Arc<PeerConnection>,
+    others: Arc<PeerConnection>,
+}
+
+impl Connections {
+    fn push(&self, outgoing: Outgoing) {
+        let is_for_election = matches!(outgoing.message, Message::Bully(_));
+        if is_for_election { &self.elections } else { &self.others }.push(outgoing);
+    }
+
+    fn close(&self) {
+        self.elections.close();
+        self.others.close();
+    }
+}
+
+impl Peers {
+    /// Opens connections to every other member. `seed` determines which messages lossy links lose.
+    pub(crate) fn start(
+        me: NodeId,
+        addresses: &BTreeMap<NodeId, String>,
+        calling: &Calling,
+        inputs: Arc<CombiningQueue>,
+        (seed, ring): (u64, Arc<Ring>),
+    ) -> io::Result<Self> {
+        let contacts: BTreeMap<NodeId, String> =
+            addresses.iter().filter(|(peer, _)| **peer != me).map(|(peer, address)| (*peer, address.clone())).collect();
+        let (links, calling) = (Arc::new(Links::new(seed)), calling.clone());
+        let peers = Self {
+            shared: Shared { me, calling, links, ring, inputs },
+            gates: Gates::default(),
+            contacts: contacts.clone(),
+            own: RwLock::default(),
+            connections: RwLock::default(),
+            threads: Mutex::default(),
+        };
+        for (peer, address) in contacts {
+            let connections = peers.open(peer, address)?;
+            peers.connections.write().insert(peer, connections);
+        }
+        Ok(peers)
+    }
+
+    fn open(&self, peer: NodeId, address: String) -> io::Result<Connections> {
+        let peer = Arc::new(Reachability::new(peer, address));
+        let elections = self.connect(&peer)?;
+        // Its thread must end if the other one cannot start.
+        let others = self.connect(&peer).inspect_err(|_| elections.close())?;
+        Ok(Connections { peer, elections, others })
+    }
+
+    fn connect(&self, peer: &Arc<Reachability>) -> io::Result<Arc<PeerConnection>> {
+        let connection = Arc::new(PeerConnection::new(self.shared.clone(), peer.clone()));
+        let running = connection.clone();
+        let name = format!("{} to {}", self.shared.me, peer.peer());
+        let thread = thread::Builder::new().name(name).spawn(move || running.run())?;
+        let mut threads = self.threads.lock();
+        threads.retain(|thread| !thread.is_finished());
+        threads.push(thread);
+        Ok(connection)
+    }
+
+    /// Whether this node has a connection to `node`, or is that node.
+    pub(crate) fn knows(&self, node: NodeId) -> bool {
+        node == self.shared.me || self.connections.read().contains_key(&node)
+    }
+
+    /// The nodes that this node has connections to, and where they listen.
+    pub(crate) fn addresses(&self) -> BTreeMap<NodeId, String> {
+        self.connections.read().iter().map(|(&peer, connection)| (peer, connection.peer.address().to_owned())).collect()
+    }
+
+    /// The address of this node in the list of members.
+    pub(crate) fn own_address(&self) -> Option<Arc<str>> {
+        self.own.read().clone()
+    }
+
+    /// The counters of the connections to each peer.
+    pub(crate) fn traffic(&self) -> BTreeMap<NodeId, Arc<Traffic>> {
+        self.connections.read().iter().map(|(&peer, connection)| (peer, connection.peer.traffic().clone())).collect()
+    }
+
+    /// The gates, for the lab. The caller must pass the messages that a gate releases to [`Peers::release`].
+    pub(crate) const fn gates(&self) -> &Gates {
+        &self.gates
+    }
+
+    /// The links, for the lab.
+    pub(crate) fn links(&self) -> &Links {
+        &self.shared.links
+    }
+
+    /// Sends the messages that a gate has released. Messages of the node to itself go to the driver.
+    pub(crate) fn release(&self, released: Vec<Outgoing>) {
+        let (own, others): (Vec<_>, Vec<_>) = released.into_iter().partition(|outgoing| outgoing.to == self.shared.me);
+        for outgoing in others {
+            self.befalls(Happening::Release, &outgoing);
+            self.transmit(outgoing);
+        }
+        let said = |Outgoing { generation, identity, clock, message, .. }: Outgoing| {
+            let sender = Sender { from: self.shared.me, generation: Some(generation), identity: Some(identity) };
+            Arrival { sender, message, clock: Some(clock) }
+        };
+        self.arrive(own.into_iter().map(said).collect());
+    }
+
+    fn arrive(&self, messages: Vec<Arrival>) {
+        if !messages.is_empty() {
+            // If the driver has ended, the node is stopping, and the messages are lost.
+            _ = self.shared.inputs.send(Input::Arrived(messages));
+        }
+    }
+
+    /// Sends a message over its link, which may lose or delay it.
+    fn transmit(&self, outgoing: Outgoing) {
+        match self.links().fate(outgoing.to) {
+            Fate::Passes => self.enqueue(outgoing),
+            Fate::Lost => self.befalls(Happening::Lose, &outgoing),
+            Fate::Late(delay) => {
+                let to = outgoing.to;
+                if !self.links().postpone(Late::Leaves(outgoing), delay) {
+                    debug!("too much is late: the link to {to} lost a message");
+                }
+            }
+        }
+    }
+
+    /// Closes the connections, and waits for their threads.
+    pub(crate) fn stop(&self) {
+        self.connections.read().values().for_each(|connection| connection.close());
+        let threads = std::mem::take(&mut *self.threads.lock());
+        for thread in threads {
+            if thread.join().is_err() {
+                info!("the thread of a line panicked");
+            }
+        }
+    }
+
+    /// Records in the trace that a message is held, released or lost. Messages of the node to itself have no stamp, and
+    /// are not recorded.
+    fn befalls(&self, what: Happening, outgoing: &Outgoing) {
+        if outgoing.to != self.shared.me {
+            let Outgoing { to, clock, message, .. } = outgoing;
+            self.shared.ring.message(what, clock, Some(MessageId::of(self.shared.me, clock)), *to, message);
+        }
+    }
+
+    fn enqueue(&self, outgoing: Outgoing) {
+        if outgoing.kind() == Kind::Answer {
+            // An answer travels back with the call that asked for it. No call of the peer is waiting for this one.
+            debug!("dropped an answer to {} for which no call waits", outgoing.to);
+            return;
+        }
+        match self.connections.read().get(&outgoing.to) {
+            Some(connections) => connections.push(outgoing),
+            None => debug!("dropped a message to {}, which is no peer", outgoing.to),
+        }
+    }
+}
+
+impl Transport for Peers {
+    /// Sends a message, unless a gate holds it. It never blocks.
+    fn send(&self, outgoing: Outgoing) {
+        if let Some(outgoing) = self.admit(outgoing) {
+            self.transmit(outgoing);
+        }
+    }
+
+    /// Passes a message through the gates, and returns it unless a gate holds it. The driver uses this for messages of
+    /// the node to itself.
+    fn admit(&self, outgoing: Outgoing) -> Option<Outgoing> {
+        self.gates.admit(outgoing, |held| self.befalls(Happening::Hold, held))
+    }
+
+    /// Sends the messages of expired gates, the delayed messages whose delay is over, and the queued Commits. The
+    /// driver calls this at every tick.
+    fn release_due(&self) {
+        let released = self.gates.open_expired();
+        if !released.is_empty() {
+            self.release(released);
+        }
+        let mut arrived = Vec::new();
+        for late in self.links().due() {
+            match late {
+                Late::Leaves(outgoing) => self.enqueue(outgoing),
+                Late::Arrives(arrival) => arrived.push(arrival),
+            }
+        }
+        self.arrive(arrived);
+        self.connections.read().values().for_each(|connections| connections.others.flush());
+    }
+
+    /// Opens connections to these nodes and to the contacts, and closes all others together with their queues. An
+    /// address in `addresses` replaces that of the same contact; an empty one is unknown.
+    fn set_peers(&self, mut addresses: BTreeMap<NodeId, Arc<str>>) {
+        addresses.retain(|_, address| !address.is_empty());
+        *self.own.write() = addresses.get(&self.shared.me).cloned();
+        let mut wanted = self.contacts.clone();
+        wanted.extend(addresses.into_iter().map(|(peer, address)| (peer, address.to_string())));
+        wanted.remove(&self.shared.me);
+        let mut connections = self.connections.write();
+        connections.retain(|peer, connection| {
+            let stays = wanted.get(peer).is_some_and(|address| address == connection.peer.address());
+            if !stays {
+                connection.close();
+            }
+            stays
+        });
+        for (peer, address) in wanted {
+            if connections.contains_key(&peer) {
+                continue;
+            }
+            match self.open(peer, address) {
+                Ok(opened) => _ = connections.insert(peer, opened),
+                // The node treats the peer as unreachable. It tries again at the next change of the members, and after
+                // a restart.
+                Err(error) => warn!("no thread could be started that sends to {peer}: {error}"),
+            }
+        }
+    }
+
+    fn round_trip(&self) -> Duration {
+        let of = |(node, connections): (&NodeId, &Connections)| {
+            Some(connections.peer.round_trip()? + self.links().delay_to(*node))
+        };
+        self.connections.read().iter().filter_map(of).max().unwrap_or_default()
+    }
+
+    fn fate(&self, to: NodeId) -> Fate {
+        self.links().fate(to)
+    }
+
+    fn end_faults(&self) {
+        drop(self.gates().open_all());
+        self.links().forget();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::net::TcpListener;
+    use std::sync::mpsc::channel;
+
+    use super::*;
+    use crate::protocol::bully::{self, Election, Rank};
+    use crate::protocol::clock::Stamp;
+    use crate::protocol::log;
+    use crate::protocol::types::Ballot;
+
+    /// A follower that is busy with a part of the log must hear that its leader lives.
+    #[test]
+    fn messages_of_elections_do_not_wait_for_the_log() {
+        let [me, peer] = [8000, 8001].map(|id| NodeId::new(id).unwrap());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let addresses = [(peer, listener.local_addr().unwrap().to_string())].into();
+        let (calling, ring) = (Calling::plain(Duration::from_secs(60)), Arc::new(Ring::new(false)));
+        let peers = Peers::start(me, &addresses, &calling, Arc::default(), (1, ring)).unwrap();
+        let send = |message: Message| {
+            let (identity, clock) = (Arc::default(), Stamp::default());
+            peers.send(Outgoing { to: peer, generation: 1, identity, clock, message });
+        };
+        // The peer begins to read a call on each connection, and answers none.
+        let (tell, heard) = channel();
+        thread::spawn(move || {
+            for mut stream in listener.incoming().map_while(Result::ok) {
+                stream.read_exact(&mut [0]).unwrap();
+                _ = tell.send(stream);
+            }
+        });
+        send(Message::Log(log::Message::Prepare { epoch: Ballot { round: 1, node: me } }));
+        let _first = heard.recv_timeout(Duration::from_secs(60)).expect("the log's message");
+        let rank = Rank { epoch: None, counter: 0, id: me };
+        send(Message::Bully(bully::Message::Election(Election { rank, number: 1, forced: false })));
+        heard.recv_timeout(Duration::from_secs(60)).expect("a message of the election beside it");
+        peers.stop();
+    }
+}

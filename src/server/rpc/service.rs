@@ -1,0 +1,348 @@
+//! The XML-RPC service of a node. It starts every call and then waits for the answer, so that the calls of a multicall
+//! run concurrently.
+
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+use synod_base::error;
+
+use super::access::{Known, Permit};
+use super::audit::Act;
+use super::budget::{Budget, not_started};
+use super::cluster_id;
+use super::http::{self, Reply, caller_is_a_node};
+use super::json;
+use super::methods::{Method, Request};
+use super::multicall::{self, OneCall};
+use super::problem::problem;
+use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, words_of};
+use super::wire;
+use crate::lab::links::Fate;
+use crate::node::input::Reaction;
+use crate::protocol::Message;
+use crate::protocol::answer::{self, Answer, Refusal};
+use crate::protocol::delivery::Arrival;
+use crate::protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB};
+use crate::protocol::host::Sender;
+use crate::protocol::method::{MAX_DEADLINE, Role};
+use crate::protocol::rules;
+use crate::protocol::values::check_size;
+use crate::rpc::handle::Handle;
+use crate::xmlrpc::{self, Call, Fault, I8, Limits};
+
+/// The XML-RPC service of a node.
+pub(crate) struct Service {
+    handle: Arc<Handle>,
+    limits: Limits,
+    multicall: multicall::Limits,
+    /// The number of calls that have panicked.
+    panics: AtomicU64,
+}
+
+/// A message that the driver may handle.
+struct Heard {
+    said: Arrival,
+    refusal: Refusal,
+    is_peer: bool,
+}
+
+/// A call of a multicall.
+enum Progress {
+    Running(I8, Waiter),
+    Done(I8, Outcome),
+}
+
+impl Service {
+    pub(crate) fn new(handle: Arc<Handle>) -> Self {
+        Self { handle, limits: Limits::CALL, multicall: Default::default(), panics: AtomicU64::new(0) }
+    }
+
+    /// Answers the body of a POST with the body of the response. Errors are XML-RPC faults, too.
+    pub(crate) fn call(&self, body: &[u8], known: &Known) -> Vec<u8> {
+        self.answer(body, known, None, &|| None).body
+    }
+
+    /// The same, for a caller whose reply can be deferred. Then this returns the placeholder, and the driver sends the
+    /// reply. `cluster` is the ID of the cluster that the caller expects.
+    pub(crate) fn answer(&self, body: &[u8], known: &Known, cluster: Option<&str>, defer: Defer<'_>) -> Reply {
+        let mut out = Vec::with_capacity(512);
+        match guarded(&self.panics, || self.answer_into(body, known, cluster, defer, &mut out)) {
+            Ok(Some(deferred)) => return deferred,
+            Ok(None) => {}
+            Err(fault) => {
+                out.clear();
+                xmlrpc::to_fault(&fault, &mut out);
+            }
+        }
+        self.with_cluster_id(Reply::xml(out))
+    }
+
+    /// Answers a call with JSON.
+    pub(crate) fn answer_json(&self, method: &str, request: &http::Request<'_>, known: &Known) -> Reply {
+        if let Some(refusal) = json::refused(request) {
+            return refusal;
+        }
+        let (mut out, mut i8) = (Vec::new(), I8::InFragments);
+        let answered = guarded(&self.panics, || {
+            let method = Method::known(method)?;
+            cluster_id::check(&self.handle, method.name, request.headers.value(cluster_id::HEADER))?;
+            let params = json::parameters(method, request.body, &self.limits)?;
+            if method.is_multicall() {
+                let calls = multicall::from_values(params, self.multicall.calls)?;
+                if calls.iter().flatten().any(|call| call.request.i8() == I8::Nowhere) {
+                    i8 = I8::Nowhere;
+                }
+                return multicall::write(self.many(calls, known), self.multicall.output_bytes, &mut out).map(|()| None);
+            }
+            let arguments = method.read_values(params)?;
+            i8 = arguments.i8();
+            self.finish(method, arguments, known, &|| Some(json::defer(request, i8)), &mut out)
+        });
+        match answered {
+            Ok(Some(deferred)) => deferred,
+            Ok(None) => self.with_cluster_id(json::rewriter(i8)(Reply::xml(out))),
+            Err(fault) => self.with_cluster_id(problem(&fault)),
+        }
+    }
+
+    fn with_cluster_id(&self, reply: Reply) -> Reply {
+        cluster_id::with_id(reply, self.handle.cluster_id().as_deref())
+    }
+
+    fn answer_into(
+        &self,
+        body: &[u8],
+        known: &Known,
+        cluster: Option<&str>,
+        defer: Defer<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Reply>, Fault> {
+        let text = xmlrpc::text(body, &self.limits)?;
+        let call = Call::parse(&text, &self.limits)?;
+        let method = match Method::known(call.method()) {
+            Ok(method) => method,
+            Err(fault) => {
+                call.skip()?;
+                return Err(fault);
+            }
+        };
+        cluster_id::check(&self.handle, method.name, cluster)?;
+        if method.is_multicall() {
+            let calls = multicall::read(call, &text, &self.limits, self.multicall.calls)?;
+            return multicall::write(self.many(calls, known), self.multicall.output_bytes, out).map(|()| None);
+        }
+        let request = method.arguments(call, &text, &self.limits)?;
+        self.finish(method, request, known, defer, out)
+    }
+
+    /// Starts a call, and waits for its answer unless the reply is deferred.
+    fn finish(
+        &self,
+        method: &Method,
+        request: Request,
+        known: &Known,
+        defer: Defer<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Reply>, Fault> {
+        let i8 = request.i8();
+        match self.start(method, request, known, None, defer)? {
+            Started::Deferred(reply) => Ok(Some(reply)),
+            Started::Waits(waiter) => {
+                waiter.wait(&self.handle)?.respond(i8, out).map_err(cannot_encode)?;
+                Ok(None)
+            }
+        }
+    }
+
+    /// Starts all calls before it waits for any, so that the driver takes them in one batch. It waits for the last call
+    /// first: when the driver has answered that one, it has answered the others, so this thread does not wake for each.
+    ///
+    /// Only calls that fetch values from other nodes are started in groups, each when the previous one is answered.
+    fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Known) -> impl Iterator<Item = (I8, Outcome)> {
+        let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), Instant::now());
+        let start = |call: Result<OneCall, Fault>, fetches: bool| {
+            let OneCall { method, request } = call?;
+            if fetches && (budget.is_spent() || began.elapsed() > MAX_DEADLINE) {
+                return Err(not_started());
+            }
+            let (i8, share) =
+                (request.i8(), Share { budget: Arc::clone(&budget), is_read: method.role == Role::Reader });
+            match guarded(&self.panics, || self.start(method, request, known, Some(share), &|| None))? {
+                Started::Waits(waiter) => Ok(Progress::Running(i8, waiter)),
+                // The calls of a multicall never defer their replies.
+                Started::Deferred(_) => Err(super::run::stopped()),
+            }
+        };
+        let finish = |progress| match progress {
+            Progress::Running(i8, waiter) => (i8, guarded(&self.panics, || waiter.wait(&self.handle))),
+            Progress::Done(i8, outcome) => (i8, outcome),
+        };
+        let mut started = Vec::with_capacity(calls.len());
+        let mut calls = calls.into_iter();
+        while !calls.as_slice().is_empty() {
+            let mut group = Vec::new();
+            self.handle.together(|| {
+                while group.len() < self.multicall.fetches
+                    && let Some(call) = calls.next()
+                {
+                    let fetches = call.as_ref().is_ok_and(OneCall::fetches_values);
+                    group.extend(fetches.then_some(started.len()));
+                    started.push(Some(
+                        start(call, fetches).unwrap_or_else(|fault| Progress::Done(I8::InFragments, Err(fault))),
+                    ));
+                }
+            });
+            if !calls.as_slice().is_empty() {
+                for index in group {
+                    started[index] = started[index].take().map(finish).map(|(i8, outcome)| Progress::Done(i8, outcome));
+                }
+            }
+        }
+        let last = started.pop().flatten().map(finish);
+        started.into_iter().flatten().map(finish).chain(last)
+    }
+
+    /// Checks that the caller may make this call, and that this node serves the method. Every call comes by here: single
+    /// ones, those of a multicall and those of the page.
+    fn permit(&self, method: &Method, request: &Request, known: &Known) -> Result<(), Fault> {
+        if !known.grant.includes(method.role) {
+            let role = format!("{:?}", method.role).to_lowercase();
+            let text = format!("forbidden: {} is for the role {role}; nothing was done", method.name);
+            return Err(FORBIDDEN.fault(text));
+        }
+        if method.lab && !self.handle.place.lab {
+            let text =
+                format!("{} is for lab nodes, and {} was started for service", method.name, self.handle.place.id);
+            return Err(NOT_A_LAB.fault(text));
+        }
+        if matches!(request, Request::Message { envelope: Some(_), .. }) && !known.grant.is_node() {
+            return Err(FORBIDDEN.fault("forbidden: only nodes of the cluster speak as such; nothing was done"));
+        }
+        let (Some(rules), Some(name)) = (&known.rules, &known.name) else { return Ok(()) };
+        rules::check(rules, name, method.name, request.objects().as_deref())
+            .map_err(|why| FORBIDDEN.fault(format!("forbidden: {why}; nothing was done")))
+    }
+
+    fn start(
+        &self,
+        method: &Method,
+        request: Request,
+        known: &Known,
+        share: Option<Share>,
+        defer: Defer<'_>,
+    ) -> Result<Started, Fault> {
+        self.permit(method, &request, known)
+            .inspect_err(|fault| self.handle.refusals.call(known, method.name, request.objects(), fault))?;
+        let i8 = request.i8();
+        match request {
+            Request::Call(call) => {
+                let act = method.is_audited.then(|| Act::new(known, method.name, call.objects()));
+                let is_given_up = call.is_given_up();
+                let permit = Permit::new(known, method.role, || call.objects());
+                let start =
+                    Start { handle: &self.handle, method: method.name, i8, is_given_up, act, permit, share, defer };
+                Ok(call.start(&self.handle, &known.caller(), start))
+            }
+            Request::Message { message, envelope } => {
+                let Heard { said, refusal, is_peer } = self.heard(message, envelope)?;
+                if is_peer {
+                    caller_is_a_node();
+                }
+                let (recipient, started) = match defer() {
+                    Some((deferred, reply)) => (Recipient::connection(deferred, i8), Started::Deferred(reply)),
+                    None => {
+                        let (recipient, waiter) = Recipient::thread(false);
+                        (recipient, Started::Waits(waiter))
+                    }
+                };
+                let handle = Arc::clone(&self.handle);
+                let answer = move |reaction| recipient.answer(&handle, outcome(reacted(refusal, is_peer, reaction)));
+                self.handle.message(said, Box::new(answer));
+                Ok(started)
+            }
+        }
+    }
+
+    /// Checks that this node may handle a message from this sender.
+    fn heard(&self, message: Message, envelope: Option<wire::Envelope>) -> Result<Heard, Fault> {
+        if let Message::Paxos(message) = &message {
+            message.value().map_or(Ok(()), |value| check_size(value, "nothing was done"))?;
+        }
+        let (is_peer, clock) = (envelope.is_some(), envelope.as_ref().and_then(|envelope| envelope.clock.clone()));
+        let sender = match envelope {
+            Some(envelope) if envelope.to != self.handle.place.id => {
+                let text = format!("the message is for {}, and this is {}", envelope.to, self.handle.place.id);
+                return Err(IGNORED.fault(text));
+            }
+            Some(envelope) => envelope.into_sender(),
+            None if self.handle.place.lab => Sender::GUEST,
+            None => {
+                let text =
+                    format!("guests may speak to lab nodes only, and {} was started for service", self.handle.place.id);
+                return Err(NOT_A_LAB.fault(text));
+            }
+        };
+        let refusal = answer::refusal(&message);
+        Ok(Heard { said: Arrival { sender, message, clock }, refusal, is_peer })
+    }
+}
+
+/// The answer to a message. A guest gets a fault if the message was ignored; a peer gets this node's generation, and
+/// continues.
+pub(super) fn reacted(refusal: Refusal, is_peer: bool, reaction: Reaction) -> Result<Answer, Fault> {
+    if let (None, Some(reason), false) = (&reaction.message, reaction.ignored, is_peer) {
+        return Err(IGNORED.fault(format!("ignored: {reason}; nothing was changed")));
+    }
+    let mut answer = reaction.message.as_ref().map(Answer::of).unwrap_or_default();
+    if reaction.ignored.is_none() {
+        refusal(&mut answer);
+    }
+    answer.instance.take_if(|_| !is_peer);
+    if is_peer {
+        answer.generation = Some(reaction.generation);
+        answer.clock = Some(reaction.clock);
+        (answer.from, answer.cluster) = (Some(reaction.from), wire::cluster_of(&reaction.identity));
+        answer.life = Some(reaction.identity);
+        answer.ignored = reaction.ignored.map(str::to_owned);
+        match reaction.fate {
+            Fate::Passes => {}
+            Fate::Late(delay) => answer.late_ms = Some(u32::try_from(delay.as_millis()).unwrap_or(u32::MAX)),
+            // Without a generation the peer reads no answer from this.
+            Fate::Lost => answer = Answer::default(),
+        }
+    }
+    Ok(answer)
+}
+
+/// Turns a panic into a fault, so that a bug costs only one call. The text of the panic goes only to the log; the fault
+/// contains a number that finds it there. Unwind safe: the calls of a node share only the driver's queue and data
+/// behind locks, which a panic does not leave half changed.
+fn guarded<T>(panics: &AtomicU64, run: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+    panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
+        let id = panics.fetch_add(1, Ordering::Relaxed) + 1;
+        error!("a call panicked [panic-{id}]: {}; this is a bug", words_of(&*cause));
+        let string =
+            format!("internal error; the call may or may not have had its effect; the log has it as panic-{id}");
+        Err(Fault { code: -32603, string })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::faults::BAD_OPTION;
+
+    #[test]
+    fn a_panic_is_a_fault_that_tells_nothing_but_where_to_look() {
+        let panics = AtomicU64::new(0);
+        for id in 1..3 {
+            let fault = guarded(&panics, || -> Result<(), Fault> { panic!("a secret") }).unwrap_err();
+            assert_eq!(fault.code, -32603);
+            assert!(fault.string.contains(&format!("panic-{id}")) && !fault.string.contains("secret"), "{fault}");
+        }
+        assert_eq!(guarded(&panics, || Ok(5)), Ok(5));
+        assert_eq!(guarded::<()>(&panics, || Err(BAD_OPTION.fault("x"))), Err(BAD_OPTION.fault("x")));
+    }
+}

@@ -1,0 +1,120 @@
+//! The Unix socket of a node, for programs on the same machine.
+//!
+//! Its file mode is the credential: who may open the file is an administrator. By default that is only the user who runs
+//! the node, and who could read its state and its secrets anyway.
+
+use std::fs::{self, Metadata, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+
+use crate::node::NodeError;
+
+/// A Unix socket that listens. Dropping it removes its file.
+#[derive(Debug)]
+pub struct LocalSocket {
+    listener: UnixListener,
+    file: SocketFile,
+}
+
+/// By what a file is known again: its file system, its number, and when it was made, since numbers are used again.
+type Identity = (u64, u64, i64, i64);
+
+/// The file of a Unix socket.
+#[derive(Debug)]
+pub(super) struct SocketFile {
+    path: PathBuf,
+    identity: Identity,
+}
+
+impl LocalSocket {
+    /// Listens on a Unix socket whose file has this mode. A file that a dead process has left behind is replaced.
+    ///
+    /// # Errors
+    /// Another process listens there, the path is taken by something else, or the system refuses it.
+    pub fn bind(path: &Path, mode: u32) -> Result<Self, NodeError> {
+        let refused = |error: io::Error| {
+            let path = path.display();
+            NodeError::Settings(format!(
+                "cannot listen on {path}: {error}; choose another path with --listen unix:PATH"
+            ))
+        };
+        remove_stale(path)?;
+        let listener = UnixListener::bind(path).map_err(refused)?;
+        let file = SocketFile { path: path.to_owned(), identity: identity(&fs::metadata(path).map_err(refused)?) };
+        fs::set_permissions(path, Permissions::from_mode(mode)).map_err(refused)?;
+        // Until now the file had the mode that the process gives to all files: who came in by that has to come again.
+        listener.set_nonblocking(true).map_err(refused)?;
+        while listener.accept().is_ok() {}
+        Ok(Self { listener, file })
+    }
+
+    /// The listener, and its file, which must live as long as the node listens.
+    pub(super) fn into_parts(self) -> (UnixListener, SocketFile) {
+        (self.listener, self.file)
+    }
+}
+
+/// Removes the file of a socket on which no process listens any more.
+fn remove_stale(path: &Path) -> Result<(), NodeError> {
+    let refused = |why: String| Err(NodeError::Settings(format!("{} {why}", path.display())));
+    match fs::symlink_metadata(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        Ok(found) if !found.file_type().is_socket() => {
+            return refused(
+                "is there already, and is no socket: choose another path with --listen unix:PATH".to_owned(),
+            );
+        }
+        // What else is wrong with the path shows itself when the socket is bound.
+        _ => {}
+    }
+    match UnixStream::connect(path) {
+        Ok(_) => refused("is in use by another process; choose another path with --listen unix:PATH".to_owned()),
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+            fs::remove_file(path).or_else(|error| refused(format!("is left from a dead process, and stays: {error}")))
+        }
+        Err(error) => refused(format!("is there already, and cannot be tried: {error}")),
+    }
+}
+
+fn identity(file: &Metadata) -> Identity {
+    (file.dev(), file.ino(), file.mtime(), file.mtime_nsec())
+}
+
+impl Drop for SocketFile {
+    fn drop(&mut self) {
+        // Another process may have put its own socket there meanwhile.
+        if fs::symlink_metadata(&self.path).is_ok_and(|file| identity(&file) == self.identity)
+            && let Err(error) = fs::remove_file(&self.path)
+        {
+            synod_base::warn!("{} cannot be removed: {error}", self.path.display());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_a_dead_process_left_is_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("socket");
+        let why = |path: &Path| LocalSocket::bind(path, 0o600).unwrap_err().to_string();
+        let first = LocalSocket::bind(&path, 0o640).unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o640);
+        assert!(why(&path).contains("in use by another process"));
+        // A process that is killed removes nothing.
+        let (listener, file) = first.into_parts();
+        drop(listener);
+        std::mem::forget(file);
+        assert!(path.exists());
+        drop(LocalSocket::bind(&path, 0o600).unwrap());
+        assert!(!path.exists());
+        fs::write(&path, "text").unwrap();
+        assert!(why(&path).contains("is no socket"));
+        assert_eq!(fs::read(&path).unwrap(), b"text");
+        assert!(why(&dir.path().join("x".repeat(200))).contains("cannot listen on"));
+    }
+}

@@ -1,0 +1,358 @@
+//! Puts a node together: its store, its driver, its connections to peers and its HTTP server; and stops it.
+
+mod identity;
+mod local;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use synod_base::{debug, error};
+
+use crate::lab::parent::Parent;
+use crate::lab::trace::ring::Ring;
+use crate::node::batch_queue::BatchQueues;
+use crate::node::combining_queue::CombiningQueue;
+use crate::node::decided_files::FileWriter;
+use crate::node::driver::Driver;
+use crate::node::input::Input;
+use crate::node::snapshot_writer::SnapshotWriter;
+use crate::node::{NodeError, Transport};
+use crate::protocol::Record;
+use crate::protocol::durable::Durable;
+use crate::protocol::host::{self, Host};
+use crate::protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS, Membership};
+use crate::protocol::method::{Place, Topic};
+use crate::protocol::paxos;
+use crate::protocol::recovery::Beginning;
+use crate::protocol::registry;
+use crate::protocol::strong::{self, Strong};
+use crate::protocol::types::NodeId;
+use crate::protocol::values::shown;
+use crate::rpc::access::Access;
+use crate::rpc::audit::Refusals;
+use crate::rpc::client::Calling;
+use crate::rpc::handle::Handle;
+use crate::rpc::http::{self, Server};
+use crate::rpc::peers::Peers;
+use crate::store::Store;
+use crate::store::decided_files::{DecidedFiles, Line};
+use crate::store::sqlite::Sqlite;
+use crate::web::{LocalWeb, Web};
+
+pub use self::local::LocalSocket;
+use self::local::SocketFile;
+
+/// How long a stopping node waits for the calls in flight. The longest deadline of a call would keep the shell waiting,
+/// so the clients of unfinished calls learn that the node stopped.
+const GRACE: Duration = Duration::from_secs(2);
+/// How long a stopping leader waits for the next one, in ticks.
+const RETIRE_TICKS: u64 = 100;
+/// The most connections of the Unix socket: local programs are few.
+const MAX_LOCAL: usize = 256;
+
+/// The configuration of a node.
+#[derive(Debug)]
+pub struct Settings {
+    /// The node's id.
+    pub id: NodeId,
+    /// The contacts and where they listen, as `HOST:PORT`; this node too, unless it joins. At bootstrap they become the
+    /// initial members.
+    pub members: BTreeMap<NodeId, String>,
+    /// Whether the node joins a cluster that exists. It does not count itself as a member until the log says so.
+    pub join: bool,
+    /// Whether the cluster is new, so that an empty directory is expected. Otherwise a node with an empty directory
+    /// asks its peers whether it ever had a memory.
+    pub new: bool,
+    /// The generation in which a node without a memory begins, if not the first; see [`crate::protocol::host`].
+    pub generation: Option<u64>,
+    /// The directory of the node's state.
+    pub data: PathBuf,
+    /// The directory of the node's seal, if it is not `data`.
+    pub seal: Option<PathBuf>,
+    /// Whether the node is a lab node: it can be restarted and gated, and takes messages of guests.
+    pub lab: bool,
+    /// The process that started the lab, if it kills and starts nodes on request.
+    pub parent: Option<Parent>,
+    /// Whether the node keeps a trace of its last events.
+    pub trace: bool,
+    /// Which callers may call which methods.
+    pub access: Access,
+    /// Whether callers without credentials may read the metrics.
+    pub open_metrics: bool,
+    /// The node's certificate, if it listens with TLS. Clients may call the node by the names in it.
+    pub tls: Option<http::Certified>,
+    /// The address that the node was told to listen on, as `HOST:PORT`: clients may call the node by this name, too.
+    pub listen: Option<String>,
+    /// Further names by which clients may call the node, without a port: those of a load balancer, for example.
+    pub hosts: Vec<String>,
+    /// The Unix socket on which the node listens, too.
+    pub local: Option<LocalSocket>,
+    /// How the node calls its peers.
+    pub calling: Calling,
+    /// Options of single-decree Paxos.
+    pub paxos: paxos::Options,
+    /// Options of the election, the log and its snapshots.
+    pub strong: strong::Options,
+}
+
+/// A running node. Dropping it stops it.
+pub struct Node {
+    handle: Arc<Handle>,
+    server: Server,
+    /// The server on the Unix socket. The file lives until no call comes from there any more.
+    local: Mutex<Option<(Server, SocketFile)>>,
+    driver: Mutex<Option<JoinHandle<Result<(), NodeError>>>>,
+}
+
+impl Node {
+    /// Starts a node on a socket that already listens.
+    ///
+    /// # Errors
+    /// The settings contradict each other, the state cannot be read, or the system refuses a thread.
+    pub fn start(settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
+        let Settings {
+            id,
+            members,
+            join,
+            new,
+            generation,
+            data,
+            seal,
+            lab,
+            parent,
+            trace,
+            access,
+            open_metrics,
+            tls,
+            listen,
+            hosts,
+            local,
+            calling,
+            paxos,
+            strong,
+        } = settings;
+        // Clients and members call a joining node by its listen name before it is a member.
+        let known_hosts = members.values().chain(&listen).filter_map(|address| host_of(address));
+        let known_hosts = known_hosts.chain(hosts).collect();
+        // For a node with state the list is only addresses. An empty one must say that it does not bootstrap.
+        let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
+        let members: BTreeMap<NodeId, String> =
+            members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();
+        let contacts = contacts(id, &members, join)?;
+        let io = |doing| move |source| NodeError::Io { doing, source };
+        let address = listener.local_addr().map_err(io("asking for the address that was bound"))?;
+
+        if access.is_open() && !address.ip().is_loopback() {
+            return Err(NodeError::Settings(format!(
+                "{address} can be reached from other machines, and anyone there could use this node: give it \
+                 --credentials and --cluster-secret ('synod credentials --help' says how to make them), or listen on \
+                 127.0.0.1"
+            )));
+        }
+
+        let mut store = Sqlite::open_with(&data, id, seal.as_deref())?;
+        let mut durable = store.load()?;
+        let mut begun = entry(generation, &durable, &data)?;
+        begun.iter().for_each(|record| durable.apply(record));
+        let (was_empty, is_owned_lab) = (durable.recovery.is_empty(), lab && parent.is_some());
+        let random = || {
+            getrandom::u64().map_err(|error| NodeError::Io {
+                doing: "asking for a random number",
+                source: io::Error::other(error.to_string()),
+            })
+        };
+        let beginning = Beginning { is_new: new, joins: join, progress: store.progress(), random: random()? };
+        let begins = durable.begin(beginning);
+        begins.iter().for_each(|record| durable.apply(record));
+        begun.extend(begins);
+        let start = identity::Start { contacts: &contacts, joins: join, was_empty, is_owned_lab };
+        begun.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
+        store.write(&begun, "", true)?;
+        let contacts = identity::without_claim(id, contacts, &durable);
+        debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
+        let files = DecidedFiles::open(&data.join("decided")).map_err(io("making the directory of decided files"))?;
+        let line =
+            |decision: crate::store::Decision| Line::new(decision.instance, &decision.at, &shown(&decision.value));
+        files
+            .rebuild(store.decisions()?.into_iter().map(line).collect())
+            .map_err(io("bringing the decided files up to date"))?;
+
+        let seed = random()?;
+        let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
+        let host = Host::new(id, contacts, options, durable, seed);
+        let inputs = Arc::new(CombiningQueue::default());
+        let ring = Arc::new(Ring::new(trace));
+        let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()));
+        let peers = Arc::new(peers.map_err(io("starting the threads that call the peers"))?);
+        let file_writer =
+            FileWriter::start(files, format!("{id} files")).map_err(io("starting the writer of the decided files"))?;
+        let helpers = (file_writer, SnapshotWriter::new(id, inputs.clone()));
+        let batch_queues = Arc::new(BatchQueues::default());
+        let ways: (_, Arc<dyn Transport>) = (batch_queues.clone(), peers.clone());
+        let driver = Driver::new(host, Box::new(store), ways, helpers, (random()?, ring.clone()));
+        let since = Instant::now();
+        let place = Place { id, process: random()?, address, lab };
+        let handle = Arc::new(Handle {
+            place,
+            access,
+            since,
+            data,
+            peers,
+            parent,
+            ring,
+            inputs: inputs.clone(),
+            batch_queues,
+            tls,
+            refusals: Refusals::default(),
+            slow_calls: Mutex::default(),
+        });
+        let web = Arc::new(Web::new(handle.clone(), &calling, open_metrics).map_err(io("preparing the page"))?);
+        let driver = thread::Builder::new()
+            .name(format!("{id} driver"))
+            .spawn(move || inputs.run(driver))
+            .map_err(io("starting the driver"))?;
+        // Clients may call the node by every name that an operator has given it, even after the start.
+        let (known, tls) = (Arc::clone(&handle), handle.tls.clone());
+        let names = http::Names::new(move |name| {
+            let is_it = |address: &str| host_of(address).is_some_and(|host| host.eq_ignore_ascii_case(name));
+            known.peers.own_address().is_some_and(|own| is_it(&own))
+                || known.peers.addresses().values().any(|address| is_it(address))
+                || known.tls.as_ref().is_some_and(|certified| certified.names(name))
+        });
+        let options = http::Options {
+            allowed_hosts: known_hosts,
+            names: Some(names),
+            // A page of another site whose name was rebound to loopback sends that name as its `Host`, and is refused.
+            loopback_only: address.ip().is_loopback(),
+            tls,
+            max_connections: http::raise_limit(),
+            ..http::Options::default()
+        };
+        let plain = http::Options { tls: None, loopback_only: true, max_connections: MAX_LOCAL, ..options.clone() };
+        let open_local = |socket: LocalSocket| {
+            let (listener, file) = socket.into_parts();
+            Server::open(listener, plain, Arc::new(LocalWeb(Arc::clone(&web)))).map(|server| (server, file))
+        };
+        let local = Mutex::new(local.map(open_local).transpose().map_err(io("opening the Unix socket"))?);
+        let server = Server::open(listener, options, web).map_err(io("opening the door"))?;
+        Ok(Self { handle, server, local, driver: Mutex::new(Some(driver)) })
+    }
+
+    /// The address that the node listens on.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.handle.place.address
+    }
+
+    /// Who may call the node.
+    #[must_use]
+    pub fn access(&self) -> &Access {
+        &self.handle.access
+    }
+
+    /// Whether the driver has ended. Without [`Node::stop`] it ends only when the store fails or when it panics.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.driver.lock().as_ref().is_none_or(JoinHandle::is_finished)
+    }
+
+    /// If this node leads, it hands the leader's place over, so that the others need no election when it stops. Returns
+    /// when another node leads, or after a moment.
+    pub fn retire(&self) {
+        let (sender, over) = sync_channel(1);
+        let handle = Arc::clone(&self.handle);
+        let wait = move |begun: Option<bool>| {
+            let me = handle.place.id;
+            let is_over = move |host: &Host, _: bool| {
+                let leader = host.strong().and_then(Strong::leader);
+                leader.filter(|(leader, _)| *leader != me).map(|_| ())
+            };
+            // Without a watch the sender is dropped, which ends the wait.
+            if begun == Some(true) {
+                handle.watch(
+                    &Arc::default(),
+                    Topic::Leader,
+                    RETIRE_TICKS,
+                    is_over,
+                    Box::new(move |()| _ = sender.send(())),
+                );
+            }
+        };
+        self.handle.act(|host, _| host.strong_mut().is_some_and(|strong| strong.retire()), Box::new(wait));
+        _ = over.recv_timeout(GRACE);
+    }
+
+    /// Stops the node: it takes no new calls, answers those in flight, and writes what was decided. A second call does
+    /// nothing.
+    ///
+    /// # Errors
+    /// The error that had already ended the node, if there was one.
+    pub fn stop(&self) -> Result<(), NodeError> {
+        let Some(driver) = self.driver.lock().take() else { return Ok(()) };
+        // A driver that has ended answers no call, so there is nothing to wait for.
+        let grace = if driver.is_finished() { Duration::ZERO } else { GRACE };
+        let local = self.local.lock().take();
+        local.iter().for_each(|(server, _)| server.close(grace));
+        self.server.close(grace);
+        drop(local);
+        _ = self.handle.inputs.send(Input::Stop);
+        let ended = driver.join();
+        self.handle.peers.stop();
+        match ended {
+            Ok(result) => result,
+            Err(_) => Err(NodeError::Panicked),
+        }
+    }
+}
+
+fn host_of(address: &str) -> Option<String> {
+    address.rsplit_once(':').map(|(host, _)| host.to_owned())
+}
+
+/// What has a node without a memory begin in this generation; nothing if it is there already.
+fn entry(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<Record>, NodeError> {
+    let Some(generation) = generation.filter(|generation| *generation != durable.generation) else {
+        return Ok(Vec::new());
+    };
+    durable.begin_in(generation).ok_or_else(|| {
+        NodeError::Settings(format!(
+            "{} holds generation {} of a cluster, not {generation}: leave out --generation, or choose another directory \
+             with --data",
+            data.display(),
+            durable.generation
+        ))
+    })
+}
+
+/// The nodes in the start options.
+fn contacts(id: NodeId, members: &BTreeMap<NodeId, String>, join: bool) -> Result<Membership, NodeError> {
+    if !join && !members.contains_key(&id) {
+        return Err(NodeError::Settings(format!(
+            "node {id} is not among the members it was given; add it, or pass --join"
+        )));
+    }
+    if members.is_empty() {
+        return Err(NodeError::Settings(format!("node {id} joins, and was given no member of the cluster to join")));
+    }
+    let addresses = members.iter().map(|(member, address)| (*member, Arc::from(&**address))).collect();
+    Membership::new(addresses).ok_or_else(|| {
+        NodeError::Settings(format!(
+            "a cluster has at most {MAX_MEMBERS} members, and an address at most {MAX_ADDRESS} bytes"
+        ))
+    })
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        if let Err(error) = self.stop() {
+            error!("node {}: {error}", self.handle.place.id);
+        }
+    }
+}

@@ -1,0 +1,416 @@
+//! The state that the page shows. It is kept up to date while a page is open.
+//!
+//! All open pages share one view. A request that finds the view too old renews it, and concurrent requests use the
+//! existing one. So a hundred open pages cost as much as one, and without open pages there is no cost. A separate
+//! thread asks the other nodes, and ends with their answers.
+//!
+//! A panel that has changed gets the next version number, which is part of the id of its event. A page that connects
+//! again sends the last id that it has seen, and gets only the later changes. After a restart of the node old ids are
+//! invalid, and the page gets all panels.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::Serialize;
+
+use super::nodes::{Caller, Nodes};
+use super::panels::{self, Panel};
+use super::trace_feed::{Event, TraceFeed};
+use super::view::{BoardStatus, Eventual, Services, View};
+use crate::api::LinkRow;
+use crate::api::{InstanceRow, RingAnswer, Status};
+use crate::protocol::method::Role;
+use crate::protocol::types::{Instance, NodeId};
+use crate::rpc::http::Stream;
+use crate::xmlrpc::Fault;
+
+/// The maximum age of the view of this node.
+const AGE: Duration = Duration::from_millis(100);
+/// The maximum age of the view of the other nodes.
+const AGE_OF_OTHERS: Duration = Duration::from_millis(400);
+/// The maximum age of the view of the other nodes when a page is opened. If it is older, the page waits for a new one.
+const OLD: Duration = Duration::from_secs(2);
+/// The most open streams. Each holds a thread of the HTTP server, which has a thousand.
+const MAX_STREAMS: usize = 64;
+/// The longest duration of a stream. Then the page opens another, and gets the changes that it has not seen.
+const STREAM_LIFE: Duration = Duration::from_secs(600);
+/// After this long without an event a stream sends an empty comment, which keeps its connection open.
+const PULSE: Duration = Duration::from_secs(15);
+
+/// The shared view, its panels, and the number of open streams.
+pub(super) struct LiveView {
+    nodes: Arc<Nodes>,
+    token: String,
+    /// A random id of this start of the node.
+    life: String,
+    /// Locked while a request renews the view.
+    renewing: Mutex<Renewed>,
+    panels: Mutex<Panels>,
+    others: Mutex<Others>,
+    asking: Mutex<()>,
+    streams: AtomicUsize,
+    trace_feed: TraceFeed,
+}
+
+/// The state of the last renewal, which the next one needs.
+#[derive(Default)]
+struct Renewed {
+    at: BTreeMap<bool, Instant>,
+    /// The services' state, and the position in the log at which it was read.
+    services: Option<(Key, Arc<Services>)>,
+    eventual: Option<Eventual>,
+    /// The instances at the last renewal, to find the one that has changed.
+    rows: Option<BTreeMap<NodeId, Vec<InstanceRow>>>,
+    current: Instance,
+}
+
+/// Generation, last applied entry and state hash. While they stay the same, the services' state does, too.
+type Key = (u64, u64, String);
+
+#[derive(Default)]
+struct Panels {
+    version: u64,
+    all: BTreeMap<Panel, (u64, Arc<str>)>,
+}
+
+/// The answers of the other nodes, and their times.
+#[derive(Default)]
+struct Others {
+    at: Option<Instant>,
+    said: BTreeMap<NodeId, Option<Status>>,
+    boards: BTreeMap<NodeId, BoardStatus>,
+    rings: BTreeMap<NodeId, RingAnswer>,
+    /// The failing links; only administrators see them.
+    links: BTreeMap<NodeId, Vec<LinkRow>>,
+    links_at: Option<Instant>,
+}
+
+/// The changes since an id.
+#[derive(Serialize)]
+pub(super) struct News {
+    /// The id for the next request.
+    pub(super) id: String,
+    /// The changed panels, with their HTML.
+    pub(super) panels: Vec<Fresh>,
+    trace: Trace,
+}
+
+/// New events of the [`TraceFeed`]. Empty unless an administrator requests them.
+#[derive(Serialize)]
+struct Trace {
+    /// Identifies the start of this node, within which event numbers are valid.
+    life: String,
+    events: Vec<Arc<Event>>,
+}
+
+/// What a client has received, as encoded in an event id.
+#[derive(Clone, Copy, Default)]
+struct Seen {
+    /// The highest version of a panel.
+    version: u64,
+    /// The number of the last trace event, or 0.
+    traced: u64,
+}
+
+/// A panel that has changed.
+#[derive(Serialize)]
+pub(super) struct Fresh {
+    panel: &'static str,
+    html: Arc<str>,
+    #[serde(skip)]
+    version: u64,
+}
+
+impl LiveView {
+    pub(super) fn new(nodes: Arc<Nodes>, token: String, life: String) -> Self {
+        Self {
+            nodes,
+            token,
+            life,
+            renewing: Mutex::default(),
+            panels: Mutex::default(),
+            others: Mutex::default(),
+            asking: Mutex::default(),
+            streams: AtomicUsize::new(0),
+            trace_feed: TraceFeed::new(),
+        }
+    }
+
+    /// The current view, for a page that is being opened, with the instance that the page asks for.
+    ///
+    /// # Errors
+    /// This node does not answer, or the caller lacks the role.
+    pub(super) fn look(&self, caller: &Caller, instance: Option<Instance>) -> Result<View, Fault> {
+        self.ask_others(caller, OLD);
+        let mut renewed = self.renewing.lock();
+        self.view(caller, &mut renewed, instance)
+    }
+
+    /// The changes since an id, or everything if the id comes from an earlier start of the node.
+    pub(super) fn news(self: &Arc<Self>, caller: &Caller, after: &str, with_trace: bool) -> News {
+        self.renew(caller);
+        let Seen { version: after, traced } = self.seen(after);
+        let events = match with_trace && caller.known.grant.includes(Role::Admin) {
+            true => self.trace_feed.since(&self.nodes, caller, traced),
+            false => Vec::new(),
+        };
+        let traced = events.last().map_or(traced, |event| event.number);
+        let panels = self.panels.lock();
+        let is_for_caller = |panel: &Panel| caller.known.grant.includes(panel.role());
+        let changed = panels.all.iter().filter(|(panel, (version, _))| *version > after && is_for_caller(panel));
+        let mut fresh: Vec<Fresh> = changed
+            .map(|(panel, (version, html))| Fresh { panel: panel.name(), html: Arc::clone(html), version: *version })
+            .collect();
+        // In the order of their versions, so that a page whose connection breaks between two panels has seen everything
+        // up to its last id.
+        fresh.sort_unstable_by_key(|fresh| fresh.version);
+        let id = self.id(Seen { version: panels.version.max(after), traced });
+        News { id, panels: fresh, trace: Trace { life: self.life.clone(), events } }
+    }
+
+    /// The id of the current state.
+    pub(super) fn now(&self) -> String {
+        self.id(Seen { version: self.panels.lock().version, traced: 0 })
+    }
+
+    /// Opens a stream of the changes since an id; returns `None` if [`MAX_STREAMS`] are open.
+    pub(super) fn stream(self: &Arc<Self>, caller: Caller, after: &str, with_trace: bool) -> Option<Events> {
+        let open = |open: usize| (open < MAX_STREAMS).then_some(open + 1);
+        self.streams.fetch_update(Ordering::AcqRel, Ordering::Acquire, open).ok()?;
+        let (now, after) = (Instant::now(), after.to_owned());
+        Some(Events { live_view: Arc::clone(self), caller, after, with_trace, opened: now, spoke: None })
+    }
+
+    /// The number of open streams.
+    pub(super) fn streams(&self) -> usize {
+        self.streams.load(Ordering::Relaxed)
+    }
+
+    /// Makes the next request ask the other nodes, so that it sees what a form has just done to them.
+    pub(super) fn expire(&self) {
+        self.others.lock().at = None;
+    }
+
+    fn id(&self, Seen { version, traced }: Seen) -> String {
+        match traced {
+            0 => format!("{}.{version}", self.life),
+            _ => format!("{}.{version}.{traced}", self.life),
+        }
+    }
+
+    /// Decodes an id. One from an earlier start of the node has seen nothing.
+    fn seen(&self, id: &str) -> Seen {
+        let mut parts = id.split('.');
+        if parts.next() != Some(&self.life) {
+            return Seen::default();
+        }
+        let mut number = || parts.next().and_then(|part| part.parse().ok()).unwrap_or(0);
+        Seen { version: number(), traced: number() }
+    }
+
+    /// Renews the panels, unless they are recent or another request is renewing them.
+    fn renew(self: &Arc<Self>, caller: &Caller) {
+        let Some(mut renewed) = self.renewing.try_lock() else { return };
+        let is_admin = caller.known.grant.includes(Role::Admin);
+        if renewed.at.get(&is_admin).is_some_and(|at| at.elapsed() < AGE) {
+            return;
+        }
+        self.ask_others_aside(caller);
+        // On an error the panels stay as they are, and the page shows when they were last renewed.
+        let Ok(view) = self.view(caller, &mut renewed, None) else { return };
+        renewed.at.insert(is_admin, Instant::now());
+        // The panels that the caller may not see stay as they are, because their data was not requested.
+        let seen = Panel::ALL.into_iter().filter(|panel| caller.known.grant.includes(panel.role()));
+        let drawn: Vec<_> = seen.map(|panel| (panel, panels::draw(panel, &view, &self.token))).collect();
+        let mut panels = self.panels.lock();
+        for (panel, html) in drawn {
+            let is_same = panels.all.get(&panel).is_some_and(|(_, known)| **known == *html.as_str());
+            if !is_same {
+                panels.version += 1;
+                let version = panels.version;
+                panels.all.insert(panel, (version, html.into_string().into()));
+            }
+        }
+    }
+
+    fn view(&self, caller: &Caller, renewed: &mut Renewed, instance: Option<Instance>) -> Result<View, Fault> {
+        let here: Status = self.nodes.here(caller, "status", &())?;
+        let log = here.log.as_ref();
+        let key = log.map(|log| (here.generation, log.applied, log.state_hash.clone())).unwrap_or_default();
+        let services = match renewed.services.take() {
+            Some((known, services)) if known == key => services,
+            _ => Arc::new(Services::read(&self.nodes, caller)?),
+        };
+        renewed.services = Some((key, Arc::clone(&services)));
+        let (others, boards, links, rings) = {
+            let others = self.others.lock();
+            (others.said.clone(), others.boards.clone(), others.links.clone(), others.rings.clone())
+        };
+        renewed.eventual = Eventual::read(&self.nodes, caller, &boards, renewed.eventual.as_ref()).ok();
+        let eventual = renewed.eventual.clone();
+        let rows = |status: &Status| (status.node, status.instances.clone());
+        let rows = others.values().flatten().chain([&here]).map(rows).collect();
+        renewed.current = current(renewed.rows.as_ref(), &rows, &renewed.current);
+        renewed.rows = Some(rows);
+        let current = instance.unwrap_or_else(|| renewed.current.clone());
+        let mut view = View { here, others, services, eventual, links, rings, current };
+        view.complete(&self.nodes, caller);
+        Ok(view)
+    }
+
+    /// Starts a thread that asks the other nodes, unless their answers are recent.
+    fn ask_others_aside(self: &Arc<Self>, caller: &Caller) {
+        if self.are_others_young(caller, AGE_OF_OTHERS) || self.asking.is_locked() {
+            return;
+        }
+        let (live_view, caller) = (Arc::clone(self), caller.clone());
+        let ask = move || live_view.ask_others(&caller, AGE_OF_OTHERS);
+        if let Err(error) = thread::Builder::new().name("page-look".to_owned()).spawn(ask) {
+            synod_base::warn!("the page cannot ask the other nodes: {error}");
+        }
+    }
+
+    /// Asks the other nodes, unless their answers are younger than `age`. Concurrent callers share one round of
+    /// questions.
+    fn ask_others(&self, caller: &Caller, age: Duration) {
+        let _one = self.asking.lock();
+        if self.are_others_young(caller, age) {
+            return;
+        }
+        let said: BTreeMap<NodeId, Option<Status>> = self.nodes.others(caller, "status", &());
+        // A silent node gets no further calls, since each would wait for its timeout.
+        let up = said.values().flatten().map(|status| status.node);
+        let up: Vec<NodeId> = up.chain([self.nodes.handle.place.id]).collect();
+        let boards = self.nodes.answers(&up, caller, "board.eventual.status");
+        let rings = self.nodes.answers(&up, caller, "dht.ring");
+        let links = self.shows_links(caller).then(|| self.nodes.answers(&up, caller, "lab.link.list"));
+        let mut others = self.others.lock();
+        (others.at, others.said, others.boards, others.rings) = (Some(Instant::now()), said, boards, rings);
+        if let Some(links) = links {
+            (others.links_at, others.links) = (others.at, links);
+        }
+    }
+
+    fn are_others_young(&self, caller: &Caller, age: Duration) -> bool {
+        let others = self.others.lock();
+        let is_young = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < age);
+        is_young(others.at) && (is_young(others.links_at) || !self.shows_links(caller))
+    }
+
+    /// Whether this is a lab, and the caller may see its links.
+    fn shows_links(&self, caller: &Caller) -> bool {
+        self.nodes.handle.place.lab && caller.known.grant.includes(Role::Admin)
+    }
+}
+
+/// The instance that changed last. Before any change it is the default instance.
+fn current(
+    before: Option<&BTreeMap<NodeId, Vec<InstanceRow>>>,
+    now: &BTreeMap<NodeId, Vec<InstanceRow>>,
+    last: &Instance,
+) -> Instance {
+    let Some(before) = before else { return last.clone() };
+    let is_new = |node: &NodeId, row: &InstanceRow| {
+        // The first answer of a node is no change.
+        before.get(node).is_some_and(|rows| !rows.contains(row))
+    };
+    let changed = now.iter().flat_map(|(node, rows)| rows.iter().filter(|row| is_new(node, row)));
+    changed.map(|row| row.instance.clone()).next().unwrap_or_else(|| last.clone())
+}
+
+/// The changes as a stream of server-sent events.
+pub(super) struct Events {
+    live_view: Arc<LiveView>,
+    caller: Caller,
+    after: String,
+    with_trace: bool,
+    opened: Instant,
+    /// The time of the last bytes sent.
+    spoke: Option<Instant>,
+}
+
+impl Events {
+    /// Whether a reload has changed the caller's credentials. Then the stream ends, and the client's next request is
+    /// authorized like any other.
+    fn is_revoked(&self) -> bool {
+        self.live_view.nodes.handle.access.refresh(&self.caller.known).as_ref() != Some(&self.caller.known)
+    }
+}
+
+impl Stream for Events {
+    fn next(&mut self) -> Option<Vec<u8>> {
+        if self.opened.elapsed() > STREAM_LIFE || self.is_revoked() {
+            return None;
+        }
+        let mut out = String::new();
+        if self.spoke.is_none() {
+            out.push_str("retry: 1000\n\n");
+        }
+        let news = self.live_view.news(&self.caller, &self.after, self.with_trace);
+        // Again, because the news may include changes that followed a reload.
+        if self.is_revoked() {
+            return None;
+        }
+        let Seen { traced, .. } = self.live_view.seen(&self.after);
+        for fresh in &news.panels {
+            let id = self.live_view.id(Seen { version: fresh.version, traced });
+            // Encoded JSON contains no line ends, so it fits into one `data` line.
+            let data = serde_json::to_string(fresh).unwrap_or_default();
+            out.push_str(&format!("id: {id}\nevent: panel\ndata: {data}\n\n"));
+        }
+        if !news.trace.events.is_empty() {
+            let data = serde_json::to_string(&news.trace).unwrap_or_default();
+            out.push_str(&format!("id: {}\nevent: trace\ndata: {data}\n\n", news.id));
+        }
+        self.after = news.id;
+        if out.is_empty() && self.spoke.is_some_and(|spoke| spoke.elapsed() > PULSE) {
+            out.push_str(":\n\n");
+        }
+        if !out.is_empty() {
+            self.spoke = Some(Instant::now());
+        }
+        Some(out.into_bytes())
+    }
+}
+
+impl Drop for Events {
+    fn drop(&mut self) {
+        self.live_view.streams.fetch_sub(1, Ordering::AcqRel);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(instance: &str, decided: bool) -> InstanceRow {
+        InstanceRow {
+            instance: instance.parse().unwrap(),
+            decided,
+            proposing_ballot: None,
+            promised_ballot: None,
+            accepted_ballot: None,
+            accepted_value: None,
+            ballot: None,
+            value: None,
+        }
+    }
+
+    #[test]
+    fn the_current_instance_is_the_one_that_changed_last() {
+        let node = |number: u32| NodeId::new(number).unwrap();
+        let (a, b): (Instance, Instance) = ("a".parse().unwrap(), "b".parse().unwrap());
+        let one = BTreeMap::from([(node(1), vec![row("a", false), row("b", false)])]);
+        assert_eq!(current(None, &one, &a), a, "nothing is known to have changed");
+        assert_eq!(current(Some(&one), &one, &a), a);
+        let decided = BTreeMap::from([(node(1), vec![row("a", false), row("b", true)])]);
+        assert_eq!(current(Some(&one), &decided, &a), b);
+        let mut two = decided.clone();
+        two.insert(node(2), vec![row("a", true)]);
+        assert_eq!(current(Some(&decided), &two, &b), b, "a node that was silent before tells nothing new");
+    }
+}

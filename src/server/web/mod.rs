@@ -1,0 +1,449 @@
+//! The HTTP routes of a node besides XML-RPC: the page, the routes of the course, and the endpoints for operators.
+//!
+//! | route | what it is |
+//! |---|---|
+//! | `POST /`, `POST /RPC2` | XML-RPC, see [`crate::rpc`]; also `/RPC2/` and `//RPC2`, as clients make them |
+//! | `POST /v1/<method>`, `GET /v1/openapi.json` | the same calls with JSON, and their description |
+//! | `GET /` | the stage for the administrator of a lab, the dashboard otherwise |
+//! | `GET /stage` | the [`stage`]; `instance=NAME` or `show=replication` chooses the run, `step=N` a step of it |
+//! | `GET /run` | that run alone; 204 if its version is `after` |
+//! | `GET /dashboard`, `/boards`, `/keys`, `/files`, `/locks`, `/services`, `/overlays` | the other pages |
+//! | `GET /board` | the strong board, as a page or as JSON |
+//! | `POST /board` | a new post: `entry` |
+//! | `POST /board/<id>/` | changes a post (`entry`, `delete` is 0) or deletes it (`delete` is 1) |
+//! | `GET /eventual`, `POST /eventual`, `POST /eventual/<id>/` | the same for the eventual board |
+//! | `POST /propose` | proposes `value` in `instance`, here; 409 if another value is chosen |
+//! | `POST /race` | plays a race in a lab: `case`, `p1`, `p2`, `v1`, `v2` |
+//! | `POST /lab` | breaks and heals a lab: `do`, and `node`, or `from` and `to`, or `side-<node>` for each node on one side |
+//! | `POST /overlays` | gets or sets (`do`) the `value` of a `key` in an `overlay` |
+//! | `GET /live` | the panels that have changed since `after` or `Last-Event-ID`; as a stream or as JSON |
+//! | `GET /live?trace=1` | also the trace events of all nodes; deprecated, see [`trace_feed`] |
+//! | `GET /panel/<name>` | one part of the page |
+//! | `GET /RPC2` | the descriptions of all methods |
+//! | `GET /guide`, `GET /guide/<chapter>` | the [`guide`](crate::guide) |
+//! | `GET /assets/<name>` | style, scripts, icon |
+//! | `GET /livez`, `GET /readyz` | whether the process is alive; whether it is ready, and if not (503), why |
+//! | `GET /readyz?stalled_ms` | for other nodes: how long this leader has been unable to commit |
+//! | `GET /metrics` | metrics for Prometheus |
+//!
+//! The page works without scripts: the server draws all of it, and its forms are plain HTML forms.
+//! Scripts keep it up to date, send the forms in the background, and play the steps of a run.
+//!
+//! # What is not possible
+//!
+//! - No text of a user becomes markup: [`html`] escapes every value. Scripts and styles come from separate files, and
+//!   the content security policy allows no others.
+//! - A page of another site cannot make a browser act here ([`csrf`]), read answers (there is no CORS header), or show
+//!   this page in a frame.
+//! - The page gives no user more rights than XML-RPC: every panel and every form calls the methods, in process, with
+//!   the roles of the user ([`nodes`]).
+//! - Open pages cannot use up the HTTP server's threads: at most 64 streams are open, and further pages poll.
+//!
+//! # Caveats
+//!
+//! All users of a node share one token. It protects against other sites, not against other users; that is what
+//! credentials are for. If the answer to a new post is lost and the user sends the form again, the post appears twice:
+//! the page sends no request ids.
+
+mod actions;
+pub(crate) mod assets;
+mod csrf;
+mod form;
+mod guide;
+mod health;
+mod html;
+mod lab;
+mod live_view;
+mod methods;
+mod metrics;
+mod nodes;
+mod page;
+mod panels;
+mod stage;
+mod trace;
+mod trace_feed;
+mod view;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tiny_http::Method;
+
+use self::csrf::Token;
+use self::form::Form;
+use self::live_view::LiveView;
+use self::nodes::{Caller, Nodes};
+use self::page::{PAGES, Page};
+use self::panels::Panel;
+use self::stage::Showing;
+use self::stage::run::Runs;
+use self::trace::Topic;
+use crate::protocol::faults::FORBIDDEN;
+use crate::protocol::method::Role;
+use crate::protocol::text::{escape_controls, shell_word};
+use crate::protocol::types::Instance;
+use crate::rpc::access::{Denied, Known};
+use crate::rpc::client::Calling;
+use crate::rpc::cluster_id;
+use crate::rpc::handle::Handle;
+use crate::rpc::http::{self, RefusalForm, Reply, Request, is_for_calls, is_rpc2};
+use crate::rpc::json::{OPENAPI, method_of, unread};
+use crate::rpc::openapi;
+use crate::rpc::problem::{problem, status_of};
+use crate::rpc::service::Service;
+
+/// The content security policy: the page may load styles, scripts, images and data from this node and post forms to it,
+/// and nothing else.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+                      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+const NOTHING: &str =
+    "There is nothing here. The page is at /, the guide at /guide, and XML-RPC calls are POSTed to /RPC2.";
+
+/// The service behind a node's HTTP server.
+pub(crate) struct Web {
+    service: Arc<Service>,
+    nodes: Arc<Nodes>,
+    live_view: Arc<LiveView>,
+    runs: Mutex<Runs>,
+    /// Locked while a form plays a race.
+    racing: Mutex<()>,
+    token: Token,
+    /// Whether callers without credentials may read the metrics.
+    open_metrics: bool,
+}
+
+impl http::Service for Web {
+    fn answer(&self, request: &Request<'_>) -> Reply {
+        if let Some(reply) = health::answer(&self.nodes, request) {
+            return reply;
+        }
+        if self.open_metrics && request.method == Method::Get && request.path == "/metrics" {
+            return guarded(self.metrics(request));
+        }
+        let authorization = request.headers.value("Authorization");
+        match self.nodes.handle.access.check(authorization, request.certified, request.peer.ip()) {
+            Ok(known) => self.answer_known(request, known),
+            Err(denied) => {
+                self.nodes.handle.refusals.stranger(request.peer.ip());
+                match (denied, request.certified) {
+                    (Denied::NotInFile, Some(name)) => not_in_file(request, name),
+                    _ => denial(denied, self.nodes.handle.tls.is_some(), self.refusal_form(request.path)),
+                }
+            }
+        }
+    }
+
+    fn takes(&self, path: &str) -> bool {
+        is_for_calls(path) || method_of(path).is_some() || actions::Route::of(path).is_some()
+    }
+
+    fn refusal_form(&self, path: &str) -> RefusalForm {
+        if method_of(path).is_some() { unread } else { Reply::line }
+    }
+}
+
+/// The same service for the clients of the node's Unix socket, who are administrators.
+pub(crate) struct LocalWeb(pub(crate) Arc<Web>);
+
+impl http::Service for LocalWeb {
+    fn answer(&self, request: &Request<'_>) -> Reply {
+        health::answer(&self.0.nodes, request)
+            .unwrap_or_else(|| self.0.answer_known(request, self.0.nodes.handle.access.local(request.peer.ip())))
+    }
+
+    fn takes(&self, path: &str) -> bool {
+        self.0.takes(path)
+    }
+
+    fn refusal_form(&self, path: &str) -> RefusalForm {
+        self.0.refusal_form(path)
+    }
+}
+
+impl Web {
+    /// Answers a client that the node knows.
+    fn answer_known(&self, request: &Request<'_>, known: Known) -> Reply {
+        if request.method == Method::Post && is_for_calls(request.path) {
+            let cluster = request.headers.value(cluster_id::HEADER);
+            return self.service.answer(request.body, &known, cluster, &|| Some(request.defer()));
+        }
+        if request.method == Method::Post
+            && let Some(method) = method_of(request.path)
+        {
+            return self.service.answer_json(method, request, &known);
+        }
+        let authorization = request.headers.value("Authorization").map(str::to_owned);
+        let authorization =
+            authorization.or_else(|| request.certified.and_then(|user| self.nodes.handle.access.header_for(user)));
+        let caller = Caller { known, authorization };
+        let reply = if !caller.known.grant.includes(Role::Reader) {
+            refusal(request, 403, "This page is for callers; a node's own secret does not open it.")
+        } else if caller.known.rules.is_some() {
+            // Parts of it are kept, and shown to several users.
+            refusal(
+                request,
+                403,
+                "This page shows everything, and you may use only the names in your rules: call methods.",
+            )
+        } else if request.method == Method::Post {
+            actions::answer(self, request, &caller)
+        } else {
+            self.show(request, &caller)
+        };
+        guarded(reply)
+    }
+
+    /// # Errors
+    /// The system gives no random numbers.
+    pub(crate) fn new(handle: Arc<Handle>, calling: &Calling, open_metrics: bool) -> io::Result<Self> {
+        let random = |_| io::Error::other("the system gives no random numbers");
+        let (token, life) = (Token::random().map_err(random)?, getrandom::u64().map_err(random)?);
+        let service = Arc::new(Service::new(Arc::clone(&handle)));
+        let nodes = Arc::new(Nodes::new(handle, Arc::clone(&service), calling));
+        let live_view = LiveView::new(Arc::clone(&nodes), token.as_str().to_owned(), format!("{life:016x}"));
+        let (runs, racing) = (Mutex::new(Runs::new()), Mutex::default());
+        Ok(Self { service, nodes, live_view: Arc::new(live_view), runs, racing, token, open_metrics })
+    }
+
+    fn show(&self, request: &Request<'_>, caller: &Caller) -> Reply {
+        let Ok(query) = Form::read(request.query.as_bytes()) else {
+            return refusal(request, 400, "The address has a query that cannot be read.");
+        };
+        let path = match request.path {
+            "/" if self.nodes.handle.place.lab && caller.known.grant.includes(Role::Admin) => page::STAGE,
+            "/" => page::DASHBOARD,
+            path => path,
+        };
+        if let Some(page) = PAGES.iter().find(|page| page.path == path) {
+            return self.page(page, request, caller, &query);
+        }
+        match path {
+            "/run" => self.run(request, caller, &query),
+            "/board" | "/board/" => self.board(request, caller, Panel::Strong),
+            "/eventual" | "/eventual/" => self.board(request, caller, Panel::Eventual),
+            "/live" => self.live(request, caller, &query),
+            "/metrics" => self.metrics(request),
+            OPENAPI => Reply::new(200_u16, "application/json", openapi::DOCUMENT.as_str()),
+            path if method_of(path).is_some() => {
+                let why = format!("This takes calls with POST and JSON; {OPENAPI} describes them.");
+                unread(405, &why).with_header("Allow", "POST")
+            }
+            path if is_rpc2(path) => Reply::new(200_u16, page::HTML, methods::page(&self.nodes.handle)),
+            path => self
+                .part(path, caller, &query)
+                .or_else(|| assets::asset(request))
+                .or_else(|| guide::page(path).map(|page| Reply::new(200_u16, page::HTML, page)))
+                .unwrap_or_else(|| refusal(request, 404, NOTHING)),
+        }
+    }
+
+    fn metrics(&self, request: &Request<'_>) -> Reply {
+        match metrics::text(&self.nodes.handle, self.live_view.streams()) {
+            Ok(text) => Reply::new(200_u16, metrics::CONTENT_TYPE, text),
+            Err(why) => refusal(request, 503, why),
+        }
+    }
+
+    fn page(&self, page: &Page, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
+        let Ok(instance) = query.value("instance").map(str::parse::<Instance>).transpose() else {
+            return refusal(request, 400, "That is not the name of an instance.");
+        };
+        let topic = topic(query);
+        let has_stage = page.path == page::STAGE && caller.known.grant.includes(Panel::Stage.role());
+        let run = has_stage.then(|| self.runs.lock().last(&self.nodes, caller, topic, instance.as_ref()));
+        let step = query.value("step").and_then(|step| step.parse::<usize>().ok()?.checked_sub(1));
+        let showing = run.as_deref().map(|run| Showing { run, topic, step });
+        let after = self.live_view.now();
+        match self.live_view.look(caller, instance.clone()) {
+            Ok(view) => {
+                let token = self.token.as_str();
+                let about = page::About { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant };
+                Reply::new(200_u16, page::HTML, page::whole(page, showing.as_ref(), &view, &about))
+            }
+            Err(fault) => refusal(request, status_of(&fault), &fault.string),
+        }
+    }
+
+    /// The run for the stage, unless the client has this version of it.
+    fn run(&self, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
+        if !caller.known.grant.includes(Panel::Stage.role()) {
+            return refusal(request, 403, "Only administrators see the nodes' messages.");
+        }
+        let instance = query.value("instance").and_then(|name| name.parse().ok());
+        let run = self.runs.lock().last(&self.nodes, caller, topic(query), instance.as_ref());
+        match query.value("after") == Some(&run.version) {
+            true => Reply::new(204_u16, "", ""),
+            false => Reply::new(200_u16, page::HTML, run.draw(None).into_string()),
+        }
+    }
+
+    /// Passes on the result of a form that may have changed other nodes, so that the next page asks them again.
+    fn expiring<T>(&self, result: T) -> T {
+        self.live_view.expire();
+        self.runs.lock().expire();
+        result
+    }
+
+    fn board(&self, request: &Request<'_>, caller: &Caller, panel: Panel) -> Reply {
+        match self.live_view.look(caller, None) {
+            Ok(view) if wants_html(request) => {
+                Reply::new(200_u16, page::HTML, page::board(panel, &view, self.token.as_str()))
+            }
+            Ok(view) if panel == Panel::Eventual => {
+                json(200, &view.eventual.map(|eventual| eventual.entries).unwrap_or_default())
+            }
+            Ok(view) => json(200, &view.services.posts),
+            Err(fault) => refusal(request, status_of(&fault), &fault.string),
+        }
+    }
+
+    /// One panel for the instance that the client asks for.
+    fn part(&self, path: &str, caller: &Caller, query: &Form) -> Option<Reply> {
+        let name = path.strip_prefix("/panel/")?;
+        let panel = Panel::ALL.into_iter().find(|panel| panel.name() == name)?;
+        if !caller.known.grant.includes(panel.role()) {
+            return Some(Reply::text(403_u16, "This part of the page is for administrators.\n"));
+        }
+        let instance = query.value("instance").and_then(|name| name.parse().ok());
+        Some(match self.live_view.look(caller, instance) {
+            Ok(view) => Reply::new(200_u16, page::HTML, panels::draw(panel, &view, self.token.as_str()).into_string()),
+            Err(fault) => Reply::text(status_of(&fault), format!("{}\n", fault.string)),
+        })
+    }
+
+    /// The changes since the last id that the client has seen.
+    fn live(&self, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
+        // A browser that reconnects by itself sends the id in this header, and repeats the query of its first request.
+        let after = request.headers.value("Last-Event-ID").or_else(|| query.value("after")).unwrap_or_default();
+        let with_trace = query.value("trace") == Some("1");
+        if !accepts(request, "text/event-stream") {
+            return json(200, &self.live_view.news(caller, after, with_trace));
+        }
+        match self.live_view.stream(caller.clone(), after, with_trace) {
+            Some(events) => Reply::stream("text/event-stream", Box::new(events)),
+            None => Reply::text(503_u16, "Too many pages are open on this node; this one may poll.\n")
+                .with_header("Retry-After", "5"),
+        }
+    }
+}
+
+/// The kind of operation that a query asks the stage to show.
+fn topic(query: &Form) -> Topic {
+    if query.value("show") == Some("replication") { Topic::Replication } else { Topic::Paxos }
+}
+
+/// The answer to a caller with a good certificate for a name that the credentials file does not have.
+fn not_in_file(request: &Request<'_>, name: &str) -> Reply {
+    let escaped = escape_controls(name);
+    let (name, word) = (name.escape_debug(), shell_word(&escaped));
+    let why = format!(
+        "forbidden: your certificate names '{name}', who is not in the credentials file of this node; an admin adds it \
+         with: synod credentials add {word}; nothing was done"
+    );
+    let is_post = request.method == Method::Post;
+    if is_post && is_for_calls(request.path) {
+        let mut out = Vec::new();
+        crate::xmlrpc::to_fault(&FORBIDDEN.fault(why), &mut out);
+        return Reply::xml(out);
+    }
+    if is_post && method_of(request.path).is_some() {
+        return problem(&FORBIDDEN.fault(why));
+    }
+    guarded(refusal(request, 403, &why))
+}
+
+/// The answer to a caller whom the node does not know, or whose secret it did not check.
+fn denial(denied: Denied, is_tls: bool, form: RefusalForm) -> Reply {
+    let later = |status: u16, text: &str, after: Duration| {
+        // In whole seconds, and never too early.
+        let seconds = after.as_secs() + u64::from(after.subsec_nanos() > 0);
+        form(status, text).with_header("Retry-After", &seconds.to_string())
+    };
+    match denied {
+        Denied::Unknown | Denied::NotInFile => {
+            let scheme = if is_tls { "https" } else { "http" };
+            let text = format!(
+                "Name yourself: {scheme}://NAME:SECRET@HOST:PORT. 'synod credentials' makes names and secrets."
+            );
+            form(401, &text).with_header("WWW-Authenticate", "Basic realm=\"synod\"")
+        }
+        Denied::Busy => {
+            let text = "Too many callers wait for their secrets to be checked; try again later.";
+            later(503, text, Duration::from_secs(1))
+        }
+        Denied::PutOff(after) => {
+            let text = "Too many wrong secrets came from your address; yours was not checked; try again later.";
+            later(429, text, after)
+        }
+    }
+}
+
+/// Adds the security headers of every answer to a browser.
+fn guarded(reply: Reply) -> Reply {
+    let reply =
+        if reply.header("Cache-Control").is_some() { reply } else { reply.with_header("Cache-Control", "no-store") };
+    reply
+        .with_header("Content-Security-Policy", POLICY)
+        .with_header("X-Content-Type-Options", "nosniff")
+        .with_header("Referrer-Policy", "same-origin")
+        .with_header("Cross-Origin-Resource-Policy", "same-origin")
+        .with_header("Cross-Origin-Opener-Policy", "same-origin")
+}
+
+/// A refusal, as HTML or as JSON, depending on what the client accepts.
+fn refusal(request: &Request<'_>, status: u16, why: &str) -> Reply {
+    let reply = if wants_html(request) {
+        Reply::new(status, page::HTML, page::notice(&status.to_string(), why, "/"))
+    } else {
+        json(status, &serde_json::json!({ "ok": false, "message": why }))
+    };
+    if status == 503 { reply.with_header("Retry-After", "1") } else { reply }
+}
+
+fn json(status: u16, value: &impl serde::Serialize) -> Reply {
+    // All names in these values are texts, so encoding them cannot fail.
+    Reply::new(status, "application/json", serde_json::to_vec(value).unwrap_or_default())
+}
+
+/// Whether the client accepts HTML, as a browser does for a page.
+fn wants_html(request: &Request<'_>) -> bool {
+    accepts(request, "text/html")
+}
+
+fn accepts(request: &Request<'_>, media: &str) -> bool {
+    request.headers.value("Accept").is_some_and(|accept| {
+        accept.split(',').any(|item| item.split(';').next().is_some_and(|name| name.trim().eq_ignore_ascii_case(media)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_caller_is_told_when_to_come_again() {
+        for (denied, status, retry_after) in [
+            (Denied::Unknown, 401, None),
+            (Denied::Busy, 503, Some("1")),
+            (Denied::PutOff(Duration::from_millis(1)), 429, Some("1")),
+            (Denied::PutOff(Duration::from_secs(2)), 429, Some("2")),
+            (Denied::PutOff(Duration::from_millis(2001)), 429, Some("3")),
+        ] {
+            for form in [Reply::line, unread] {
+                let reply = denial(denied, false, form);
+                assert_eq!((reply.status.0, reply.header("Retry-After")), (status, retry_after), "{denied:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_stranger_is_told_the_address_that_this_node_serves() {
+        for (is_tls, address) in [(false, " http://NAME:SECRET@"), (true, " https://NAME:SECRET@")] {
+            let reply = denial(Denied::Unknown, is_tls, Reply::line);
+            assert!(str::from_utf8(&reply.body).unwrap().contains(address), "{address}");
+        }
+    }
+}

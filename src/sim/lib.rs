@@ -1,0 +1,150 @@
+//! The simulation runs the same protocol structs as real nodes, in one thread and with virtual time; its network,
+//! disks, clocks and machines fail in every way that [`Fault`] lists.
+//!
+//! One seed determines everything: the same seed and [`Options`] give the same run, and the same
+//! [`Report::trace_hash`]. The simulation checks the invariants after every step. A [`Violation`] names the seed that
+//! reproduces it, [`shrink::shrink`] finds a shorter run with the same violation, and [`traced`] records the events.
+//!
+//! # A run
+//!
+//! 1. *Storm*: all faults of this seed are enabled, and clients make calls.
+//! 2. *Core*: a random majority (or more) of the undamaged nodes is healed, with the links among them; the other nodes
+//!    keep failing. The core must make progress within [`LIVENESS_TICKS`]. (If too few of its nodes may vote, all
+//!    undamaged nodes form the core: see [`Protocol::Log`].)
+//! 3. *Calm*: every undamaged node is healed. All must make progress, and learn everything that any of them knows.
+//!
+//! # The parts
+//!
+//! `world` processes the events; [`network`] simulates the links, [`disk`] the disks, and [`faults`] decides what fails
+//! and when; `check` contains the protocols under test, with their clients and invariants; [`shrink`], [`trace`] and
+//! [`report`] describe the results. The world runs whole nodes ([`crate::protocol::host::Host`]), so it knows nothing
+//! of any protocol. It gives them the same inputs as the driver: messages, calls, ticks, the transport's notice that a
+//! peer's process has ended, and the end of a batch.
+//!
+//! In [`manual`] a person makes the decisions instead of a seed, and [`museum`] has such runs of nodes with mistakes.
+//!
+//! # To add an invariant
+//!
+//! Open the protocol's subject, for example `check/paxos.rs`. Choose the hook that sees the data you need: `emitted` (a
+//! step had an effect), `sent` (a message leaves, after the records it depends on were saved), `saved`, `stepped`,
+//! `recovered`, `told`. State the invariant in the words of the papers:
+//!
+//! ```text
+//! NO_ZERO = "rounds begin at 1";                                                             // in `rules!`
+//! …
+//! Message::Prepare { instance, ballot } => {                                                 // in `sent`
+//!     ensure(ballot.round > 0, rule::NO_ZERO, || format!("{} prepares {ballot}", who.node))?;
+//! ```
+//!
+//! Then plant a defect in the protocol, and check that `synod sim` finds it: an invariant that has never failed proves
+//! nothing.
+//!
+//! # To add a fault
+//!
+//! Add it to [`Fault`] with its name, its rate and its index; the compiler shows the other places. At its occasion, ask
+//! whether it strikes, and count it if it has an effect:
+//!
+//! ```text
+//! if let Some(mut fortune) = self.strikes(Fault::Garble, Some(to)) {                        // in `World::send`
+//!     message = garbled(message, &mut fortune);
+//!     self.tally.count(Fault::Garble);
+//! }
+//! ```
+//!
+//! All random decisions about a strike must come from its `fortune`, so that the shrinker can remove strikes. The test
+//! `every_fault_happens` fails until the new fault occurs.
+//!
+//! # To add a protocol
+//!
+//! Write its subject in `check/`, add it to [`Protocol`], and create it in `World::new`. `Subject::strong` returns the
+//! options for the nodes' election, log and services, if the protocol uses them, and `Subject::registry` those for the
+//! protocols of the registry. Describe new messages and records in [`trace`]. For [`manual`], give the subject
+//! `call_for`; the compiler shows the other places.
+
+// ALIASES
+#[doc(hidden)]
+pub extern crate self as sim;
+use synod_history as history;
+use synod_lab as lab;
+use synod_protocol as protocol;
+use synod_protocol::mutants;
+// END
+
+mod check;
+pub mod disk;
+pub mod faults;
+pub mod manual;
+pub mod museum;
+pub mod network;
+pub mod overlay;
+mod queue;
+pub mod report;
+pub mod shrink;
+pub mod trace;
+mod world;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+pub use faults::{Fault, Filter};
+pub use report::{Report, Tally};
+use trace::Trace;
+use world::World;
+
+pub use crate::lab::scenario::{Options, Protocol};
+
+/// The time in which a healed core must make progress.
+pub const LIVENESS_TICKS: u64 = 3000;
+/// The most nodes in a simulated cluster.
+pub const MAX_NODES: u32 = 15;
+
+/// A violated invariant.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("seed {seed}, step {step}, tick {tick}: not so: {rule}. {what}")]
+pub struct Violation {
+    /// The seed that reproduces it.
+    pub seed: u64,
+    /// The step after which it was violated.
+    pub step: u64,
+    /// The virtual time.
+    pub tick: u64,
+    /// The invariant's name, the same every time.
+    pub rule: String,
+    /// The node that violated it, and how.
+    pub what: String,
+}
+
+/// Runs one seed to its end.
+///
+/// # Errors
+/// An invariant was violated, a protocol panicked, or a healed core made no progress in time.
+pub fn run(seed: u64, options: Options) -> Result<Report, Violation> {
+    finish(&mut World::new(seed, options))
+}
+
+/// The same, and records a trace.
+pub fn traced(seed: u64, options: Options) -> (Result<Report, Violation>, Trace) {
+    let mut world = World::new(seed, options);
+    world.record();
+    let result = finish(&mut world);
+    let trace = world.into_trace(result.as_ref().err());
+    (result, trace)
+}
+
+fn finish(world: &mut World) -> Result<Report, Violation> {
+    match unless_panic(|| world.play()) {
+        Ok(()) => Ok(world.report()),
+        Err(broken) => Err(world.violation(broken)),
+    }
+}
+
+/// A protocol that panics has violated an internal invariant.
+fn unless_panic(run: impl FnOnce() -> check::Verdict) -> check::Verdict {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().cloned();
+        let text = text.or_else(|| panic.downcast_ref::<&str>().map(|&text| text.to_owned()));
+        Err(check::Broken { rule: "no protocol panics".to_owned(), what: text.unwrap_or_default() })
+    })
+}
+
+#[cfg(test)]
+pub(crate) mod tests;
