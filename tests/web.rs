@@ -70,7 +70,7 @@ fn the_page_reads_and_posts_without_scripts() {
     assert_eq!((posted.status, posted.header("Location")), (303, Some("/boards#strong")), "{posted:?}");
     // The page to which it is sent back shows it, though another node wrote it.
     let page = get(port, "/boards", &as_browser);
-    assert!(page.body.contains("&lt;script&gt;alert(1)&lt;/script&gt;&quot;&#39;&amp;&lt;b&gt;é"), "{}", page.body);
+    assert!(page.body.contains("&lt;script&gt;alert(1)&lt;/script&gt;&quot;'&amp;&lt;b&gt;é"), "{}", page.body);
     assert!(!page.body.contains("<script>alert"), "{}", page.body);
     assert_eq!(texts(port), [attack]);
 
@@ -530,5 +530,5 @@ fn the_xray_sees_an_instance_that_a_status_does_not_list() {
     (0..100).for_each(|number| _ = nodes.propose(0, number, &format!("a{number}")));
     nodes.propose(0, "last", "z");
     let panel = get(nodes.ports.at(0), "/panel/xray?instance=z", &[]).body;
-    assert!(panel.contains("&#39;last&#39; is chosen."), "{panel}");
+    assert!(panel.contains("'last' is chosen."), "{panel}");
 }

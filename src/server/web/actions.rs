@@ -11,7 +11,7 @@ use tiny_http::Method;
 
 use super::form::{Done, Form, Undone, bad};
 use super::nodes::Caller;
-use super::{Web, json, lab, page, refusal, wants_html};
+use super::{Web, html, json, lab, page, refusal, wants_html};
 use crate::api::{KeyAnswer, Proposed, Whose};
 use crate::protocol::types::{Instance, Value};
 use crate::protocol::values::shown;
@@ -144,7 +144,7 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
     match act(web, request, caller) {
         // No page shows the result of a lookup.
         Ok(done) if wants_html(request) && Route::of(request.path) == Some(Route::Overlay) => {
-            Reply::new(200_u16, page::HTML, page::notice("Overlays", &done.message, done.back_to))
+            html::reply(200, page::notice("Overlays", &done.message, done.back_to))
         }
         Ok(done) if wants_html(request) => Reply::new(303_u16, "", "").with_header("Location", done.back_to),
         Ok(Done { status, message, notice, location, .. }) => {

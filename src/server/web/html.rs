@@ -1,94 +1,62 @@
-//! HTML in which values cannot become markup.
+//! The parts that all pages share, and the last step from a template to a response body.
 //!
-//! Every value is escaped. [`Html`] grows only by templates, which are `'static`, by values, which are escaped, by
-//! other [`Html`], and by diagrams, which escape their own texts.
+//! Templates are [`maud`] macros, which escape every spliced value and put attribute values in double quotes.
+//! `PreEscaped` is only for constants and for SVG diagrams, which escape their own text.
 
-use std::fmt::{self, Display, Write as _};
+use maud::{DOCTYPE, Markup, html};
 
-use crate::lab::diagram::{Picture, svg};
+use super::assets::VERSION;
+use super::csrf;
+use crate::rpc::http::Reply;
 
-/// A part of a page.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Html(String);
+/// A response with a page or a part of one.
+pub(super) fn reply(status: u16, markup: Markup) -> Reply {
+    Reply::new(status, "text/html; charset=utf-8", serialize(markup))
+}
 
-impl Html {
-    pub(super) const fn new() -> Self {
-        Self(String::new())
-    }
+/// The text to send. Also escapes the two characters that maud passes through and an HTML parser changes: it turns a
+/// bare carriage return into a line feed, and drops or replaces NUL depending on the context. Templates contain neither.
+pub(super) fn serialize(markup: Markup) -> String {
+    markup.into_string().replace('\r', "&#13;").replace('\0', "\u{fffd}")
+}
 
-    /// Appends a template. The escaped values replace its `{}`, in order.
-    ///
-    /// # Panics
-    /// In debug builds, if the number of values differs from the number of `{}`.
-    pub(super) fn fill(&mut self, template: &'static str, values: &[&dyn Display]) -> &mut Self {
-        debug_assert_eq!(template.matches("{}").count(), values.len(), "{template}");
-        let mut values = values.iter();
-        for (at, literal) in template.split("{}").enumerate() {
-            if at > 0
-                && let Some(value) = values.next()
-            {
-                // Writing to a String fails only if the `Display` of the value fails; then the rest of the value is
-                // left out.
-                _ = write!(Escaping(&mut self.0), "{value}");
+/// A complete document. `head` follows the common elements of the head; `body` is the `body` element.
+pub(super) fn document(title: &str, head: Markup, body: Markup) -> Markup {
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                title { "Synod, " (title) }
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="color-scheme" content="light dark";
+                link rel="icon" href="/assets/icon.svg" type="image/svg+xml";
+                link rel="stylesheet" href={ "/assets/style.css?" (*VERSION) };
+                (head)
             }
-            self.0.push_str(literal);
+            (body)
         }
-        self
-    }
-
-    /// Appends a template without values.
-    pub(super) fn raw(&mut self, literal: &'static str) -> &mut Self {
-        self.0.push_str(literal);
-        self
-    }
-
-    pub(super) fn push(&mut self, other: &Self) -> &mut Self {
-        self.0.push_str(&other.0);
-        self
-    }
-
-    /// Appends a space-time diagram with one row marked, below a copy of its lane names that does not scroll.
-    pub(super) fn diagram(&mut self, picture: &Picture, marked: Option<usize>) {
-        let mut drawn = svg::embedded(picture);
-        if let Some(row) = marked {
-            drawn = drawn.replace(
-                &format!("<g class=\"r\" data-step=\"{row}\""),
-                &format!("<g class=\"r now\" data-step=\"{row}\""),
-            );
-        }
-        self.0.extend(["<div class=\"lanes\" aria-hidden=\"true\">", &svg::lane_names(picture), "</div>", &drawn]);
-    }
-
-    pub(super) fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    pub(super) fn into_string(self) -> String {
-        self.0
     }
 }
 
-/// Escapes what is written through it, so that a browser reads it as plain text, as content and between quotes.
-struct Escaping<'a>(&'a mut String);
+/// A document without scripts or navigation. `class` is that of its body.
+pub(super) fn static_page(title: &str, class: &str, content: Markup) -> Markup {
+    document(title, Markup::default(), html! { body class=(class) { main { (content) } } })
+}
 
-impl fmt::Write for Escaping<'_> {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        for char in text.chars() {
-            match char {
-                '&' => self.0.push_str("&amp;"),
-                '<' => self.0.push_str("&lt;"),
-                '>' => self.0.push_str("&gt;"),
-                '"' => self.0.push_str("&quot;"),
-                '\'' => self.0.push_str("&#39;"),
-                // Browsers remove this character in some places and replace it in others.
-                '\0' => self.0.push('\u{fffd}'),
-                // A browser would turn a bare carriage return into a line feed.
-                '\r' => self.0.push_str("&#13;"),
-                char => self.0.push(char),
-            }
+/// A POST form with the CSRF token.
+pub(super) fn post_form(class: &str, action: &str, token: &str, fields: Markup) -> Markup {
+    html! {
+        form class=(class) method="post" action=(action) data-live {
+            input type="hidden" name=(csrf::FIELD) value=(token);
+            (fields)
         }
-        Ok(())
     }
+}
+
+/// A decorative symbol, hidden from screen readers.
+pub(super) fn icon(symbol: &str) -> Markup {
+    html! { span aria-hidden="true" { (symbol) } }
 }
 
 #[cfg(test)]
@@ -98,9 +66,7 @@ mod tests {
     use super::*;
 
     fn escape(text: &str) -> String {
-        let mut html = Html::new();
-        html.fill("{}", &[&text]);
-        html.into_string()
+        serialize(html! { (text) })
     }
 
     /// Decodes HTML like a browser. It accepts only the references that the escaping produces.
@@ -115,7 +81,6 @@ mod tests {
                 "lt" => '<',
                 "gt" => '>',
                 "quot" => '"',
-                "#39" => '\'',
                 "#13" => '\r',
                 _ => return None,
             });
@@ -127,27 +92,25 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_escaped_is_only_text(text in any::<String>()) {
+        fn escaped_text_round_trips(text in any::<String>()) {
             let escaped = escape(&text);
-            prop_assert!(!escaped.contains(['<', '>', '"', '\'', '\0', '\r']));
+            prop_assert!(!escaped.contains(['<', '>', '"', '\0', '\r']));
             prop_assert_eq!(unescape(&escaped), Some(text.replace('\0', "\u{fffd}")));
         }
 
         #[test]
-        fn values_cannot_leave_their_places(a in "[<>&\"'{}/a-z=]{0,20}", b in any::<String>()) {
-            let mut html = Html::new();
-            html.fill("<p title=\"{}\">{}</p>", &[&a, &b]);
+        fn values_cannot_close_an_attribute_or_element(a in "[<>&\"'{}/a-z=]{0,20}", b in any::<String>()) {
+            let html = serialize(html! { p title=(a) { (b) } });
             let expected = format!("<p title=\"{}\">{}</p>", escape(&a), escape(&b));
-            prop_assert_eq!(html.as_str(), expected);
-            prop_assert_eq!(html.as_str().matches('<').count(), 2);
-            prop_assert_eq!(html.as_str().matches('"').count(), 2);
+            prop_assert_eq!(&html, &expected);
+            prop_assert_eq!(html.matches('<').count(), 2);
+            prop_assert_eq!(html.matches('"').count(), 2);
         }
     }
 
     #[test]
-    fn a_place_in_a_value_is_no_place() {
-        let mut html = Html::new();
-        html.fill("{}{}", &[&"{}", &5]);
-        assert_eq!(html.as_str(), "{}5");
+    fn replies_escape_nul_and_carriage_return() {
+        let reply = reply(200, html! { p title=("a\r\0") { ("{}\r\n\0") (5) } });
+        assert_eq!(str::from_utf8(&reply.body), Ok("<p title=\"a&#13;\u{fffd}\">{}&#13;\n\u{fffd}5</p>"));
     }
 }

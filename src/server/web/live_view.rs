@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::Serialize;
 
+use super::html::serialize;
 use super::nodes::{Caller, Nodes};
 use super::panels::{self, Panel};
 use super::trace_feed::{Event, TraceFeed};
@@ -225,14 +226,14 @@ impl LiveView {
         renewed.at.insert(is_admin, Instant::now());
         // The panels that the caller may not see stay as they are, because their data was not requested.
         let seen = Panel::ALL.into_iter().filter(|panel| caller.known.grant.includes(panel.role()));
-        let drawn: Vec<_> = seen.map(|panel| (panel, panels::draw(panel, &view, &self.token))).collect();
+        let drawn: Vec<_> = seen.map(|panel| (panel, serialize(panels::draw(panel, &view, &self.token)))).collect();
         let mut panels = self.panels.lock();
         for (panel, html) in drawn {
             let is_same = panels.all.get(&panel).is_some_and(|(_, known)| **known == *html.as_str());
             if !is_same {
                 panels.version += 1;
                 let version = panels.version;
-                panels.all.insert(panel, (version, html.into_string().into()));
+                panels.all.insert(panel, (version, html.into()));
             }
         }
     }

@@ -31,7 +31,7 @@
 //!
 //! # What is not possible
 //!
-//! - No text of a user becomes markup: [`html`] escapes every value. Scripts and styles come from separate files, and
+//! - No text of a user becomes markup: the templates escape every value ([`html`]). Scripts and styles come from separate files, and
 //!   the content security policy allows no others.
 //! - A page of another site cannot make a browser act here ([`csrf`]), read answers (there is no CORS header), or show
 //!   this page in a frame.
@@ -60,7 +60,6 @@ mod nodes;
 mod page;
 mod panels;
 mod stage;
-mod trace;
 mod trace_feed;
 mod view;
 
@@ -77,9 +76,9 @@ use self::live_view::LiveView;
 use self::nodes::{Caller, Nodes};
 use self::page::{PAGES, Page};
 use self::panels::Panel;
-use self::stage::Showing;
+use self::stage::Selection;
 use self::stage::run::Runs;
-use self::trace::Topic;
+use self::stage::tracer::Topic;
 use crate::protocol::faults::FORBIDDEN;
 use crate::protocol::method::Role;
 use crate::protocol::text::{escape_controls, shell_word};
@@ -231,11 +230,11 @@ impl Web {
                 let why = format!("This takes calls with POST and JSON; {OPENAPI} describes them.");
                 unread(405, &why).with_header("Allow", "POST")
             }
-            path if is_rpc2(path) => Reply::new(200_u16, page::HTML, methods::page(&self.nodes.handle)),
+            path if is_rpc2(path) => html::reply(200, methods::page(&self.nodes.handle)),
             path => self
                 .part(path, caller, &query)
                 .or_else(|| assets::asset(request))
-                .or_else(|| guide::page(path).map(|page| Reply::new(200_u16, page::HTML, page)))
+                .or_else(|| guide::page(path).map(|page| html::reply(200, page)))
                 .unwrap_or_else(|| refusal(request, 404, NOTHING)),
         }
     }
@@ -255,13 +254,13 @@ impl Web {
         let has_stage = page.path == page::STAGE && caller.known.grant.includes(Panel::Stage.role());
         let run = has_stage.then(|| self.runs.lock().last(&self.nodes, caller, topic, instance.as_ref()));
         let step = query.value("step").and_then(|step| step.parse::<usize>().ok()?.checked_sub(1));
-        let showing = run.as_deref().map(|run| Showing { run, topic, step });
+        let selection = run.as_deref().map(|run| Selection { run, topic, step });
         let after = self.live_view.now();
         match self.live_view.look(caller, instance.clone()) {
             Ok(view) => {
                 let token = self.token.as_str();
-                let about = page::About { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant };
-                Reply::new(200_u16, page::HTML, page::whole(page, showing.as_ref(), &view, &about))
+                let context = page::Context { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant };
+                html::reply(200, page::live(page, selection.as_ref(), &view, &context))
             }
             Err(fault) => refusal(request, status_of(&fault), &fault.string),
         }
@@ -276,7 +275,7 @@ impl Web {
         let run = self.runs.lock().last(&self.nodes, caller, topic(query), instance.as_ref());
         match query.value("after") == Some(&run.version) {
             true => Reply::new(204_u16, "", ""),
-            false => Reply::new(200_u16, page::HTML, run.draw(None).into_string()),
+            false => html::reply(200, run.draw(None)),
         }
     }
 
@@ -290,7 +289,7 @@ impl Web {
     fn board(&self, request: &Request<'_>, caller: &Caller, panel: Panel) -> Reply {
         match self.live_view.look(caller, None) {
             Ok(view) if wants_html(request) => {
-                Reply::new(200_u16, page::HTML, page::board(panel, &view, self.token.as_str()))
+                html::reply(200, page::board(panel, &view, self.token.as_str()))
             }
             Ok(view) if panel == Panel::Eventual => {
                 json(200, &view.eventual.map(|eventual| eventual.entries).unwrap_or_default())
@@ -309,7 +308,7 @@ impl Web {
         }
         let instance = query.value("instance").and_then(|name| name.parse().ok());
         Some(match self.live_view.look(caller, instance) {
-            Ok(view) => Reply::new(200_u16, page::HTML, panels::draw(panel, &view, self.token.as_str()).into_string()),
+            Ok(view) => html::reply(200, panels::draw(panel, &view, self.token.as_str())),
             Err(fault) => Reply::text(status_of(&fault), format!("{}\n", fault.string)),
         })
     }
@@ -396,7 +395,7 @@ fn guarded(reply: Reply) -> Reply {
 /// A refusal, as HTML or as JSON, depending on what the client accepts.
 fn refusal(request: &Request<'_>, status: u16, why: &str) -> Reply {
     let reply = if wants_html(request) {
-        Reply::new(status, page::HTML, page::notice(&status.to_string(), why, "/"))
+        html::reply(status, page::notice(&status.to_string(), why, "/"))
     } else {
         json(status, &serde_json::json!({ "ok": false, "message": why }))
     };

@@ -1,15 +1,14 @@
 //! The live pages with their navigation, and the small pages besides them.
 
+use maud::{Markup, html};
+
 use super::assets::VERSION;
-use super::html::Html;
+use super::html::{document, static_page};
 use super::panels::{self, Panel};
-use super::stage::{self, Showing};
+use super::stage::{self, Selection};
 use super::view::View;
 use crate::protocol::types::Instance;
 use crate::rpc::access::Grant;
-
-/// The content type of all pages and panels.
-pub(super) const HTML: &str = "text/html; charset=utf-8";
 
 /// A page of the navigation.
 pub(super) struct Page {
@@ -37,8 +36,8 @@ pub(super) static PAGES: [Page; 8] = [
     Page { path: "/overlays", title: "Overlays", rows: &[&[Panel::Lookup], &[Panel::Ring]] },
 ];
 
-/// The data of the page besides the view.
-pub(super) struct About<'a> {
+/// The inputs of a page that depend on the request.
+pub(super) struct Context<'a> {
     /// The id of the state that the page shows. The page asks for the changes since this id.
     pub(super) after: &'a str,
     /// The instance that the user chose.
@@ -48,108 +47,71 @@ pub(super) struct About<'a> {
     pub(super) grant: Grant,
 }
 
-/// Writes the start of the document, up to the body.
-pub(super) fn begin(html: &mut Html, title: &str, with_script: bool) {
-    html.fill(
-        "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\"><title>Synod, {}</title>\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
-         <meta name=\"color-scheme\" content=\"light dark\">\
-         <link rel=\"icon\" href=\"/assets/icon.svg\" type=\"image/svg+xml\">\
-         <link rel=\"stylesheet\" href=\"/assets/style.css?{}\">",
-        &[&title, &*VERSION],
-    );
-    if with_script {
-        html.fill(
-            "<link rel=\"stylesheet\" href=\"/assets/diagram.css?{}\"><link rel=\"stylesheet\" href=\"/assets/stage.css?{}\">\
-             <script type=\"module\" src=\"/assets/page.js?{}\"></script>",
-            &[&*VERSION, &*VERSION, &*VERSION],
-        );
-    }
-    html.raw("</head>");
-}
-
-/// A live page, with the stage at its top if `showing` is given.
-pub(super) fn whole(page: &Page, showing: Option<&Showing<'_>>, view: &View, about: &About<'_>) -> String {
-    let mut html = Html::new();
+/// A live page, with the stage at its top if `selection` is given.
+pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, context: &Context<'_>) -> Markup {
     let node = view.here.node;
-    begin(&mut html, &format!("node {node}: {}", page.title), true);
-    html.fill(
-        "<body data-after=\"{}\" data-pinned=\"{}\">",
-        &[&about.after, &about.pinned.map_or("", Instance::as_str)],
-    );
-    html.raw("<a class=\"skip\" href=\"#main\">Skip the navigation</a><header class=\"top\">");
-    html.fill("<h1>Synod <span>node {}</span></h1><p class=\"mode\">{}</p>", &[&node, &view.here.mode]);
-    html.fill(
-        "<p id=\"live\" class=\"live\" role=\"status\"><noscript><a href=\"{}\">Look again</a></noscript></p>\
-         <nav aria-label=\"Pages\">",
-        &[&page.path],
-    );
-    for Page { path, title, .. } in &PAGES {
-        let current = if *path == page.path { "page" } else { "false" };
-        html.fill("<a href=\"{}\" aria-current=\"{}\">{}</a>", &[path, &current, title]);
-    }
-    html.raw("<a href=\"/guide\">Guide</a></nav></header><main id=\"main\">");
-    match showing {
-        Some(showing) => stage::draw(&mut html, showing, view, about),
-        None if page.path == STAGE => {
-            _ = html.raw("<p class=\"note\">Only administrators see the nodes' messages.</p>")
-        }
-        None => {}
-    }
-    for row in page.rows {
-        html.raw("<div class=\"row\">");
-        row.iter().for_each(|panel| section(&mut html, *panel, view, about));
-        html.raw("</div>");
-    }
-    html.fill(
-        "</main><footer><p class=\"hint\"><a href=\"/RPC2\">Methods</a> · <a href=\"/metrics\">Metrics</a> · From Python: \
-         <code>from xmlrpc.client import ServerProxy; ServerProxy(\"http://{}\").propose(5)</code></p></footer>",
-        &[&view.here.address],
-    );
-    html.raw("<p id=\"said\" class=\"said\" role=\"status\" aria-live=\"polite\"></p></body></html>");
-    html.into_string()
-}
-
-/// A panel under its heading, if this node has it and the user may see it.
-pub(super) fn section(html: &mut Html, part: Panel, view: &View, about: &About<'_>) {
-    let exists = match part {
-        Panel::Eventual => view.eventual.is_some(),
-        Panel::Faults => view.is_lab(),
-        _ => true,
+    let head = html! {
+        link rel="stylesheet" href={ "/assets/diagram.css?" (*VERSION) };
+        link rel="stylesheet" href={ "/assets/stage.css?" (*VERSION) };
+        script type="module" src={ "/assets/page.js?" (*VERSION) } {}
     };
-    if !exists || !about.grant.includes(part.role()) {
-        return;
-    }
-    let (id, title, hint) = part.words();
-    html.fill("<section id=\"{}\" aria-labelledby=\"{}-title\"><h2 id=\"{}-title\">{}</h2>", &[&id, &id, &id, &title]);
-    if !hint.is_empty() {
-        html.fill("<p class=\"hint\">{}</p>", &[&hint]);
-    }
-    panel(html, part, view, about);
-    html.raw("</section>");
-}
-
-/// A panel, in the element that the script keeps up to date.
-pub(super) fn panel(html: &mut Html, panel: Panel, view: &View, about: &About<'_>) {
-    html.fill("<div class=\"panel\" data-panel=\"{}\">", &[&panel.name()]);
-    html.push(&panels::draw(panel, view, about.token)).raw("</div>");
+    let body = html! {
+        body data-after=(context.after) data-pinned=(context.pinned.map_or("", Instance::as_str)) {
+            a class="skip" href="#main" { "Skip the navigation" }
+            header class="top" {
+                h1 { "Synod " span { "node " (node) } }
+                p class="mode" { (view.here.mode) }
+                p id="live" class="live" role="status" { noscript { a href=(page.path) { "Look again" } } }
+                nav aria-label="Pages" {
+                    @for Page { path, title, .. } in &PAGES {
+                        a href=(path) aria-current=(if *path == page.path { "page" } else { "false" }) { (title) }
+                    }
+                    a href="/guide" { "Guide" }
+                }
+            }
+            main id="main" {
+                @if let Some(selection) = selection {
+                    (stage::draw(selection, view, context))
+                } @else if page.path == STAGE {
+                    p class="note" { "Only administrators see the nodes' messages." }
+                }
+                @for row in page.rows {
+                    div class="row" {
+                        @for panel in *row { (panels::section(*panel, view, context.token, context.grant)) }
+                    }
+                }
+            }
+            footer {
+                p class="hint" {
+                    a href="/RPC2" { "Methods" } " · " a href="/metrics" { "Metrics" } " · From Python: "
+                    code {
+                        "from xmlrpc.client import ServerProxy; "
+                        "ServerProxy(\"http://" (view.here.address) "\").propose(5)"
+                    }
+                }
+            }
+            p id="said" class="said" role="status" aria-live="polite" {}
+        }
+    };
+    document(&format!("node {node}: {}", page.title), head, body)
 }
 
 /// A page with only one board.
-pub(super) fn board(panel: Panel, view: &View, token: &str) -> String {
-    let mut html = Html::new();
-    begin(&mut html, &format!("node {}: {} board", view.here.node, panel.name()), false);
-    html.fill("<body class=\"text\"><main><h1>The {} board</h1>", &[&panel.name()]);
-    html.push(&panels::draw(panel, view, token));
-    html.raw("<p><a href=\"/boards\">Both boards</a></p></main></body></html>");
-    html.into_string()
+pub(super) fn board(panel: Panel, view: &View, token: &str) -> Markup {
+    let content = html! {
+        h1 { "The " (panel.name()) " board" }
+        (panels::draw(panel, view, token))
+        p { a href="/boards" { "Both boards" } }
+    };
+    static_page(&format!("node {}: {} board", view.here.node, panel.name()), "text", content)
 }
 
 /// A page with one sentence: a refusal, or the result of a form that changes no page.
-pub(super) fn notice(title: &str, text: &str, back_to: &str) -> String {
-    let mut html = Html::new();
-    begin(&mut html, title, false);
-    html.fill("<body class=\"text\"><main><h1>{}</h1><p>{}</p>", &[&title, &text]);
-    html.fill("<p><a href=\"{}\">Back to the page</a></p></main></body></html>", &[&back_to]);
-    html.into_string()
+pub(super) fn notice(title: &str, text: &str, back_to: &str) -> Markup {
+    let content = html! {
+        h1 { (title) }
+        p { (text) }
+        p { a href=(back_to) { "Back to the page" } }
+    };
+    static_page(title, "text", content)
 }

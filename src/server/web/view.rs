@@ -147,7 +147,7 @@ impl BoardStatus {
 
 /// How far a post is replicated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reach {
+pub(super) enum Replication {
     /// On this node, and on no other as far as this node knows.
     Local,
     /// On some other nodes; for the strong board, on a majority.
@@ -222,24 +222,24 @@ impl View {
 
     /// How far a post on the strong board is replicated. The board shows only committed posts, so a majority always has
     /// it.
-    pub(super) fn reach(&self, post: &PostRow) -> Reach {
+    pub(super) fn strong_replication(&self, post: &PostRow) -> Replication {
         let applied =
             |status: Option<&Status>| status.and_then(|status| status.log.as_ref()).map_or(0, |log| log.applied);
         let everywhere = self.nodes().all(|(_, status)| applied(status) >= post.counter);
-        if everywhere { Reach::Everywhere } else { Reach::Sent }
+        if everywhere { Replication::Everywhere } else { Replication::Sent }
     }
 
     /// How far an entry of the eventual board is replicated.
-    pub(super) fn spread(&self, entry: &EntryRow) -> Reach {
+    pub(super) fn eventual_replication(&self, entry: &EntryRow) -> Replication {
         let others = self.here.members.iter().filter(|member| member.node != self.here.node);
         let known = self.eventual.as_ref().map(|eventual| &eventual.nodes);
         let covers = |node: &NodeId| known.and_then(|known| known.get(node)).is_some_and(|status| status.covers(entry));
         let (there, all) =
             others.fold((0, 0), |(there, all), member| (there + usize::from(covers(&member.node)), all + 1));
         match there {
-            _ if there == all => Reach::Everywhere,
-            0 => Reach::Local,
-            _ => Reach::Sent,
+            _ if there == all => Replication::Everywhere,
+            0 => Replication::Local,
+            _ => Replication::Sent,
         }
     }
 

@@ -3,68 +3,75 @@
 
 use std::collections::BTreeMap;
 
-use super::super::html::Html;
+use maud::{Markup, html};
+
+use super::super::html::{icon, post_form};
 use super::super::view::View;
-use super::{begin_form, short};
+use super::short;
 use crate::api::InstanceRow;
+use crate::protocol::types::Ballot;
 use crate::protocol::values::shown;
 
-pub(super) fn draw(view: &View, token: &str) -> Html {
-    let mut html = Html::new();
-    choice(&mut html, view);
+pub(super) fn draw(view: &View, token: &str) -> Markup {
     let chosen = chosen(view);
-    html.fill("<p class=\"about\">Instance <strong><bdi>{}</bdi></strong>", &[&view.current]);
-    match &chosen {
-        Some((ballot, value)) => html.fill(
-            ": a majority accepted <strong><bdi>{}</bdi></strong> in {}, so it is chosen.</p>",
-            &[&short(value), ballot],
-        ),
-        None => html.raw(": no proposal is seen to be accepted by a majority.</p>"),
+    let rows = html! {
+        @for (node, status) in view.acceptors() {
+            tr data-key=(node) {
+                th scope="row" { (node) }
+                @match status.map(|status| view.row(status)) {
+                    None => td colspan="4" class="down" { (icon("✕")) " down" },
+                    Some(None) => td colspan="4" class="empty" { "nothing yet" },
+                    Some(Some(row)) => (cells(row, chosen.as_ref().map(|(ballot, _)| ballot.as_str()))),
+                }
+            }
+        }
+        @for node in view.pending_acceptors() {
+            tr data-key=(node) { th scope="row" { (node) } td colspan="4" class="empty" { "not an acceptor yet" } }
+        }
     };
-    html.raw(
-        "<div class=\"scroll\" role=\"region\" aria-label=\"Acceptors of one instance\" tabindex=\"0\">\
-         <table class=\"acceptors\"><caption class=\"sr\">What each acceptor holds</caption><thead><tr>\
-         <th scope=\"col\">Acceptor</th>\
-         <th scope=\"col\" title=\"The highest proposal number it has promised\">minProposal</th>\
-         <th scope=\"col\" title=\"The number of the last proposal it accepted\">acceptedProposal</th>\
-         <th scope=\"col\" title=\"The value of that proposal\">acceptedValue</th>\
-         <th scope=\"col\" title=\"What it knows to be chosen\">Knows as chosen</th></tr></thead><tbody>",
-    );
-    for (node, status) in view.acceptors() {
-        html.fill("<tr data-key=\"{}\"><th scope=\"row\">{}</th>", &[&node, &node]);
-        match (status, status.and_then(|status| view.row(status))) {
-            (None, _) => html.raw("<td colspan=\"4\" class=\"down\"><span aria-hidden=\"true\">✕</span> down</td>"),
-            (_, None) => html.raw("<td colspan=\"4\" class=\"empty\">nothing yet</td>"),
-            (_, Some(row)) => cells(&mut html, row, chosen.as_ref().map(|(ballot, _)| ballot.as_str())),
-        };
-        html.raw("</tr>");
+    html! {
+        (instance_picker(view))
+        p class="about" {
+            "Instance " strong { bdi { (view.current) } }
+            @if let Some((ballot, value)) = &chosen {
+                ": a majority accepted " strong { bdi { (short(value)) } } " in " (ballot) ", so it is chosen."
+            } @else {
+                ": no proposal is seen to be accepted by a majority."
+            }
+        }
+        div class="scroll" role="region" aria-label="Acceptors of one instance" tabindex="0" {
+            table class="acceptors" {
+                caption class="sr" { "What each acceptor holds" }
+                thead {
+                    tr {
+                        th scope="col" { "Acceptor" }
+                        th scope="col" title="The highest proposal number it has promised" { "minProposal" }
+                        th scope="col" title="The number of the last proposal it accepted" { "acceptedProposal" }
+                        th scope="col" title="The value of that proposal" { "acceptedValue" }
+                        th scope="col" title="What it knows to be chosen" { "Knows as chosen" }
+                    }
+                }
+                tbody { (rows) }
+            }
+        }
+        @if view.acceptor_ids().contains(&view.here.node) { (propose_form(view, token)) }
     }
-    for node in view.pending_acceptors() {
-        html.fill("<tr data-key=\"{}\"><th scope=\"row\">{}</th>", &[&node, &node]);
-        html.raw("<td colspan=\"4\" class=\"empty\">not an acceptor yet</td></tr>");
-    }
-    html.raw("</tbody></table></div>");
-    if view.acceptor_ids().contains(&view.here.node) {
-        propose(&mut html, view, token);
-    }
-    html
 }
 
-fn cells<'a>(html: &'a mut Html, row: &InstanceRow, chosen: Option<&str>) -> &'a mut Html {
-    let ballot =
-        |ballot: Option<crate::protocol::types::Ballot>| ballot.map_or_else(|| "none".to_owned(), |b| b.to_string());
+fn cells(row: &InstanceRow, chosen: Option<&str>) -> Markup {
+    let ballot = |ballot: Option<Ballot>| ballot.map_or_else(|| "none".to_owned(), |ballot| ballot.to_string());
     let value = |value: &Option<_>| value.as_ref().map_or_else(|| "none".to_owned(), |value| short(&shown(value)));
-    html.fill("<td>{}", &[&ballot(row.promised_ballot)]);
-    if let Some(running) = row.proposing_ballot {
-        html.fill(" <small>proposing {}</small>", &[&running]);
-    }
     let accepted = ballot(row.accepted_ballot);
-    let kind = if chosen == Some(accepted.as_str()) { "quorum" } else { "" };
-    html.fill(
-        "</td><td class=\"{}\">{}</td><td class=\"{}\"><bdi>{}</bdi></td>",
-        &[&kind, &accepted, &kind, &value(&row.accepted_value)],
-    );
-    html.fill("<td><bdi>{}</bdi></td>", &[&value(&row.value)])
+    let class = if chosen == Some(accepted.as_str()) { "quorum" } else { "" };
+    html! {
+        td {
+            (ballot(row.promised_ballot))
+            @if let Some(running) = row.proposing_ballot { " " small { "proposing " (running) } }
+        }
+        td class=(class) { (accepted) }
+        td class=(class) { bdi { (value(&row.accepted_value)) } }
+        td { bdi { (value(&row.value)) } }
+    }
 }
 
 /// The ballot and the value that a majority of the acceptors has accepted, according to their answers.
@@ -79,30 +86,34 @@ fn chosen(view: &View) -> Option<(String, String)> {
 }
 
 /// A form to choose the instance, if there are several.
-fn choice(html: &mut Html, view: &View) {
+fn instance_picker(view: &View) -> Markup {
     let instances = view.instances();
-    if instances.len() < 2 {
-        return;
+    html! {
+        @if instances.len() > 1 {
+            form class="choice" method="get" action="/stage" {
+                label for="instance" { "Instance" }
+                select id="instance" name="instance" {
+                    @for instance in instances {
+                        option selected[*instance == view.current] value=(instance) { (instance) }
+                    }
+                }
+                button { "Show" }
+            }
+        }
     }
-    html.raw(
-        "<form class=\"choice\" method=\"get\" action=\"/stage\"><label for=\"instance\">Instance</label>\
-         <select id=\"instance\" name=\"instance\">",
-    );
-    for instance in instances {
-        let selected = if *instance == view.current { "selected" } else { "" };
-        // `selected` is an attribute without a value, so it comes from a literal.
-        html.raw("<option ").raw(selected).fill(" value=\"{}\">{}</option>", &[instance, instance]);
-    }
-    html.raw("</select><button>Show</button></form>");
 }
 
-fn propose(html: &mut Html, view: &View, token: &str) {
-    begin_form(html, "propose", "/propose", token);
-    html.fill(
-        "<div><label for=\"propose-value\">Value</label><input id=\"propose-value\" name=\"value\" required \
-         autocomplete=\"off\" maxlength=\"60000\"></div><div><label for=\"propose-instance\">Instance</label>\
-         <input id=\"propose-instance\" name=\"instance\" value=\"{}\" autocomplete=\"off\" maxlength=\"255\"></div>\
-         <button>Propose here</button></form>",
-        &[&view.current],
-    );
+fn propose_form(view: &View, token: &str) -> Markup {
+    let fields = html! {
+        div {
+            label for="propose-value" { "Value" }
+            input id="propose-value" name="value" required autocomplete="off" maxlength="60000";
+        }
+        div {
+            label for="propose-instance" { "Instance" }
+            input id="propose-instance" name="instance" value=(view.current) autocomplete="off" maxlength="255";
+        }
+        button { "Propose here" }
+    };
+    post_form("propose", "/propose", token, fields)
 }

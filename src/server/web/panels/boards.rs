@@ -2,127 +2,117 @@
 //! delete.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
-use super::super::html::Html;
-use super::super::view::{Eventual, ROWS, Reach, View};
-use super::begin_form;
+use maud::{Markup, html};
+
+use super::super::html::{icon, post_form};
+use super::super::view::{Eventual, ROWS, Replication, View};
 
 /// A post of either board.
 struct Post<'a> {
-    id: &'a dyn Display,
-    /// The path of the post's forms.
-    path: &'a str,
+    id: String,
     text: &'a str,
     author: u32,
-    order: &'a dyn Display,
-    reach: Reach,
+    order: String,
+    replication: Replication,
 }
 
 /// The strong board, in the leader's order.
-pub(super) fn strong(view: &View, token: &str) -> Html {
-    let mut html = Html::new();
-    entry(&mut html, "strong", "/board", token);
-    let posts = &view.services.posts;
-    if posts.is_empty() {
-        html.raw("<p class=\"empty\">No posts yet.</p>");
-        return html;
+pub(super) fn strong(view: &View, token: &str) -> Markup {
+    let posts = view.services.posts.iter().map(|row| Post {
+        id: row.id.to_string(),
+        text: &row.text,
+        author: row.author,
+        order: format!("{}.{}", row.epoch, row.counter),
+        replication: view.strong_replication(row),
+    });
+    html! {
+        (new_post_form("strong", "/board", token))
+        (list("strong", "/board", &Vec::from_iter(posts), token))
     }
-    if posts.len() == ROWS as usize {
-        html.fill("<p class=\"note\">The latest {} posts.</p>", &[&ROWS]);
-    }
-    html.raw("<ol class=\"posts\">");
-    for row in posts {
-        let (id, order) = (row.id.to_string(), format!("{}.{}", row.epoch, row.counter));
-        let path = format!("/board/{id}/");
-        let reach = view.reach(row);
-        let post = Post { id: &id, path: &path, text: &row.text, author: row.author, order: &order, reach };
-        one(&mut html, "strong", &post, token);
-    }
-    html.raw("</ol>");
-    html
 }
 
 /// The eventual board, as this node has it.
-pub(super) fn eventual(view: &View, token: &str) -> Html {
-    let mut html = Html::new();
-    let Some(eventual) = &view.eventual else { return html };
-    entry(&mut html, "eventual", "/eventual", token);
-    agreement(&mut html, eventual);
-    let entries = &eventual.entries;
-    if entries.is_empty() {
-        html.raw("<p class=\"empty\">No posts yet.</p>");
-        return html;
+pub(super) fn eventual(view: &View, token: &str) -> Markup {
+    let Some(eventual) = &view.eventual else { return Markup::default() };
+    let posts = eventual.entries.iter().map(|row| Post {
+        id: row.id.clone(),
+        text: &row.text,
+        author: row.author,
+        order: format!("{}.{}", row.clock, row.server),
+        replication: view.eventual_replication(row),
+    });
+    html! {
+        (new_post_form("eventual", "/eventual", token))
+        (convergence(eventual))
+        (list("eventual", "/eventual", &Vec::from_iter(posts), token))
     }
-    if entries.len() == ROWS as usize {
-        html.fill("<p class=\"note\">The latest {} posts.</p>", &[&ROWS]);
-    }
-    html.raw("<ol class=\"posts\">");
-    for row in entries {
-        let path = format!("/eventual/{}/", row.id);
-        let order = format!("{}.{}", row.clock, row.server);
-        let reach = view.spread(row);
-        let post = Post { id: &row.id, path: &path, text: &row.text, author: row.author, order: &order, reach };
-        one(&mut html, "eventual", &post, token);
-    }
-    html.raw("</ol>");
-    html
 }
 
 /// Shows which nodes have the same content.
-fn agreement(html: &mut Html, eventual: &Eventual) {
+fn convergence(eventual: &Eventual) -> Markup {
     let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (node, status) in &eventual.nodes {
         groups.entry(&status.digest).or_default().push(node.to_string());
     }
-    let all = eventual.nodes.len();
-    if groups.len() < 2 {
-        html.fill(
-            "<p class=\"agreement same\"><span aria-hidden=\"true\">●</span> All {} that answer show the same.</p>",
-            &[&all],
-        );
-        return;
-    }
     let groups: Vec<String> = groups.values().map(|nodes| nodes.join(" ")).collect();
-    html.fill(
-        "<p class=\"agreement differ\"><span aria-hidden=\"true\">◐</span> Boards differ: {}.</p>",
-        &[&groups.join(" | ")],
-    );
+    html! {
+        @if groups.len() < 2 {
+            p class="agreement same" { (icon("●")) " All " (eventual.nodes.len()) " that answer show the same." }
+        } @else {
+            p class="agreement differ" { (icon("◐")) " Boards differ: " (groups.join(" | ")) "." }
+        }
+    }
 }
 
-/// The form for a new post.
-fn entry(html: &mut Html, board: &'static str, action: &str, token: &str) {
-    begin_form(html, "entry", action, token);
-    html.fill(
-        "<label for=\"{}-entry\">New post</label><input id=\"{}-entry\" name=\"entry\" required autocomplete=\"off\" \
-         maxlength=\"60000\"><button>Post</button></form>",
-        &[&board, &board],
-    );
-}
-
-fn one(html: &mut Html, board: &'static str, post: &Post<'_>, token: &str) {
-    let Post { id, path, text, author, order, reach } = post;
-    let (kind, mark, said) = match reach {
-        Reach::Local => ("local", "○", "local"),
-        Reach::Sent => ("sent", "◐", "sent"),
-        Reach::Everywhere => ("everywhere", "●", "everywhere"),
+fn new_post_form(board: &str, path: &str, token: &str) -> Markup {
+    let fields = html! {
+        label for={ (board) "-entry" } { "New post" }
+        input id={ (board) "-entry" } name="entry" required autocomplete="off" maxlength="60000";
+        button { "Post" }
     };
-    html.fill(
-        "<li class=\"post\" data-key=\"{}-{}\" data-id=\"{}\"><p class=\"text\"><bdi>{}</bdi></p>",
-        &[&board, id, id, text],
-    );
-    html.fill(
-        "<p class=\"meta\"><span>id {}</span> <span>by {}</span> <span>order {}</span> \
-         <span class=\"reach {}\"><span aria-hidden=\"true\">{}</span> {}</span></p>",
-        &[id, author, order, &kind, &mark, &said],
-    );
-    html.fill("<details class=\"edit\"><summary>Edit<span class=\"sr\"> post {}</span></summary>", &[id]);
-    begin_form(html, "change", path, token);
-    // Browsers drop the first line end in a text area.
-    html.fill(
-        "<label class=\"sr\" for=\"{}-{}\">Text of post {}</label><textarea id=\"{}-{}\" name=\"entry\" rows=\"2\">\n{}\
-         </textarea><div class=\"buttons\"><button name=\"delete\" value=\"0\">Save</button>\
-         <button class=\"danger\" name=\"delete\" value=\"1\">Delete</button></div></form></details></li>",
-        &[&board, id, id, &board, id, text],
-    );
+    post_form("entry", path, token, fields)
+}
+
+fn list(board: &str, path: &str, posts: &[Post<'_>], token: &str) -> Markup {
+    html! {
+        @if posts.is_empty() {
+            p class="empty" { "No posts yet." }
+        } @else {
+            @if posts.len() == (ROWS as usize) { p class="note" { "The latest " (ROWS) " posts." } }
+            ol class="posts" { @for post in posts { (item(board, path, post, token)) } }
+        }
+    }
+}
+
+fn item(board: &str, path: &str, post: &Post<'_>, token: &str) -> Markup {
+    let Post { id, text, author, order, replication } = post;
+    let key = format!("{board}-{id}");
+    let (replication, symbol) = match replication {
+        Replication::Local => ("local", "○"),
+        Replication::Sent => ("sent", "◐"),
+        Replication::Everywhere => ("everywhere", "●"),
+    };
+    let fields = html! {
+        label class="sr" for=(key) { "Text of post " (id) }
+        // Browsers drop the first line end in a text area.
+        textarea id=(key) name="entry" rows="2" { "\n" (text) }
+        div class="buttons" {
+            button name="delete" value="0" { "Save" }
+            button class="danger" name="delete" value="1" { "Delete" }
+        }
+    };
+    html! {
+        li class="post" data-key=(key) data-id=(id) {
+            p class="text" { bdi { (text) } }
+            p class="meta" {
+                span { "id " (id) } " " span { "by " (author) } " " span { "order " (order) } " "
+                span class={ "reach " (replication) } { (icon(symbol)) " " (replication) }
+            }
+            details class="edit" {
+                summary { "Edit" span class="sr" { " post " (id) } }
+                (post_form("change", &format!("{path}/{id}/"), token, fields))
+            }
+        }
+    }
 }

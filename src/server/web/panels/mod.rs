@@ -8,11 +8,12 @@ mod overlays;
 mod tables;
 mod xray;
 
-use super::csrf::FIELD;
-use super::html::Html;
+use maud::{Markup, html};
+
 use super::stage;
 use super::view::View;
 use crate::protocol::method::Role;
+use crate::rpc::access::Grant;
 
 /// A part of the page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,11 +64,11 @@ impl Panel {
 
     /// The name of the panel in its HTML element and in its events.
     pub(super) const fn name(self) -> &'static str {
-        self.words().0
+        self.labels().0
     }
 
     /// The name, the heading, and the hint under the heading.
-    pub(super) const fn words(self) -> (&'static str, &'static str, &'static str) {
+    pub(super) const fn labels(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Self::Stage => ("stage", "Stage", ""),
             Self::Controls => ("controls", "Controls", ""),
@@ -120,8 +121,32 @@ impl Panel {
     }
 }
 
+/// A panel under its heading, if this node has it and the user may see it.
+pub(super) fn section(panel: Panel, view: &View, token: &str, grant: Grant) -> Markup {
+    let exists = match panel {
+        Panel::Eventual => view.eventual.is_some(),
+        Panel::Faults => view.is_lab(),
+        _ => true,
+    };
+    let (id, title, hint) = panel.labels();
+    html! {
+        @if exists && grant.includes(panel.role()) {
+            section id=(id) aria-labelledby={ (id) "-title" } {
+                h2 id={ (id) "-title" } { (title) }
+                @if !hint.is_empty() { p class="hint" { (hint) } }
+                (container(panel, view, token))
+            }
+        }
+    }
+}
+
+/// A panel, in the element that the script keeps up to date.
+pub(super) fn container(panel: Panel, view: &View, token: &str) -> Markup {
+    html! { div class="panel" data-panel=(panel.name()) { (draw(panel, view, token)) } }
+}
+
 /// Draws a panel. Its forms contain `token`.
-pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Html {
+pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Markup {
     match panel {
         Panel::Stage => stage::frame::now(view),
         Panel::Controls => stage::controls(view, token),
@@ -145,18 +170,10 @@ pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Html {
     }
 }
 
-/// Writes the start of a form that posts.
-pub(super) fn begin_form(html: &mut Html, class: &str, action: &str, token: &str) {
-    html.fill(
-        "<form class=\"{}\" method=\"post\" action=\"{}\" data-live><input type=\"hidden\" name=\"{}\" value=\"{}\">",
-        &[&class, &action, &FIELD, &token],
-    );
-}
-
 /// Shortens a text so that it fits into a cell of a table.
 pub(super) fn short(text: &str) -> String {
-    const MOST: usize = 120;
-    match text.char_indices().nth(MOST) {
+    const MAX_CHARS: usize = 120;
+    match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

@@ -2,7 +2,8 @@
 
 use std::fmt::Display;
 
-use super::super::html::Html;
+use maud::{Markup, html};
+
 use super::super::view::{ROWS, SERVICES, View};
 use super::short;
 use crate::api::LockRow;
@@ -10,106 +11,103 @@ use crate::protocol::values::shown;
 
 const ROWS_SHOWN: usize = ROWS as usize;
 
-pub(super) fn locks(view: &View) -> Html {
+pub(super) fn locks(view: &View) -> Markup {
     let locks = &view.services.locks;
     let columns = ["Lock", "For", "Owner", "Token", "Held for", "Time left", "Waiting"];
-    table("Locks that are held", "No lock is held.", &columns, locks.len(), |html| {
-        let mut last = "";
-        for lock in locks.iter().take(ROWS_SHOWN) {
+    let rows = html! {
+        @for (at, lock) in locks.iter().enumerate().take(ROWS_SHOWN) {
             // A lock may have several holders, or none yet.
-            let key = if lock.name == last { format!("{last} {}", lock.token) } else { lock.name.clone() };
-            last = &lock.name;
-            let left = lock.session.map_or_else(|| seconds(lock.expires_in_ms), |id| format!("as session {id}"));
-            row(
-                html,
-                &key,
-                &lock.name,
-                &[&share(lock), &lock.owner, &lock.token, &held_for(lock), &left, &waiting(lock)],
-            );
+            @let is_repeated = locks[..at].last().is_some_and(|previous| previous.name == lock.name);
+            @let key = if is_repeated { format!("{} {}", lock.name, lock.token) } else { lock.name.clone() };
+            @let left = lock.session.map_or_else(|| seconds(lock.expires_in_ms), |id| format!("as session {id}"));
+            (row(&key, &lock.name, &[&mode(lock), &lock.owner, &lock.token, &held_for(lock), &left, &waiting(lock)]))
         }
-    })
+    };
+    table("Locks that are held", "No lock is held.", &columns, locks.len(), rows)
 }
 
-pub(super) fn sessions(view: &View) -> Html {
+pub(super) fn sessions(view: &View) -> Markup {
     let (sessions, has_more) = &view.services.sessions;
     let columns = ["Session", "Name", "Time to live", "Keys", "Locks"];
     let count = sessions.len() + usize::from(*has_more);
-    table("Sessions that are open", "No session is open.", &columns, count, |html| {
-        for session in sessions.iter().take(ROWS_SHOWN) {
-            let (name, ttl) =
-                (session.name.as_deref().unwrap_or_default(), format!("{} s", session.ttl_ms as f64 / 1000.0));
-            row(html, &session.id, &session.id, &[&name, &ttl, &session.keys, &session.locks]);
+    let rows = html! {
+        @for session in sessions.iter().take(ROWS_SHOWN) {
+            @let name = session.name.as_deref().unwrap_or_default();
+            @let ttl = format!("{} s", session.ttl_ms as f64 / 1000.0);
+            (row(&session.id, &session.id, &[&name, &ttl, &session.keys, &session.locks]))
         }
-    })
+    };
+    table("Sessions that are open", "No session is open.", &columns, count, rows)
 }
 
-pub(super) fn files(view: &View) -> Html {
+pub(super) fn files(view: &View) -> Markup {
     let files = &view.services.files;
-    let columns = ["File", "Lines", "Bytes", "Last change"];
-    table("Text files", "There are no files.", &columns, files.len(), |html| {
-        for file in files.iter().take(ROWS_SHOWN) {
-            let changed = format!("{}.{}", file.epoch, file.counter);
-            row(html, &file.name, &file.name, &[&file.lines, &file.bytes, &changed]);
+    let rows = html! {
+        @for file in files.iter().take(ROWS_SHOWN) {
+            (row(&file.name, &file.name, &[&file.lines, &file.bytes, &format!("{}.{}", file.epoch, file.counter)]))
         }
-    })
+    };
+    table("Text files", "There are no files.", &["File", "Lines", "Bytes", "Last change"], files.len(), rows)
 }
 
-pub(super) fn keys(view: &View) -> Html {
+pub(super) fn keys(view: &View) -> Markup {
     let keys = &view.services.keys;
     let count = keys.len() + usize::from(view.services.more_keys);
-    table("Keys and their values", "There are no keys.", &["Key", "Value", "Version"], count, |html| {
-        for entry in keys.iter().take(ROWS_SHOWN) {
-            row(html, &entry.key, &short(&entry.key), &[&short(&shown(&entry.value)), &entry.version]);
+    let rows = html! {
+        @for entry in keys.iter().take(ROWS_SHOWN) {
+            (row(&entry.key, &short(&entry.key), &[&short(&shown(&entry.value)), &entry.version]))
         }
-    })
+    };
+    table("Keys and their values", "There are no keys.", &["Key", "Value", "Version"], count, rows)
 }
 
-pub(super) fn changes(view: &View) -> Html {
+pub(super) fn changes(view: &View) -> Markup {
     let changes = &view.services.changes;
-    let (columns, none) = (["Revision", "Key", "Value", "Version"], "No key has changed lately.");
-    table("The last changes of keys", none, &columns, changes.len(), |html| {
-        for (at, change) in changes.iter().rev().take(ROWS_SHOWN).enumerate() {
-            let value = change.value.as_ref().map_or_else(|| "(deleted)".to_owned(), |value| short(&shown(value)));
+    let columns = ["Revision", "Key", "Value", "Version"];
+    let rows = html! {
+        @for (at, change) in changes.iter().rev().take(ROWS_SHOWN).enumerate() {
+            @let value = change.value.as_ref().map_or_else(|| "(deleted)".to_owned(), |value| short(&shown(value)));
             // A transaction may change one key twice.
-            let place = changes.iter().rev().take(at).filter(|later| later.counter == change.counter).count();
-            let key = format!("{} {place}", change.counter);
-            row(html, &key, &change.counter, &[&short(&change.key), &value, &change.version]);
+            @let index = changes.iter().rev().take(at).filter(|later| later.counter == change.counter).count();
+            @let key = format!("{} {index}", change.counter);
+            (row(&key, &change.counter, &[&short(&change.key), &value, &change.version]))
         }
-    })
+    };
+    table("The last changes of keys", "No key has changed lately.", &columns, changes.len(), rows)
 }
 
 /// An election is the lock of the same name, so every lock with one holder is listed.
-pub(super) fn elections(view: &View) -> Html {
+pub(super) fn elections(view: &View) -> Markup {
     let is_exclusive =
         |lock: &&LockRow| lock.shared.is_none() && lock.holders.or(lock.together).or(lock.item).is_none();
     let locks: Vec<_> = view.services.locks.iter().filter(is_exclusive).collect();
     let columns = ["Election", "Leader", "Token", "Has led for", "Next candidates"];
-    table("Elections and their leaders", "No candidate leads.", &columns, locks.len(), |html| {
-        for lock in locks.iter().take(ROWS_SHOWN) {
-            row(html, &lock.name, &lock.name, &[&lock.owner, &lock.token, &held_for(lock), &waiting(lock)]);
+    let rows = html! {
+        @for lock in locks.iter().take(ROWS_SHOWN) {
+            (row(&lock.name, &lock.name, &[&lock.owner, &lock.token, &held_for(lock), &waiting(lock)]))
         }
-    })
+    };
+    table("Elections and their leaders", "No candidate leads.", &columns, locks.len(), rows)
 }
 
-pub(super) fn queues(view: &View) -> Html {
+pub(super) fn queues(view: &View) -> Markup {
     let (queues, has_more) = &view.services.queues;
     let count = queues.len() + usize::from(*has_more);
-    table("Queues that have items", "No queue has an item.", &["Queue", "Items"], count, |html| {
-        queues.iter().for_each(|queue| row(html, &queue.name, &queue.name, &[&queue.items]));
-    })
+    let rows = html! { @for queue in queues { (row(&queue.name, &queue.name, &[&queue.items])) } };
+    table("Queues that have items", "No queue has an item.", &["Queue", "Items"], count, rows)
 }
 
-pub(super) fn services(view: &View) -> Html {
+pub(super) fn services(view: &View) -> Markup {
     let (keys, has_more) = &view.services.endpoints;
     let count = keys.len() + usize::from(*has_more);
-    table("Instances of services", "No service is registered.", &["Service", "Instance", "Address"], count, |html| {
-        for entry in keys {
-            let Some((name, id)) = entry.key.strip_prefix(SERVICES).and_then(|rest| rest.split_once('/')) else {
-                continue;
-            };
-            row(html, &entry.key, &short(name), &[&short(id), &short(&shown(&entry.value))]);
+    let rows = html! {
+        @for entry in keys {
+            @if let Some((name, id)) = entry.key.strip_prefix(SERVICES).and_then(|rest| rest.split_once('/')) {
+                (row(&entry.key, &short(name), &[&short(id), &short(&shown(&entry.value))]))
+            }
         }
-    })
+    };
+    table("Instances of services", "No service is registered.", &["Service", "Instance", "Address"], count, rows)
 }
 
 fn seconds(ms: u64) -> String {
@@ -117,7 +115,7 @@ fn seconds(ms: u64) -> String {
 }
 
 /// Who may hold a lock at the same time.
-fn share(lock: &LockRow) -> String {
+fn mode(lock: &LockRow) -> String {
     match (lock.shared, lock.holders, lock.together, lock.item) {
         (Some(_), ..) => "readers".to_owned(),
         (_, Some(count), ..) => format!("up to {count}"),
@@ -136,35 +134,29 @@ fn waiting(lock: &LockRow) -> String {
 }
 
 /// A row of a table. The script recognises it by `key` when the table changes.
-pub(super) fn row(html: &mut Html, key: &dyn Display, name: &dyn Display, cells: &[&dyn Display]) {
-    html.fill("<tr data-key=\"{}\"><th scope=\"row\"><bdi>{}</bdi></th>", &[key, name]);
-    cells.iter().for_each(|cell| _ = html.fill("<td><bdi>{}</bdi></td>", &[cell]));
-    html.raw("</tr>");
+pub(super) fn row(key: &dyn Display, name: &dyn Display, cells: &[&dyn Display]) -> Markup {
+    html! {
+        tr data-key=(key) {
+            th scope="row" { bdi { (name) } }
+            @for cell in cells { td { bdi { (cell) } } }
+        }
+    }
 }
 
-pub(super) fn table(
-    caption: &'static str,
-    empty: &'static str,
-    columns: &[&'static str],
-    count: usize,
-    rows: impl FnOnce(&mut Html),
-) -> Html {
-    let mut html = Html::new();
-    if count == 0 {
-        html.fill("<p class=\"empty\">{}</p>", &[&empty]);
-        return html;
+/// A table of `rows`, or the text `empty`. `count` includes the rows that were left out.
+pub(super) fn table(caption: &str, empty: &str, columns: &[&str], count: usize, rows: Markup) -> Markup {
+    html! {
+        @if count == 0 {
+            p class="empty" { (empty) }
+        } @else {
+            div class="scroll" role="region" aria-label=(caption) tabindex="0" {
+                table {
+                    caption class="sr" { (caption) }
+                    thead { tr { @for column in columns { th scope="col" { (column) } } } }
+                    tbody { (rows) }
+                }
+            }
+            @if count > ROWS_SHOWN { p class="note" { "The first " (ROWS_SHOWN) "." } }
+        }
     }
-    html.fill(
-        "<div class=\"scroll\" role=\"region\" aria-label=\"{}\" tabindex=\"0\"><table><caption class=\"sr\">{}</caption>\
-         <thead><tr>",
-        &[&caption, &caption],
-    );
-    columns.iter().for_each(|column| _ = html.fill("<th scope=\"col\">{}</th>", &[column]));
-    html.raw("</tr></thead><tbody>");
-    rows(&mut html);
-    html.raw("</tbody></table></div>");
-    if count > ROWS_SHOWN {
-        html.fill("<p class=\"note\">The first {}.</p>", &[&ROWS_SHOWN]);
-    }
-    html
 }

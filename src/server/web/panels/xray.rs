@@ -1,33 +1,32 @@
 //! The panel of the quorum x-ray: what each side of the cluster can do.
 
-use super::super::html::Html;
+use maud::{Markup, html};
+
+use super::super::html::icon;
 use super::super::view::View;
 use crate::lab::explain::list;
 
-pub(super) fn draw(view: &View) -> Html {
+pub(super) fn draw(view: &View) -> Markup {
     let xray = view.observed().xray();
-    let mut html = Html::new();
-    for side in &xray.sides {
-        html.fill("<h3>{}</h3><dl class=\"findings\">", &[&xray.heading(side)]);
-        for finding in &side.findings {
-            let (kind, mark) = match (finding.deciders.is_empty(), finding.critical.is_empty()) {
-                (true, _) => ("stopped", "✕"),
-                (false, false) => ("at-risk", "▲"),
-                (false, true) => ("safe", "●"),
-            };
-            html.fill(
-                "<dt class=\"{}\"><span aria-hidden=\"true\">{}</span> {}</dt><dd>{}</dd>",
-                &[&kind, &mark, &finding.protocol.title(), &finding.text],
-            );
+    html! {
+        @for side in &xray.sides {
+            h3 { (xray.heading(side)) }
+            dl class="findings" {
+                @for finding in &side.findings {
+                    @let (class, symbol) = match (finding.deciders.is_empty(), finding.critical.is_empty()) {
+                        (true, _) => ("stopped", "✕"),
+                        (false, false) => ("at-risk", "▲"),
+                        (false, true) => ("safe", "●"),
+                    };
+                    dt class=(class) { (icon(symbol)) " " (finding.protocol.title()) }
+                    dd { (finding.text) }
+                }
+            }
         }
-        html.raw("</dl>");
+        @if !xray.down.is_empty() { h3 class="down" { "Down: " (list(&xray.down)) } }
+        div class="spoiler" {
+            h3 { "Instance " bdi { (view.current) } }
+            p class="about" { (xray.instance.what) " " (xray.instance.why) }
+        }
     }
-    if !xray.down.is_empty() {
-        html.fill("<h3 class=\"down\">Down: {}</h3>", &[&list(&xray.down)]);
-    }
-    html.fill(
-        "<div class=\"spoiler\"><h3>Instance <bdi>{}</bdi></h3><p class=\"about\">{} {}</p></div>",
-        &[&view.current, &xray.instance.what, &xray.instance.why],
-    );
-    html
 }

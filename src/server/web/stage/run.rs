@@ -5,12 +5,13 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::super::html::Html;
+use maud::{Markup, PreEscaped, html};
+
 use super::super::nodes::{Caller, Nodes};
-use super::super::trace::{Topic, Tracer};
+use super::tracer::{Topic, Tracer};
 use super::frame;
 use crate::control::race::trace_in;
-use crate::lab::diagram::{Picture, Scope};
+use crate::lab::diagram::{Picture, Scope, svg};
 use crate::lab::steps;
 use crate::lab::trace::{Event, Kind, Trace};
 use crate::protocol::types::Instance;
@@ -40,7 +41,7 @@ pub(in crate::web) struct Run {
     /// Whether a client still waits for its answer.
     is_open: bool,
     picture: Picture,
-    pub(super) frames: Vec<Html>,
+    pub(super) frames: Vec<Markup>,
     /// The sentence of each step.
     sentences: Vec<String>,
 }
@@ -114,24 +115,33 @@ impl Run {
     }
 
     /// The diagram with one step marked, the same as text, and the frames as templates for the script.
-    pub(in crate::web) fn draw(&self, marked: Option<usize>) -> Html {
-        let mut html = Html::new();
-        html.fill(
-            "<div id=\"run\" data-id=\"{}\" data-version=\"{}\" data-open=\"{}\">",
-            &[&self.id, &self.version, &self.is_open],
-        );
-        if self.frames.is_empty() {
-            html.raw("<p class=\"empty\">Nothing has happened yet. The next operation is drawn here, also one from a shell.</p></div>");
-            return html;
+    pub(in crate::web) fn draw(&self, marked: Option<usize>) -> Markup {
+        html! {
+            div id="run" data-id=(self.id) data-version=(self.version) data-open=(self.is_open) {
+                @if self.frames.is_empty() {
+                    p class="empty" {
+                        "Nothing has happened yet. The next operation is drawn here, also one from a shell."
+                    }
+                } @else {
+                    div class="canvas" tabindex="0" role="region" aria-label="Lanes and messages" {
+                        // This copy of the lane names does not scroll.
+                        div class="lanes" aria-hidden="true" { (PreEscaped(svg::lane_names(&self.picture))) }
+                        (PreEscaped(self.svg(marked)))
+                    }
+                    details class="events spoiler" {
+                        summary { "The same as text" }
+                        ol { @for sentence in &self.sentences { li { (sentence) } } }
+                    }
+                    @for frame in &self.frames { template { (frame) } }
+                }
+            }
         }
-        html.raw("<div class=\"canvas\" tabindex=\"0\" role=\"region\" aria-label=\"Lanes and messages\">");
-        html.diagram(&self.picture, marked);
-        html.raw("</div><details class=\"events spoiler\"><summary>The same as text</summary><ol>");
-        self.sentences.iter().for_each(|sentence| _ = html.fill("<li>{}</li>", &[sentence]));
-        html.raw("</ol></details>");
-        self.frames.iter().for_each(|frame| _ = html.raw("<template>").push(frame).raw("</template>"));
-        html.raw("</div>");
-        html
+    }
+
+    fn svg(&self, marked: Option<usize>) -> String {
+        let svg = svg::embedded(&self.picture);
+        let Some(row) = marked else { return svg };
+        svg.replace(&format!("class=\"r\" data-step=\"{row}\""), &format!("class=\"r now\" data-step=\"{row}\""))
     }
 }
 

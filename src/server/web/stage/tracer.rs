@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use super::nodes::{Caller, Nodes};
+use super::super::nodes::{Caller, Nodes};
 use crate::api::{MAX_EVENTS, Status, TracePage};
 use crate::lab::trace::merge::{Part, merge};
 use crate::lab::trace::ring::Row;
@@ -22,7 +22,7 @@ const START_US: u64 = 1 << 50;
 
 /// A kind of operation. Each has its own store of events, so that many writes do not displace a race.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Topic {
+pub(in crate::web) enum Topic {
     /// Single-decree Paxos.
     Paxos,
     /// Elections, the log, the eventual board and the registers.
