@@ -94,6 +94,8 @@ fn paragraphs_are_wrapped() {
     assert_eq!(wrap("  one two threefour", 6), ["  one", "  two", "  threefour"]);
     assert_eq!(wrap("日本 one", 7), ["日本", "one"]);
     assert_eq!(wrap("", 5), [""]);
+    assert_eq!(wrap("well-known \t\n words", 6), ["well-known", "words"]);
+    assert_eq!(wrap("👩\u{200d}🔬 one", 6).len(), 1, "an emoji sequence takes two columns");
     let list = |nodes: &[u32]| Names::default().list(nodes);
     assert_eq!((list(&[]), list(&[1]), list(&[1, 2, 3])), ("no node".into(), "1".into(), "1, 2 and 3".into()));
 }

@@ -9,7 +9,7 @@
 
 use super::legend::{self, Symbol};
 use super::{Arrow, Fate, Mark, Picture, Row, Shape};
-use crate::lab::explain::wrap;
+use crate::lab::explain::{join_wrapped, wrap};
 
 /// The width that every terminal has.
 pub const WIDTH: usize = 80;
@@ -44,7 +44,7 @@ pub fn draw(picture: &Picture, width: usize) -> String {
 /// Says what the symbols of a picture mean, in lines of this width.
 #[must_use]
 pub fn legend(picture: &Picture, width: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
+    let mut entries = Vec::new();
     for (symbol, meaning) in legend::of(picture) {
         let sign = match symbol {
             Symbol::Mark(mark) => sign(mark).to_string(),
@@ -53,13 +53,12 @@ pub fn legend(picture: &Picture, width: usize) -> Vec<String> {
             Symbol::Spare => SPARE.to_string(),
             Symbol::Majority => MAJORITY.to_string(),
         };
-        let entry = format!("{sign} {meaning}");
-        match lines.last_mut().filter(|line| line.chars().count() + 3 + entry.chars().count() <= width) {
-            Some(line) => line.push_str(&format!("   {entry}")),
-            None => lines.push(entry),
-        }
+        entries.push(format!("{sign} {meaning}"));
     }
-    lines
+    if entries.is_empty() {
+        return Vec::new();
+    }
+    join_wrapped(&Vec::from_iter(entries.iter().map(String::as_str)), "   ", width)
 }
 
 fn push(out: &mut String, line: String) {

@@ -15,6 +15,8 @@ pub mod questions;
 pub mod single;
 pub mod story;
 
+use textwrap::core::Word;
+use textwrap::wrap_algorithms::wrap_first_fit;
 use unicode_width::UnicodeWidthStr;
 
 use super::names::Names;
@@ -66,27 +68,20 @@ fn election(trace: &Trace) -> Option<Vec<String>> {
     Some([leader::tell(trace)?, written.and_then(|epoch| entry::tell_in(trace, epoch)).unwrap_or_default()].concat())
 }
 
-/// Breaks a paragraph into lines of so many columns, but never inside a word. If the paragraph is indented, all its lines are.
+/// Breaks a paragraph into lines of `width` columns, but never inside a word. All lines get the indent of the first.
 #[must_use]
 pub fn wrap(paragraph: &str, width: usize) -> Vec<String> {
-    let indent = paragraph.chars().take_while(|c| *c == ' ').count();
-    let mut lines = Vec::new();
-    let mut line = " ".repeat(indent);
-    let mut is_empty = true;
-    for word in paragraph.split_whitespace() {
-        let fits = line.width() + usize::from(!is_empty) + word.width() <= width;
-        if !is_empty && !fits {
-            lines.push(std::mem::replace(&mut line, " ".repeat(indent)));
-            is_empty = true;
-        }
-        if !is_empty {
-            line.push(' ');
-        }
-        line.push_str(word);
-        is_empty = false;
-    }
-    lines.push(line.trim_end().to_owned());
-    lines
+    let indent = paragraph.len() - paragraph.trim_start_matches(' ').len();
+    let lines = join_wrapped(&Vec::from_iter(paragraph.split_whitespace()), " ", width.saturating_sub(indent));
+    lines.iter().map(|line| format!("{}{line}", &paragraph[..indent]).trim_end().to_owned()).collect()
+}
+
+/// Joins items into lines of `width` columns, breaking only between them. Without items there is one empty line.
+pub(super) fn join_wrapped(items: &[&str], separator: &str, width: usize) -> Vec<String> {
+    // `textwrap::wrap` adds up the widths of single characters, which is wrong for emoji sequences.
+    let words = items.iter().map(|&word| Word { word, whitespace: separator, penalty: "", width: word.width() });
+    let join = |line: &[Word<'_>]| Vec::from_iter(line.iter().map(|word| word.word)).join(separator);
+    wrap_first_fit(&Vec::from_iter(words), &[width as f64]).into_iter().map(join).collect()
 }
 
 /// `8000`, `8000 and 8001`, `8000, 8001 and 8002`; `no node`.
