@@ -19,7 +19,7 @@ use crate::protocol::types::NodeId;
 /// The longest delay.
 pub const MAX_DELAY: Duration = Duration::from_secs(60);
 /// The most delayed messages per node; further ones are lost, as in a network with full buffers.
-const MAX_LATE: usize = 4096;
+const MAX_DELAYED: usize = 4096;
 
 /// All links of a node.
 #[derive(Debug)]
@@ -123,7 +123,7 @@ impl Links {
             None => state.links.clear(),
         }
         let healed = before - state.links.len();
-        self.any.store(!state.is_quiet(), Ordering::Release);
+        self.any.store(!state.is_empty(), Ordering::Release);
         healed
     }
 
@@ -164,7 +164,7 @@ impl Links {
     #[doc(hidden)]
     pub fn postpone(&self, late: Late, delay: Duration) -> bool {
         let mut state = self.state.lock();
-        if state.late.len() >= MAX_LATE {
+        if state.late.len() >= MAX_DELAYED {
             return false;
         }
         let key = (Instant::now() + delay.min(MAX_DELAY), state.next);
@@ -186,7 +186,7 @@ impl Links {
         state.expire(now);
         let still_late = state.late.split_off(&(now, u64::MAX));
         let due = std::mem::replace(&mut state.late, still_late);
-        self.any.store(!state.is_quiet(), Ordering::Release);
+        self.any.store(!state.is_empty(), Ordering::Release);
         due.into_values().collect()
     }
 
@@ -217,7 +217,7 @@ impl State {
         });
     }
 
-    fn is_quiet(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.links.is_empty() && self.late.is_empty()
     }
 }
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lossy_link_loses_about_so_many() {
+    fn a_lossy_link_drops_about_its_percentage() {
         let links = Links::new(7);
         links.lose(node(1), 30, LONG);
         let lost = (0..10_000).filter(|_| links.fate(node(1)) == Fate::Lost).count();
@@ -311,7 +311,7 @@ mod tests {
         assert!(links.postpone(late(9), MAX_DELAY));
         assert_eq!(receivers(links.due()), [3, 1, 2]);
         assert_eq!(receivers(links.due()), [] as [u32; 0]);
-        for _ in 1..MAX_LATE {
+        for _ in 1..MAX_DELAYED {
             assert!(links.postpone(late(5), MAX_DELAY));
         }
         assert!(!links.postpone(late(5), MAX_DELAY), "one too many is lost");

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::trace::parse_ballot;
 
 /// The longest name, in characters; a longer one would touch its neighbour.
-const LONGEST: usize = 12;
+const MAX_CHARS: usize = 12;
 
 /// Names for nodes. By default each node is called by its number.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,8 +25,9 @@ impl Names {
                 names.len()
             ));
         }
-        if names.iter().any(|name| !(1..=LONGEST).contains(&name.chars().count()) || name.contains(char::is_control)) {
-            return Err(format!("a name has 1 to {LONGEST} printable characters"));
+        if names.iter().any(|name| !(1..=MAX_CHARS).contains(&name.chars().count()) || name.contains(char::is_control))
+        {
+            return Err(format!("a name has 1 to {MAX_CHARS} printable characters"));
         }
         if names.iter().collect::<BTreeSet<_>>().len() < names.len() {
             return Err("each node needs a name of its own".to_owned());

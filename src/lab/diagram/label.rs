@@ -5,14 +5,14 @@ use crate::lab::names::Names;
 use crate::lab::trace::{Event, Kind};
 
 /// The description of one event.
-pub(super) struct Told<'a> {
+pub(super) struct Description<'a> {
     /// The short label.
     pub(super) label: String,
     pub(super) tone: Tone,
     /// Whether the event belongs to single-decree Paxos, or to a node's start and stop.
-    pub(super) single: bool,
+    pub(super) is_single_decree: bool,
     /// Whether a picture can omit it without losing anything important.
-    pub(super) noise: bool,
+    pub(super) is_noise: bool,
     /// See [`super::Row::is_key`].
     pub(super) is_key: bool,
     /// The mark to draw, if the event is no message.
@@ -21,30 +21,35 @@ pub(super) struct Told<'a> {
     pub(super) vote: Option<(&'static str, &'a str, &'a str)>,
 }
 
-pub(super) fn label<'a>(event: &'a Event, names: &Names) -> Told<'a> {
+pub(super) fn describe<'a>(event: &'a Event, names: &Names) -> Description<'a> {
     let name = event.name.as_deref().unwrap_or_default();
     let facts = &event.about;
     let ballot = names.spelled(facts.ballot.as_deref().unwrap_or_default());
     let value = facts.value.as_deref().map(short).unwrap_or_default();
-    let told = |label: String, tone| plain(label, tone, facts.instance.is_some());
+    let described = |label: String, tone| plain(label, tone, facts.instance.is_some());
     let vote = |what| vote(event, what);
     let is_key = matches!(name, "propose" | "Answered" | "Coordinates");
-    let marked = |label: String, tone, mark| Told { mark: Some(mark), is_key, ..told(label, tone) };
-    let alive = |label: String, mark| Told { single: true, ..marked(label, Tone::Plain, mark) };
+    let marked = |label: String, tone, mark| Description { mark: Some(mark), is_key, ..described(label, tone) };
+    let lifecycle = |label: String, mark| Description { is_single_decree: true, ..marked(label, Tone::Plain, mark) };
     match (event.kind, name) {
         (Kind::Save | Kind::Note, "Promise") => {
-            Told { vote: vote("promised"), ..marked(format!("promises {ballot}"), Tone::Promise, Mark::Other) }
+            Description { vote: vote("promised"), ..marked(format!("promises {ballot}"), Tone::Promise, Mark::Other) }
         }
-        (Kind::Save, "log.promise") => Told { vote: vote("promised"), ..told(String::new(), Tone::Promise) },
+        (Kind::Save, "log.promise") => {
+            Description { vote: vote("promised"), ..described(String::new(), Tone::Promise) }
+        }
         (Kind::Save | Kind::Note, "Accept") => {
-            Told { vote: vote("accepted"), mark: Some(Mark::Other), ..message(event, names, &ballot, &value) }
+            Description { vote: vote("accepted"), mark: Some(Mark::Other), ..message(event, names, &ballot, &value) }
         }
         (Kind::Tell, "Proposing") => marked(format!("begins ballot {ballot}"), Tone::Prepare, Mark::Begins),
         (Kind::Tell, "Decided") => marked(format!("knows: {value} is chosen"), Tone::Commit, Mark::Knows),
         (Kind::Tell, "Answered") => {
             let outcome = facts.note.as_deref().and_then(|note| note.split_once(": ")).map_or("", |(_, word)| word);
             let what = if value.is_empty() { outcome.to_owned() } else { value };
-            Told { single: true, ..marked(format!("answers its client: {what}"), Tone::Plain, Mark::Answers) }
+            Description {
+                is_single_decree: true,
+                ..marked(format!("answers its client: {what}"), Tone::Plain, Mark::Answers)
+            }
         }
         (Kind::Tell, "Coordinates") => marked(format!("leads, epoch {ballot}"), Tone::Election, Mark::Knows),
         (Kind::Tell, "Follows") => marked(format!("follows {ballot}"), Tone::Election, Mark::Other),
@@ -56,15 +61,15 @@ pub(super) fn label<'a>(event: &'a Event, names: &Names) -> Told<'a> {
             Tone::Plain,
             Mark::Asked,
         ),
-        (Kind::Start, _) => alive("starts".to_owned(), Mark::Starts),
-        (Kind::Crash, _) => alive("crashes".to_owned(), Mark::Crashes),
-        (Kind::Quarantine, _) => alive("finds its disk damaged".to_owned(), Mark::Crashes),
-        (Kind::Pause, _) => alive("stands still".to_owned(), Mark::Other),
-        (Kind::Resume, _) => alive("goes on".to_owned(), Mark::Other),
-        (Kind::Tell, "Restarted") => alive("begins anew".to_owned(), Mark::Other),
-        (Kind::Cut | Kind::Mend | Kind::Phase | Kind::Violation, _) => alive(short(&event.text), Mark::Other),
+        (Kind::Start, _) => lifecycle("starts".to_owned(), Mark::Starts),
+        (Kind::Crash, _) => lifecycle("crashes".to_owned(), Mark::Crashes),
+        (Kind::Quarantine, _) => lifecycle("finds its disk damaged".to_owned(), Mark::Crashes),
+        (Kind::Pause, _) => lifecycle("stands still".to_owned(), Mark::Other),
+        (Kind::Resume, _) => lifecycle("goes on".to_owned(), Mark::Other),
+        (Kind::Tell, "Restarted") => lifecycle("begins anew".to_owned(), Mark::Other),
+        (Kind::Cut | Kind::Mend | Kind::Phase | Kind::Violation, _) => lifecycle(short(&event.text), Mark::Other),
         (Kind::Send | Kind::Receive | Kind::Lose | Kind::Hold, _) => message(event, names, &ballot, &value),
-        _ => told(String::new(), Tone::Plain),
+        _ => described(String::new(), Tone::Plain),
     }
 }
 
@@ -72,12 +77,12 @@ fn vote<'a>(event: &'a Event, what: &'static str) -> Option<(&'static str, &'a s
     Some((what, event.about.instance.as_deref().unwrap_or("the log"), event.about.ballot.as_deref()?))
 }
 
-fn message<'a>(event: &'a Event, names: &Names, ballot: &str, value: &str) -> Told<'a> {
+fn message<'a>(event: &'a Event, names: &Names, ballot: &str, value: &str) -> Description<'a> {
     let name = event.name.as_deref().unwrap_or_default();
     let facts = &event.about;
-    let told = |label: String, tone| plain(label, tone, facts.instance.is_some());
+    let described = |label: String, tone| plain(label, tone, facts.instance.is_some());
     let vote = |what| vote(event, what);
-    let bare = |tone| told(format!("{name} {ballot}").trim_end().to_owned(), tone);
+    let bare = |tone| described(format!("{name} {ballot}").trim_end().to_owned(), tone);
     match name {
         "Prepare" => bare(Tone::Prepare),
         "Promise" => {
@@ -85,23 +90,23 @@ fn message<'a>(event: &'a Event, names: &Names, ballot: &str, value: &str) -> To
                 Some(accepted) => format!("Promise {ballot}: {value} in {}", names.spelled(accepted)),
                 None => format!("Promise {ballot}"),
             };
-            Told { vote: vote("promised"), is_key: facts.accepted.is_some(), ..told(label, Tone::Promise) }
+            Description { vote: vote("promised"), is_key: facts.accepted.is_some(), ..described(label, Tone::Promise) }
         }
-        "Accept" => told(format!("Accept {ballot} {value}").trim_end().to_owned(), Tone::Accept),
-        "Accepted" => Told { vote: vote("accepted"), ..bare(Tone::Accepted) },
+        "Accept" => described(format!("Accept {ballot} {value}").trim_end().to_owned(), Tone::Accept),
+        "Accepted" => Description { vote: vote("accepted"), ..bare(Tone::Accepted) },
         "Reject" => {
             let promised = names.spelled(facts.promised.as_deref().unwrap_or("a higher one"));
-            told(format!("Reject {ballot}: promised {promised}"), Tone::Reject)
+            described(format!("Reject {ballot}: promised {promised}"), Tone::Reject)
         }
-        "Commit" => told(format!("Commit {ballot} {value}").trim_end().to_owned(), Tone::Commit),
+        "Commit" => described(format!("Commit {ballot} {value}").trim_end().to_owned(), Tone::Commit),
         // No node waits for these answers, and no result depends on them.
-        "Committed" | "Learn" | "Learned" => Told { noise: true, ..bare(Tone::Plain) },
+        "Committed" | "Learn" | "Learned" => Description { is_noise: true, ..bare(Tone::Plain) },
         _ => other(event, names, ballot, value),
     }
 }
 
 /// Messages of the election and the log, and of protocols added later.
-fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Told<'a> {
+fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Description<'a> {
     let (facts, name) = (&event.about, event.name.as_deref().unwrap_or_default());
     let last = facts.counter.unwrap_or_default();
     let (label, tone) = match name {
@@ -152,20 +157,20 @@ fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Told<
     };
     let promises = name == "log.promise" && facts.note.is_none();
     let vote = vote(event, "promised").filter(|_| promises);
-    Told { vote, ..plain(label, tone, facts.instance.is_some()) }
+    Description { vote, ..plain(label, tone, facts.instance.is_some()) }
 }
 
 /// A label without a mark or a vote.
-const fn plain<'a>(label: String, tone: Tone, single: bool) -> Told<'a> {
-    Told { label, tone, single, noise: false, is_key: false, mark: None, vote: None }
+const fn plain<'a>(label: String, tone: Tone, is_single_decree: bool) -> Description<'a> {
+    Description { label, tone, is_single_decree, is_noise: false, is_key: false, mark: None, vote: None }
 }
 
 /// Shortens a value for a label.
 fn short(text: &str) -> String {
-    const LONGEST: usize = 24;
+    const MAX_CHARS: usize = 24;
     let clean: String = text.chars().map(|c| if c.is_control() { '·' } else { c }).collect();
-    if clean.chars().count() <= LONGEST {
+    if clean.chars().count() <= MAX_CHARS {
         return clean;
     }
-    clean.chars().take(LONGEST - 1).chain(['…']).collect()
+    clean.chars().take(MAX_CHARS - 1).chain(['…']).collect()
 }

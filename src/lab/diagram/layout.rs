@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::label::{Told, label};
+use super::label::{Description, describe};
 use super::{Arrow, Fate, Mark, Quorum, Row, Scope, Shape};
 use crate::lab::names::Names;
 use crate::lab::trace::{Event, Kind, Trace};
 
 /// How many rows back an arrow may look for a row to join.
-const REACH: usize = 12;
+const LOOKBACK: usize = 12;
 
 /// All rows of a trace.
 pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
@@ -21,7 +21,7 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
     let mut layout = Layout {
         events: &trace.events,
         nodes: &trace.header.nodes,
-        single: scope == Scope::Fitting && instances > 0,
+        is_single_decree: scope == Scope::Fitting && instances > 0,
         all: scope == Scope::All,
         settled: trace.events.iter().filter(ends).filter_map(|event| event.message.as_deref()).collect(),
         unsynced: trace.unsynced(),
@@ -30,13 +30,13 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
     let writes = |event: &Event| event.is(Kind::Send, "log.accept") && event.about.entries > Some(0);
     let is_about_log = trace.events.iter().any(|event| event.is(Kind::Tell, "Stands") || writes(event));
     for (at, event) in trace.events.iter().enumerate() {
-        let mut told = label(event, names);
+        let mut description = describe(event, names);
         // The hash table repairs its ring after every start and crash, at the same time as the election runs.
-        told.noise |= is_about_log && event.name.as_ref().is_some_and(|name| name.starts_with("dht."));
+        description.is_noise |= is_about_log && event.name.as_ref().is_some_and(|name| name.starts_with("dht."));
         if let Some(instance) = event.about.instance.as_ref().filter(|_| instances > 1) {
-            told.label.push_str(&format!(" [{instance}]"));
+            description.label.push_str(&format!(" [{instance}]"));
         }
-        layout.event(at, &told);
+        layout.event(at, &description);
     }
     let mut down = BTreeSet::new();
     for row in &mut layout.rows {
@@ -55,7 +55,7 @@ struct Layout<'a> {
     events: &'a [Event],
     nodes: &'a [u32],
     /// Whether to draw only single-decree Paxos.
-    single: bool,
+    is_single_decree: bool,
     /// Whether to draw everything.
     all: bool,
     rows: Vec<Row>,
@@ -82,8 +82,8 @@ impl<'a> Layout<'a> {
         self.nodes.iter().position(|&known| Some(known) == node)
     }
 
-    fn event(&mut self, at: usize, told: &Told<'a>) {
-        if (self.single && !told.single) || (told.noise && !self.all) {
+    fn event(&mut self, at: usize, description: &Description<'a>) {
+        if (self.is_single_decree && !description.is_single_decree) || (description.is_noise && !self.all) {
             return;
         }
         let events = self.events;
@@ -95,25 +95,25 @@ impl<'a> Layout<'a> {
                 let Some(id) = event.message.as_deref() else { return };
                 self.sends.insert(id, at);
                 if !self.settled.contains(id) {
-                    self.arrow((event.node, event.peer), Fate::Open, (at, at), told);
+                    self.arrow((event.node, event.peer), Fate::Open, (at, at), description);
                 }
                 None
             }
             Kind::Lose | Kind::Hold => {
                 let fate = if event.kind == Kind::Lose { Fate::Lost } else { Fate::Held };
                 // Whichever node recorded the loss, the arrow goes from the sender to the receiver.
-                if let Some(row) = self.arrow((events[ends.0].node, events[ends.0].peer), fate, ends, told) {
+                if let Some(row) = self.arrow((events[ends.0].node, events[ends.0].peer), fate, ends, description) {
                     self.rows[row].events.push(at);
                 }
                 return;
             }
             Kind::Receive => {
-                let row = self.arrow((event.peer, event.node), Fate::Arrives, ends, told);
+                let row = self.arrow((event.peer, event.node), Fate::Arrives, ends, description);
                 self.received.extend(row.map(|_| (event.node, at)));
                 row
             }
-            Kind::Save | Kind::Note => return self.record(at, told),
-            _ => told.mark.map(|mark| self.mark(at, mark, told)),
+            Kind::Save | Kind::Note => return self.record(at, description),
+            _ => description.mark.map(|mark| self.mark(at, mark, description)),
         };
         self.assign(at, drawn);
     }
@@ -131,51 +131,52 @@ impl<'a> Layout<'a> {
     }
 
     /// Places a record. The proposer's own promise and acceptance need no message, but count as votes.
-    fn record(&mut self, at: usize, told: &Told<'a>) {
+    fn record(&mut self, at: usize, description: &Description<'a>) {
         let event = &self.events[at];
         let Some(lane) = self.lane(event.node) else { return };
         let is_own = event.ballot().map(|(_, node)| node) == event.node;
         if is_own && event.is(Kind::Save, "Promise") {
             self.own_promises.insert(lane, at);
-            self.count(told, lane);
+            self.count(description, lane);
             return;
         }
         let request = self.received.get(&event.node).map(|&at| &self.events[at].about);
         let is_drawn =
             request.is_some_and(|it| (&it.instance, &it.ballot) == (&event.about.instance, &event.about.ballot));
-        let drawn = match told.mark {
-            Some(_) if is_own => self.arrow((event.node, event.node), Fate::Arrives, (at, at), told),
+        let drawn = match description.mark {
+            Some(_) if is_own => self.arrow((event.node, event.node), Fate::Arrives, (at, at), description),
             Some(_) if is_drawn => None,
             // The request came from outside the cluster, so no arrow shows it.
-            mark => mark.map(|mark| self.mark(at, mark, told)),
+            mark => mark.map(|mark| self.mark(at, mark, description)),
         };
         let row = self.assign(at, drawn);
         if is_own
             && !self.unsynced.contains(&at)
-            && let (Some(quorum), Some(row)) = (self.count(told, lane), row)
+            && let (Some(quorum), Some(row)) = (self.count(description, lane), row)
         {
             self.rows[row].quorum = Some(quorum);
         }
     }
 
     /// Counts a vote; returns the majority if this vote completes one.
-    fn count(&mut self, told: &Told<'a>, lane: usize) -> Option<Quorum> {
-        let vote = told.vote?;
+    fn count(&mut self, description: &Description<'a>, lane: usize) -> Option<Quorum> {
+        let vote = description.vote?;
         let voters = self.votes.entry(vote).or_default();
         let completes = voters.insert(lane) && voters.len() == self.nodes.len() / 2 + 1;
         completes.then(|| Quorum { lanes: voters.iter().copied().collect(), what: vote.0 })
     }
 
     /// Draws a local event, and returns its row.
-    fn mark(&mut self, at: usize, mark: Mark, told: &Told<'_>) -> usize {
+    fn mark(&mut self, at: usize, mark: Mark, description: &Description<'_>) -> usize {
         let lane = self.lane(self.events[at].node);
         if self.events[at].is(Kind::Tell, "Restarted") {
             // After a restart the ballots begin at round 1 again.
             self.votes.values_mut().for_each(|voters| voters.retain(|&voter| Some(voter) != lane));
         }
-        for (index, row) in self.rows.iter_mut().enumerate().rev().take(REACH) {
+        for (index, row) in self.rows.iter_mut().enumerate().rev().take(LOOKBACK) {
             let Some(lane) = lane else { break };
-            let same = row.label == told.label && self.events[row.first].about.value == self.events[at].about.value;
+            let same =
+                row.label == description.label && self.events[row.first].about.value == self.events[at].about.value;
             match &mut row.shape {
                 Shape::Marks(kind, lanes) if same && *kind == mark && !lanes.contains(&lane) => {
                     lanes.push(lane);
@@ -186,11 +187,11 @@ impl<'a> Layout<'a> {
                 _ => {}
             }
         }
-        self.push(Shape::Marks(mark, lane.into_iter().collect()), told, at)
+        self.push(Shape::Marks(mark, lane.into_iter().collect()), description, at)
     }
 
-    fn push(&mut self, shape: Shape, told: &Told<'_>, first: usize) -> usize {
-        let (label, tone, is_key) = (told.label.clone(), told.tone, told.is_key);
+    fn push(&mut self, shape: Shape, description: &Description<'_>, first: usize) -> usize {
+        let (label, tone, is_key) = (description.label.clone(), description.tone, description.is_key);
         self.rows.push(Row {
             shape,
             label,
@@ -210,14 +211,14 @@ impl<'a> Layout<'a> {
         (from, to): (Option<u32>, Option<u32>),
         fate: Fate,
         ends: (usize, usize),
-        told: &Told<'a>,
+        description: &Description<'a>,
     ) -> Option<usize> {
         let (from, to, event) = (self.lane(from)?, self.lane(to)?, &self.events[ends.1]);
         // A node's message to itself is drawn only by the record of the vote, because its acceptor may refuse.
         if from == to && event.kind != Kind::Save {
             return None;
         }
-        let attempt = (told.label.clone(), fate);
+        let attempt = (description.label.clone(), fate);
         if let Some(&row) = self.undelivered.get(&(from, to)).and_then(|rows| rows.get(&attempt))
             && let Shape::Arrows(arrows) = &mut self.rows[row].shape
         {
@@ -225,7 +226,9 @@ impl<'a> Layout<'a> {
             return Some(row);
         }
         let arrow = Arrow { from, to, fate, times: 1, title: event.text.clone(), ends };
-        let row = self.joinable(&arrow, told).unwrap_or_else(|| self.push(Shape::Arrows(Vec::new()), told, ends.1));
+        let row = self
+            .joinable(&arrow, description)
+            .unwrap_or_else(|| self.push(Shape::Arrows(Vec::new()), description, ends.1));
         if let Shape::Arrows(arrows) = &mut self.rows[row].shape {
             arrows.push(arrow);
         }
@@ -235,7 +238,7 @@ impl<'a> Layout<'a> {
         }
         if fate == Fate::Arrives
             && from != to
-            && let Some(quorum) = self.count(told, from)
+            && let Some(quorum) = self.count(description, from)
         {
             self.rows[row].quorum = Some(quorum);
         }
@@ -244,11 +247,11 @@ impl<'a> Layout<'a> {
 
     /// Finds a row for an arrow: one with the same label and the same sender or receiver, with no row below it that
     /// must stay above the arrow.
-    fn joinable(&self, arrow: &Arrow, told: &Told<'_>) -> Option<usize> {
-        for at in (0..self.rows.len()).rev().take(REACH) {
+    fn joinable(&self, arrow: &Arrow, description: &Description<'_>) -> Option<usize> {
+        for at in (0..self.rows.len()).rev().take(LOOKBACK) {
             let row = &self.rows[at];
             if let Shape::Arrows(arrows) = &row.shape
-                && row.label == told.label
+                && row.label == description.label
                 && arrows.iter().all(|other| other.fate == arrow.fate)
             {
                 let fan_out = arrows.iter().all(|other| other.from == arrow.from && other.to != arrow.to);
@@ -261,8 +264,8 @@ impl<'a> Layout<'a> {
             let is_sibling =
                 |other: &Arrow| other.fate != Fate::Arrives && other.from == arrow.from && other.to != arrow.to;
             let is_same_broadcast =
-                row.label == told.label && !row.arrows().is_empty() && row.arrows().iter().all(is_sibling);
-            if !is_same_broadcast && stands_in_the_way(row, arrow) {
+                row.label == description.label && !row.arrows().is_empty() && row.arrows().iter().all(is_sibling);
+            if !is_same_broadcast && must_precede(row, arrow) {
                 return None;
             }
         }
@@ -272,7 +275,7 @@ impl<'a> Layout<'a> {
 
 /// Whether a row must stay above an arrow: it touches the arrow's receiver, or contains an event of the arrow's sender
 /// before the send.
-fn stands_in_the_way(row: &Row, arrow: &Arrow) -> bool {
+fn must_precede(row: &Row, arrow: &Arrow) -> bool {
     match &row.shape {
         Shape::Marks(_, lanes) => lanes.is_empty() || lanes.contains(&arrow.to) || lanes.contains(&arrow.from),
         Shape::Arrows(arrows) => arrows.iter().any(|other| {

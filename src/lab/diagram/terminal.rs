@@ -16,7 +16,7 @@ pub const WIDTH: usize = 80;
 /// The width of a lane in columns, in a narrow and in a wide terminal, unless there are too many nodes.
 const LANE: (usize, usize) = (8, 16);
 /// The least number of columns for labels.
-const WORDS: usize = 22;
+const MIN_LABEL_WIDTH: usize = 22;
 const OWN: char = '◉';
 const SPARE: char = '○';
 const MAJORITY: char = '✓';
@@ -26,17 +26,17 @@ const MAJORITY: char = '✓';
 pub fn draw(picture: &Picture, width: usize) -> String {
     let lanes = picture.nodes.len().max(1);
     let wanted = (width / 10).clamp(LANE.0, LANE.1);
-    let lane = wanted.min(width.saturating_sub(WORDS) / lanes).max(picture.longest_name() + 1).max(4);
-    let sheet = Sheet { lane, width };
+    let lane = wanted.min(width.saturating_sub(MIN_LABEL_WIDTH) / lanes).max(picture.longest_name() + 1).max(4);
+    let grid = Grid { lane, width };
     let mut out = String::new();
     let centred = |name: String| format!("{:lane$}", " ".repeat(lane / 2 - name.chars().count() / 2) + &name);
     push(&mut out, (0..lanes).map(|at| centred(picture.name(at))).collect());
     let blank = vec![' '; lanes * lane];
     if picture.cut {
-        sheet.lines(&mut out, &blank, &blank, "…  (what came before is left out)");
+        grid.lines(&mut out, &blank, &blank, "…  (what came before is left out)");
     }
     for row in &picture.rows {
-        sheet.row(&mut out, picture, row);
+        grid.row(&mut out, picture, row);
     }
     out
 }
@@ -66,12 +66,12 @@ fn push(out: &mut String, line: String) {
     out.push('\n');
 }
 
-struct Sheet {
+struct Grid {
     lane: usize,
     width: usize,
 }
 
-impl Sheet {
+impl Grid {
     /// The column of a lane's line.
     const fn x(&self, lane: usize) -> usize {
         lane * self.lane + self.lane / 2

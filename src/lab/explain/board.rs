@@ -6,7 +6,7 @@ use crate::protocol::clock::Relation;
 
 /// An operation on the entry, as recorded by the node that took it from a client.
 #[derive(Debug, Clone, Copy)]
-struct Done<'a> {
+struct Operation<'a> {
     /// The clock and the server id of the stamp.
     stamp: (u64, u32),
     shown: &'a str,
@@ -16,7 +16,7 @@ struct Done<'a> {
     event: &'a Event,
 }
 
-impl Done<'_> {
+impl Operation<'_> {
     /// The same rule as [`crate::protocol::eventual::memory::Operation::beats`].
     fn beats(&self, other: &Self) -> bool {
         (self.deletes, self.stamp) > (other.deletes, other.stamp)
@@ -31,40 +31,40 @@ impl Done<'_> {
 /// operation. `None` without operations.
 #[must_use]
 pub fn tell(trace: &Trace) -> Option<Vec<String>> {
-    let done: Vec<(&str, Done<'_>)> = trace.events.iter().filter_map(taken).collect();
-    let of_entry = |entry: &str| -> Vec<Done<'_>> {
-        done.iter().filter(|(other, _)| *other == entry).map(|(_, done)| *done).collect()
+    let operations: Vec<(&str, Operation<'_>)> = trace.events.iter().filter_map(client_operation).collect();
+    let of_entry = |entry: &str| -> Vec<Operation<'_>> {
+        operations.iter().filter(|(other, _)| *other == entry).map(|(_, operation)| *operation).collect()
     };
     let is_contested = |entry: &&str| {
         let its = of_entry(entry);
         its.iter().any(|one| its.iter().any(|other| one.is_concurrent(other)))
     };
-    let mut entries = done.iter().rev().map(|(entry, _)| *entry);
+    let mut entries = operations.iter().rev().map(|(entry, _)| *entry);
     let entry = entries.clone().find(is_contested).or_else(|| entries.next())?;
     let its = of_entry(entry);
     let winner = its.iter().copied().reduce(|best, next| if next.beats(&best) { next } else { best })?;
-    let mut told =
+    let mut paragraphs =
         vec![format!("{} done to entry {entry} of the eventual board:", plural(its.len(), "thing was", "things were"))];
-    told.extend(its.iter().map(|done| format!("  {} by a client at {}.", done.what, done.stamp.1)));
-    told.extend(its.iter().filter(|done| done.stamp != winner.stamp).map(|done| verdict(&winner, done)));
-    told.push(format!(
+    paragraphs.extend(its.iter().map(|op| format!("  {} by a client at {}.", op.what, op.stamp.1)));
+    paragraphs.extend(its.iter().filter(|op| op.stamp != winner.stamp).map(|op| verdict(&winner, op)));
+    paragraphs.push(format!(
         "So {} stands on every node that has heard of it, in whatever order that heard of the rest.",
         winner.shown
     ));
-    Some(told)
+    Some(paragraphs)
 }
 
 /// The operation that a node took from a client; the node saves it first.
-fn taken(event: &Event) -> Option<(&str, Done<'_>)> {
+fn client_operation(event: &Event) -> Option<(&str, Operation<'_>)> {
     let (entry, shown) = (event.about.entry.as_deref()?, event.about.stamp.as_deref()?);
     let (stamp, what) = (parse_ballot(shown)?, event.about.note.as_deref()?);
     let is_taken = event.is(Kind::Save, "eventual.stands") && event.node == Some(stamp.1);
     let deletes = what.strip_prefix(shown).is_some_and(|rest| rest.starts_with(" deletes "));
-    is_taken.then_some((entry, Done { stamp, shown, what, deletes, event }))
+    is_taken.then_some((entry, Operation { stamp, shown, what, deletes, event }))
 }
 
 /// Why one operation wins against another.
-fn verdict(winner: &Done<'_>, other: &Done<'_>) -> String {
+fn verdict(winner: &Operation<'_>, other: &Operation<'_>) -> String {
     let (one, two) = (winner.shown, other.shown);
     if !winner.is_concurrent(other) {
         return format!("{one} was made by who knew of {two}: it is later in every node's eyes.");

@@ -21,11 +21,11 @@ fn carries(event: &&Event) -> bool {
 /// The paragraphs about the last entry whose replication a trace shows; `None` if there is none.
 #[must_use]
 pub fn tell(trace: &Trace) -> Option<Vec<String>> {
-    tell_in(trace, trace.events.iter().rfind(carries)?.ballot())
+    describe_epoch(trace, trace.events.iter().rfind(carries)?.ballot())
 }
 
 /// The same for the last entry of an epoch.
-pub(super) fn tell_in(trace: &Trace, epoch: Option<Number>) -> Option<Vec<String>> {
+pub(super) fn describe_epoch(trace: &Trace, epoch: Option<Number>) -> Option<Vec<String>> {
     let events = &trace.events;
     // The last message may bring old entries to a node that lags.
     let sent = events.iter().filter(carries).filter(|event| event.ballot() == epoch);

@@ -79,15 +79,19 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     };
     let start = start + events[start..end].iter().position(is_lost).unwrap_or(0);
     let before = &events[start..end];
-    let mut told = Vec::new();
-    told.push(missed(before));
-    told.push(won(before, leader));
-    told.push(promised(before, leader, &epoch, trace.header.nodes.len()));
-    told.extend(repaired(&events[start..], leader, &epoch));
+    let mut paragraphs = Vec::new();
+    paragraphs.push(missed(before));
+    paragraphs.push(won(before, leader));
+    paragraphs.push(promised(before, leader, &epoch, trace.header.nodes.len()));
+    paragraphs.extend(repaired(&events[start..], leader, &epoch));
     for &at in later {
-        told.push(format!("Then {} took over, with epoch {}.", events[at].node?, events[at].about.ballot.as_ref()?));
+        paragraphs.push(format!(
+            "Then {} took over, with epoch {}.",
+            events[at].node?,
+            events[at].about.ballot.as_ref()?
+        ));
     }
-    Some(told)
+    Some(paragraphs)
 }
 
 fn missed(events: &[Event]) -> String {
@@ -131,13 +135,15 @@ fn won(events: &[Event], leader: u32) -> String {
     let Some(best) = ranks.remove(&leader) else {
         return format!("{leader} won; how it stood for election was not recorded.");
     };
-    let reason = |(standing, nodes): (Standing, Vec<u32>)| match standing {
-        Standing::OlderEpoch => format!("its log was of a later epoch than that of {}", list(&nodes)),
-        Standing::Shorter => format!("its log went on to entry {}, further than that of {}", best.1, list(&nodes)),
-        Standing::LowerId => format!("{} knew as much, and the highest id breaks the tie", list(&nodes)),
-        Standing::Higher => format!("{} had a higher rank, but {leader} got its epoch first", list(&nodes)),
+    let reason = |(comparison, nodes): (RankComparison, Vec<u32>)| match comparison {
+        RankComparison::OlderEpoch => format!("its log was of a later epoch than that of {}", list(&nodes)),
+        RankComparison::Shorter => {
+            format!("its log went on to entry {}, further than that of {}", best.1, list(&nodes))
+        }
+        RankComparison::LowerId => format!("{} knew as much, and the highest id breaks the tie", list(&nodes)),
+        RankComparison::Higher => format!("{} had a higher rank, but {leader} got its epoch first", list(&nodes)),
     };
-    let others = grouped(ranks.values().map(|&rank| (Standing::of(rank, best), rank.2)));
+    let others = grouped(ranks.values().map(|&rank| (RankComparison::of(rank, best), rank.2)));
     let why: Vec<String> = others.into_iter().map(reason).collect();
     let why = if why.is_empty() { "no other node stood".to_owned() } else { why.join("; ") };
     format!("{stood} stood for election. {leader} won: {why}.")
@@ -145,7 +151,7 @@ fn won(events: &[Event], leader: u32) -> String {
 
 /// How a candidate's rank compares with the winner's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
+enum RankComparison {
     OlderEpoch,
     Shorter,
     LowerId,
@@ -153,7 +159,7 @@ enum Standing {
     Higher,
 }
 
-impl Standing {
+impl RankComparison {
     fn of(rank: Rank, winner: Rank) -> Self {
         match () {
             () if rank > winner => Self::Higher,

@@ -40,8 +40,9 @@ pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     let other = trace.events.iter().rposition(|event| event.about.instance.is_some() || event.about.entry.is_some());
     let decision = || Story::of(trace).map(|story| single::tell(&story)).or_else(|| board::tell(trace));
     let election = || election(trace);
-    let told = if leader::lost_at(trace) > other { election().or_else(decision) } else { decision().or_else(election) };
-    told.or_else(|| entry::tell(trace))
+    let explanation =
+        if leader::lost_at(trace) > other { election().or_else(decision) } else { decision().or_else(election) };
+    explanation.or_else(|| entry::tell(trace))
 }
 
 /// Explains the last run of a shell, which is the end of the trace that `whole` fetches. The first write after the
@@ -51,21 +52,24 @@ pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Ve
     if Story::of(run).is_some() || board::tell(run).is_some() {
         return paragraphs(run);
     }
-    let (told, Some(whole)) = (paragraphs(run), whole()) else { return paragraphs(run) };
+    let (explanation, Some(whole)) = (paragraphs(run), whole()) else { return paragraphs(run) };
     let calls: u64 =
         leader::elections(&whole).into_iter().map(|at| entry::calls_in(&whole, whole.events[at].ballot())).sum();
     let is_about_election = leader::is_missing(&whole) || calls <= 1;
-    if leader::lost_at(&whole).is_some() && is_about_election && told.is_some() {
-        return election(&whole).or(told);
+    if leader::lost_at(&whole).is_some() && is_about_election && explanation.is_some() {
+        return election(&whole).or(explanation);
     }
-    told.or_else(|| paragraphs(&whole))
+    explanation.or_else(|| paragraphs(&whole))
 }
 
 /// The last change of leader, and the last write of the new one.
 fn election(trace: &Trace) -> Option<Vec<String>> {
     let mut epochs = leader::elections(trace).into_iter().map(|at| trace.events[at].ballot());
     let written = epochs.rfind(|&epoch| entry::calls_in(trace, epoch) > 0).filter(|_| !leader::is_missing(trace));
-    Some([leader::tell(trace)?, written.and_then(|epoch| entry::tell_in(trace, epoch)).unwrap_or_default()].concat())
+    Some(
+        [leader::tell(trace)?, written.and_then(|epoch| entry::describe_epoch(trace, epoch)).unwrap_or_default()]
+            .concat(),
+    )
 }
 
 /// Breaks a paragraph into lines of `width` columns, but never inside a word. All lines get the indent of the first.

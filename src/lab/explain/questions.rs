@@ -119,24 +119,24 @@ fn ballots(story: &Story) -> Vec<String> {
         };
         format!("  {}: {}, {value}{end}", shown(ballot.number), plural(ballot.promises.len(), "promise", "promises"))
     };
-    let mut told =
+    let mut paragraphs =
         vec![format!("Your last run had {}, in this order:", plural(story.ballots.len(), "ballot", "ballots"))];
-    told.extend(story.ballots.iter().map(line));
-    told
+    paragraphs.extend(story.ballots.iter().map(line));
+    paragraphs
 }
 
 fn majority(story: &Story) -> Vec<String> {
     let needed = story.majority();
-    let mut told = vec![format!(
+    let mut paragraphs = vec![format!(
         "Of your {} nodes {needed} are a majority, and {} may be down.",
         story.nodes.len(),
         story.nodes.len().saturating_sub(needed)
     )];
     let Some(chosen) = &story.chosen else {
-        told.push("In your last run no majority accepted the same ballot as far as was recorded.".to_owned());
-        return told;
+        paragraphs.push("In your last run no majority accepted the same ballot as far as was recorded.".to_owned());
+        return paragraphs;
     };
-    told.push(format!(
+    paragraphs.push(format!(
         "In your last run {} chose {} in {}.",
         list(&chosen.by),
         quoted(&chosen.value),
@@ -145,7 +145,7 @@ fn majority(story: &Story) -> Vec<String> {
     for ((number, value), nodes) in story.ballot(chosen.ballot).map(Ballot::reports).unwrap_or_default() {
         if story.ballot(*number).is_some_and(|lower| lower.accepted.len() >= needed) {
             let (lower, nodes, value) = (shown(*number), list(&nodes), quoted(value));
-            told.push(format!(
+            paragraphs.push(format!(
                 "A majority accepted {lower} too: {nodes} stood in it, promised {}, and told of {value}.",
                 shown(chosen.ballot)
             ));
@@ -153,7 +153,7 @@ fn majority(story: &Story) -> Vec<String> {
     }
     let mut later =
         story.ballots.iter().filter(|ballot| ballot.number > chosen.ballot && ballot.promises.len() >= needed);
-    told.extend(later.find_map(|ballot| {
+    paragraphs.extend(later.find_map(|ballot| {
         let reports = ballot.reports().into_iter().filter(|((_, value), _)| *value == chosen.value);
         let shared: Vec<u32> = reports.flat_map(|(_, nodes)| nodes).filter(|node| chosen.by.contains(node)).collect();
         (!shared.is_empty()).then(|| {
@@ -166,7 +166,7 @@ fn majority(story: &Story) -> Vec<String> {
             )
         })
     }));
-    told
+    paragraphs
 }
 
 fn livelock(story: &Story) -> Vec<String> {
@@ -179,13 +179,13 @@ fn livelock(story: &Story) -> Vec<String> {
         return vec!["Your last run was no livelock: 'livelock 8000 8001 red blue' makes one.".to_owned()];
     }
     let numbers: Vec<String> = lost.iter().map(|ballot| shown(ballot.number)).collect();
-    let mut told = vec![format!(
+    let mut paragraphs = vec![format!(
         "In your last run {} ballots got their promises and no majority for their Accepts: {}.",
         lost.len(),
         numbers.join(", ")
     )];
     if let Some(chosen) = &story.chosen {
-        told.push(format!("A majority accepted {} before a higher ballot reached it.", shown(chosen.ballot)));
+        paragraphs.push(format!("A majority accepted {} before a higher ballot reached it.", shown(chosen.ballot)));
     }
-    told
+    paragraphs
 }

@@ -13,7 +13,7 @@ const MANY: usize = 6;
 pub fn tell(story: &Story) -> Vec<String> {
     let count = story.ballots.len();
     let decisive = [story.chosen.as_ref().map(|chosen| chosen.ballot), story.conflict().map(|ballot| ballot.number)];
-    let (mut told, mut skipped) = (Vec::new(), 0);
+    let (mut parts, mut skipped) = (Vec::new(), 0);
     for (at, ballot) in story.ballots.iter().enumerate() {
         if count > MANY && (2..count - 2).contains(&at) && !decisive.contains(&Some(ballot.number)) {
             skipped += 1;
@@ -21,21 +21,21 @@ pub fn tell(story: &Story) -> Vec<String> {
         }
         if skipped > 0 {
             let more = plural(std::mem::take(&mut skipped), "more ballot follows", "more ballots follow");
-            told.push(format!("{more}; 'explain ballots' lists all."));
+            parts.push(format!("{more}; 'explain ballots' lists all."));
         }
-        told.push(tell_ballot(story, ballot));
+        parts.push(tell_ballot(story, ballot));
     }
-    told.push(tell_end(story));
-    told.extend(otherwise(story));
+    parts.push(describe_outcome(story));
+    parts.extend(otherwise(story));
     if story.is_mixed {
-        told.push(
+        parts.push(
             "The nodes were restarted one by one, so votes from before and after that may be mixed here.".to_owned(),
         );
     }
     if !story.damaged.is_empty() {
-        told.push(format!("{} lost data on disk in this run, and may have forgotten votes.", list(&story.damaged)));
+        parts.push(format!("{} lost data on disk in this run, and may have forgotten votes.", list(&story.damaged)));
     }
-    told
+    parts
 }
 
 /// Explains one ballot.
@@ -44,34 +44,34 @@ pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
     let (number, proposer) = (shown(ballot.number), ballot.proposer());
     let wish =
         ballot.wish.as_ref().map(|wish| format!(" for a client that wanted {}", quoted(wish))).unwrap_or_default();
-    let mut told = vec![format!("Ballot {number}: {proposer} began it{wish}.")];
+    let mut parts = vec![format!("Ballot {number}: {proposer} began it{wish}.")];
     if ballot.is_recorded() {
         let enough = if ballot.promises.len() < story.majority() { "no" } else { "a" };
-        told.push(format!("It got promises from {}: {enough} majority.", list(&ballot.promisers())));
-        told.push(if ballot.value.is_some() {
-            tell_value(story, ballot, &Names::default())
+        parts.push(format!("It got promises from {}: {enough} majority.", list(&ballot.promisers())));
+        parts.push(if ballot.value.is_some() {
+            describe_value(story, ballot, &Names::default())
         } else {
             "It sent no Accept.".to_owned()
         });
     } else {
-        told = vec![format!("Ballot {number}: its beginning is not recorded, and votes may be missing too.")];
+        parts = vec![format!("Ballot {number}: its beginning is not recorded, and votes may be missing too.")];
     }
-    told.extend(ballot.value.as_ref().map(|value| tell_acceptances(story, ballot, value)));
+    parts.extend(ballot.value.as_ref().map(|value| describe_acceptances(story, ballot, value)));
     if !ballot.interrupted.is_empty() {
-        told.push(format!("{} crashed while writing the acceptance, which may be lost.", list(&ballot.interrupted)));
+        parts.push(format!("{} crashed while writing the acceptance, which may be lost.", list(&ballot.interrupted)));
     }
     if ballot.accepted.len() < story.majority() {
         for (promised, nodes) in grouped(ballot.refused.iter().map(|(&node, &promised)| (promised, node))) {
             let whose =
                 if promised.1 == proposer { format!(", a later ballot of {proposer} itself") } else { String::new() };
-            told.push(format!("{} refused, having promised {}{whose}.", list(&nodes), shown(promised)));
+            parts.push(format!("{} refused, having promised {}{whose}.", list(&nodes), shown(promised)));
         }
     }
-    told.join(" ")
+    parts.join(" ")
 }
 
 /// What the promises of a ballot reported: `8003 had accepted 'red' in 1.8000.`
-pub(crate) fn tell_reports(ballot: &Ballot, names: &Names) -> Vec<String> {
+pub(crate) fn describe_reports(ballot: &Ballot, names: &Names) -> Vec<String> {
     let reports = ballot.reports().into_iter().map(|((number, value), nodes)| {
         format!("{} had accepted {} in {}.", names.list(&nodes), quoted(value), names.ballot(*number))
     });
@@ -79,13 +79,13 @@ pub(crate) fn tell_reports(ballot: &Ballot, names: &Names) -> Vec<String> {
 }
 
 /// Explains what the promises contained, and which value the proposer therefore had to take.
-pub(crate) fn tell_value(story: &Story, ballot: &Ballot, names: &Names) -> String {
+pub(crate) fn describe_value(story: &Story, ballot: &Ballot, names: &Names) -> String {
     let (proposer, value) = (names.node(ballot.proposer()), quoted(ballot.value.as_deref().unwrap_or_default()));
-    let mut told = tell_reports(ballot, names);
-    told.push(match story.reason(ballot) {
+    let mut parts = describe_reports(ballot, names);
+    parts.push(match story.reason(ballot) {
         Reason::Free => format!("No promise reported an accepted value, so {proposer} was free to propose {value}."),
         Reason::Adopted(number) => {
-            let highest = if told.len() > 1 {
+            let highest = if parts.len() > 1 {
                 format!(" (from the highest ballot, {})", names.ballot(number))
             } else {
                 String::new()
@@ -99,10 +99,10 @@ pub(crate) fn tell_value(story: &Story, ballot: &Ballot, names: &Names) -> Strin
         }
         Reason::Unexplained => format!("{proposer} proposed {value}."),
     });
-    told.join(" ")
+    parts.join(" ")
 }
 
-fn tell_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
+fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
     let (count, all) = (ballot.accepted.len(), story.nodes.len());
     let accepted = format!("{} accepted {}", list(&ballot.accepted), quoted(value));
     match &story.chosen {
@@ -149,7 +149,7 @@ fn tell_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
     }
 }
 
-fn tell_end(story: &Story) -> String {
+fn describe_outcome(story: &Story) -> String {
     let Some(chosen) = &story.chosen else {
         let learned = grouped(story.knows.iter().filter_map(|&node| Some((story.acceptor(node).decided?, node))));
         let learned = learned.iter().map(|(value, nodes)| format!(" Yet {} decided {}.", list(nodes), quoted(value)));

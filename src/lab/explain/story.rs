@@ -30,7 +30,7 @@ pub struct Story {
     /// Each node's states, with the index of the event that led to each.
     states: BTreeMap<u32, Vec<(usize, Acceptor)>>,
     /// The values of the clients that may be waiting at each node.
-    wishes: BTreeMap<u32, Vec<String>>,
+    requested: BTreeMap<u32, Vec<String>>,
 }
 
 /// What the trace tells of a node's state in one instance.
@@ -211,8 +211,8 @@ impl Story {
     fn ballot_mut(&mut self, at: usize, number: Number) -> &mut Ballot {
         let place = self.ballots.iter().rposition(|ballot| ballot.number == number).unwrap_or_else(|| {
             // With different clients at one node, the trace does not tell which of them a ballot serves.
-            let wishes = self.wishes.get(&number.1).map_or(&[][..], Vec::as_slice);
-            let wish = wishes.first().filter(|first| wishes.iter().all(|wish| wish == *first)).cloned();
+            let requested = self.requested.get(&number.1).map_or(&[][..], Vec::as_slice);
+            let wish = requested.first().filter(|first| requested.iter().all(|wish| wish == *first)).cloned();
             self.ballots.push(Ballot { number, wish, begun: at, ..Ballot::default() });
             self.ballots.len() - 1
         });
@@ -226,11 +226,11 @@ impl Story {
             // If the first client gives up, a ballot without a value goes on with this one's.
             let running = self.ballots.iter_mut().rfind(|ballot| ballot.proposer() == node);
             if let Some(ballot) = running
-                .filter(|ballot| ballot.value.is_none() && ballot.wish != value && self.wishes.contains_key(&node))
+                .filter(|ballot| ballot.value.is_none() && ballot.wish != value && self.requested.contains_key(&node))
             {
                 ballot.wish = None;
             }
-            return self.wishes.entry(node).or_default().extend(value);
+            return self.requested.entry(node).or_default().extend(value);
         }
         let Some(number) = event.ballot() else { return };
         let reported = event.about.accepted.as_deref().and_then(parse_ballot).zip(value.clone());
@@ -315,8 +315,8 @@ impl Story {
     }
 
     /// Takes a crash, a start, a damaged disk or a restart of the lab.
-    fn life(&mut self, at: usize, node: u32, kind: Kind) {
-        self.wishes.remove(&node);
+    fn lifecycle_event(&mut self, at: usize, node: u32, kind: Kind) {
+        self.requested.remove(&node);
         match kind {
             Kind::Crash | Kind::Start => self.change(at, node, |state| state.is_down = kind == Kind::Crash),
             Kind::Quarantine => {
@@ -379,7 +379,7 @@ impl<'a> Replay<'a> {
         let Some(event @ &Event { node: Some(node), .. }) = self.events.get(at) else { return };
         if matches!(event.kind, Kind::Crash | Kind::Start | Kind::Quarantine) || event.is(Kind::Tell, "Restarted") {
             for story in self.stories.values_mut() {
-                story.life(at, node, event.kind);
+                story.lifecycle_event(at, node, event.kind);
                 story.is_mixed |= self.is_simulated && event.kind == Kind::Tell;
             }
             return;
@@ -391,7 +391,7 @@ impl<'a> Replay<'a> {
         }
         if event.is(Kind::Tell, "Answered") {
             story.overruled.extend(is_overruled(event).then_some(node));
-            story.wishes.retain(|&other, wishes| other != node || wishes.len() > 1);
+            story.requested.retain(|&other, requested| other != node || requested.len() > 1);
         } else {
             story.event(at, node, event, self.unsynced.contains(&at));
         }

@@ -104,7 +104,7 @@ pub struct Question {
 /// The picture was made from another trace.
 #[must_use]
 pub fn of(trace: &Trace, picture: &Picture) -> Vec<Step> {
-    let mut walk = Walk {
+    let mut builder = StepBuilder {
         trace,
         picture,
         replay: Replay::new(trace),
@@ -114,12 +114,12 @@ pub fn of(trace: &Trace, picture: &Picture) -> Vec<Step> {
         offered: BTreeSet::new(),
         asked: BTreeSet::new(),
     };
-    picture.earlier.iter().for_each(|&at| walk.replay.event(at));
-    picture.rows.iter().map(|row| walk.step(row)).collect()
+    picture.earlier.iter().for_each(|&at| builder.replay.event(at));
+    picture.rows.iter().map(|row| builder.step(row)).collect()
 }
 
 /// The state between two rows.
-struct Walk<'a> {
+struct StepBuilder<'a> {
     trace: &'a Trace,
     picture: &'a Picture,
     replay: Replay<'a>,
@@ -158,7 +158,7 @@ struct Context<'a> {
     chooses: bool,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> StepBuilder<'a> {
     fn step(&mut self, row: &'a Row) -> Step {
         let (picture, event, empty) = (self.picture, &self.trace.events[row.first], Story::default());
         self.instance = self.replay.instance_of(event).unwrap_or(self.instance);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::sentences::Reaction;
 use super::{Context, Question};
 use crate::lab::explain::quoted;
-use crate::lab::explain::single::{tell_reports, tell_value};
+use crate::lab::explain::single::{describe_reports, describe_value};
 use crate::lab::explain::story::{Reason, is_overruled};
 use crate::lab::trace::Kind;
 
@@ -37,7 +37,7 @@ impl Context<'_> {
         let ballot = self.ballot?;
         let (topic, reports) = match self.story.reason(ballot) {
             Reason::Free => (Topic::OwnValue, "None of them had accepted a value.".to_owned()),
-            Reason::Adopted(_) => (Topic::AdoptedValue, tell_reports(ballot, self.names).join(" ")),
+            Reason::Adopted(_) => (Topic::AdoptedValue, describe_reports(ballot, self.names).join(" ")),
             Reason::Unexplained => return None,
         };
         let proposer = self.names.node(ballot.proposer());
@@ -47,7 +47,7 @@ impl Context<'_> {
             self.names.list(&ballot.promisers())
         );
         let (choices, right) = self.values("Nothing yet: it needs more promises")?;
-        let explanation = tell_value(self.story, ballot, self.names);
+        let explanation = describe_value(self.story, ballot, self.names);
         Some(((topic, ballot.proposer()), Question { text, choices, right, explanation }))
     }
 

@@ -3,7 +3,7 @@
 use super::Context;
 use crate::lab::diagram::{Fate, Tone};
 use crate::lab::explain::quoted;
-use crate::lab::explain::single::tell_value;
+use crate::lab::explain::single::describe_value;
 use crate::lab::explain::story::{Acceptor, Number, grouped, is_overruled};
 use crate::lab::trace::{Facts, Kind};
 
@@ -26,7 +26,8 @@ impl Context<'_> {
             Some(arrow) if arrow.fate == Fate::Arrives => self.arrival(),
             Some(arrow) => (self.undelivered(arrow.fate), self.own_vote()),
         };
-        let value = self.ballot.filter(|_| self.shows_value).map(|ballot| tell_value(self.story, ballot, self.names));
+        let value =
+            self.ballot.filter(|_| self.shows_value).map(|ballot| describe_value(self.story, ballot, self.names));
         let chosen = self.story.chosen.as_ref().filter(|_| self.chooses).map(|chosen| {
             format!(
                 "A majority has accepted {} now, so {} is chosen.",

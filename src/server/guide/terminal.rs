@@ -9,25 +9,25 @@ pub(super) const COLUMNS: usize = WIDTH - 1;
 
 /// Writes the text of a chapter. Ends in a line feed.
 pub(super) fn draw<'a>(events: impl Iterator<Item = Event<'a>>) -> String {
-    let mut page = Page::default();
-    events.for_each(|event| page.take(event));
-    page.text.truncate(page.text.trim_end().len());
-    page.text.push('\n');
-    page.text
+    let mut renderer = Renderer::default();
+    events.for_each(|event| renderer.event(event));
+    renderer.text.truncate(renderer.text.trim_end().len());
+    renderer.text.push('\n');
+    renderer.text
 }
 
 #[derive(Default)]
-struct Page {
+struct Renderer {
     text: String,
-    /// What belongs to the block that is open, such as a paragraph or a cell.
+    /// The text of the open block, such as a paragraph or a cell.
     block: String,
     is_code: bool,
     /// The open lists, one within the other, each with the number of its next item, if it has numbers.
     lists: Vec<Option<u64>>,
-    /// How far in the text of each open item begins.
+    /// The indent of each open list item.
     indents: Vec<usize>,
-    /// What stands in front of the next line, if it begins an item.
-    mark: String,
+    /// The bullet or number for the next line, if it begins an item.
+    marker: String,
     /// The chapter or address that the open link leads to.
     link: Option<String>,
     /// The first row of the open table.
@@ -37,8 +37,8 @@ struct Page {
     is_row: bool,
 }
 
-impl Page {
-    fn take(&mut self, event: Event<'_>) {
+impl Renderer {
+    fn event(&mut self, event: Event<'_>) {
         match event {
             Event::Start(tag) => self.open(tag),
             Event::End(tag) => self.close(tag),
@@ -63,14 +63,14 @@ impl Page {
                 self.lists.push(first);
             }
             Tag::Item => {
-                self.mark = match self.lists.last_mut() {
+                self.marker = match self.lists.last_mut() {
                     Some(Some(next)) => {
                         *next += 1;
                         format!("{}. ", *next - 1)
                     }
                     _ => "- ".to_owned(),
                 };
-                self.indents.push(self.indents.last().unwrap_or(&0) + self.mark.len());
+                self.indents.push(self.indents.last().unwrap_or(&0) + self.marker.len());
             }
             Tag::CodeBlock(_) => {
                 self.flush();
@@ -91,7 +91,7 @@ impl Page {
         match tag {
             TagEnd::Paragraph => {
                 self.flush();
-                self.gap();
+                self.blank_line();
             }
             TagEnd::Heading(level) => self.heading(level),
             TagEnd::Item => {
@@ -100,12 +100,12 @@ impl Page {
             }
             TagEnd::List(_) => {
                 self.lists.pop();
-                self.gap();
+                self.blank_line();
             }
-            TagEnd::Table => self.gap(),
+            TagEnd::Table => self.blank_line(),
             TagEnd::CodeBlock => {
                 self.is_code = false;
-                self.gap();
+                self.blank_line();
             }
             TagEnd::TableCell => self.cells.push(std::mem::take(&mut self.block)),
             TagEnd::TableHead => {
@@ -124,10 +124,10 @@ impl Page {
 
     fn heading(&mut self, level: HeadingLevel) {
         let title = std::mem::take(&mut self.block);
-        let mark = if level == HeadingLevel::H1 { "=" } else { "-" };
+        let marker = if level == HeadingLevel::H1 { "=" } else { "-" };
         self.line("", &title);
-        self.line("", &mark.repeat(title.chars().count()));
-        self.gap();
+        self.line("", &marker.repeat(title.chars().count()));
+        self.blank_line();
     }
 
     /// A row becomes a paragraph for its first cell, and further in one for each other.
@@ -144,7 +144,7 @@ impl Page {
         }
     }
 
-    /// Writes what the open block has said.
+    /// Writes the text of the open block.
     fn flush(&mut self) {
         let text = std::mem::take(&mut self.block);
         if text.is_empty() {
@@ -153,8 +153,8 @@ impl Page {
         let indent = self.indents.last().copied().unwrap_or_default();
         let begin = self.text.len() + indent;
         self.paragraph(indent, &text);
-        let mark = std::mem::take(&mut self.mark);
-        self.text.replace_range(begin - mark.len()..begin, &mark);
+        let marker = std::mem::take(&mut self.marker);
+        self.text.replace_range(begin - marker.len()..begin, &marker);
     }
 
     fn paragraph(&mut self, indent: usize, text: &str) {
@@ -167,7 +167,7 @@ impl Page {
     }
 
     /// An empty line, if there is none yet; within lists there is none.
-    fn gap(&mut self) {
+    fn blank_line(&mut self) {
         if self.lists.is_empty() && !self.text.ends_with("\n\n") {
             self.text.push('\n');
         }

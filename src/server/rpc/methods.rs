@@ -39,7 +39,7 @@ use crate::xmlrpc::{self, DecodeError, Fault, I8, Limits};
 
 /// Declares the lists of methods. The flag says whether a number of the node's own in their answers may exceed 32 bits.
 macro_rules! registry {
-    ($($List:ident: $is_long:literal;)+) => {
+    ($($List:ident: $has_long_numbers:literal;)+) => {
         /// A call of a method, with its parameters.
         #[derive(Debug)]
         #[expect(clippy::enum_variant_names, reason = "each has the name of its list")]
@@ -50,9 +50,9 @@ macro_rules! registry {
         impl Call {
             /// All methods, each with the number of its list and its own number in that list.
             fn all() -> Vec<(usize, usize, bool, &'static Entry)> {
-                let lists = [$((<$List as Methods>::all(), $is_long),)+];
-                let rows = |(list, (entries, is_long)): (usize, (Vec<&'static Entry>, bool))| {
-                    entries.into_iter().enumerate().map(move |(number, entry)| (list, number, is_long, entry))
+                let lists = [$((<$List as Methods>::all(), $has_long_numbers),)+];
+                let rows = |(list, (entries, has_long_numbers)): (usize, (Vec<&'static Entry>, bool))| {
+                    entries.into_iter().enumerate().map(move |(number, entry)| (list, number, has_long_numbers, entry))
                 };
                 lists.into_iter().enumerate().flat_map(rows).collect()
             }
@@ -91,7 +91,7 @@ macro_rules! registry {
             /// Starts the method with `runner`.
             pub(super) fn start<R: Runner>(self, handle: &Arc<Handle>, caller: &Caller<'_>, runner: R) -> R::Started {
                 match self {
-                    $(Self::$List(method) => method.start(Told::of(handle), caller, runner),)+
+                    $(Self::$List(method) => method.start(FromHandle::of(handle), caller, runner),)+
                 }
             }
         }
@@ -122,18 +122,18 @@ registry! {
     ValidatorMethods: false;
 }
 
-/// What a method learns of the node that runs it.
-trait Told {
+/// The part of the node that a method needs.
+trait FromHandle {
     fn of(handle: &Arc<Handle>) -> &Self;
 }
 
-impl Told for Place {
+impl FromHandle for Place {
     fn of(handle: &Arc<Handle>) -> &Self {
         &handle.place
     }
 }
 
-impl Told for Arc<Handle> {
+impl FromHandle for Arc<Handle> {
     fn of(handle: &Arc<Handle>) -> &Self {
         handle
     }
@@ -155,19 +155,19 @@ pub struct Method {
     pub lab: bool,
     /// The role that a caller needs.
     pub role: Role,
-    /// Whether each call of it stands in the audit log.
+    /// Whether each call is recorded in the audit log.
     pub(super) is_audited: bool,
     /// The parameters, in order.
     pub parameters: &'static [Parameter],
     /// What is known of its types.
     pub(super) shapes: fn() -> Shapes,
-    is_long: bool,
-    what: What,
+    has_long_numbers: bool,
+    decoder: Decoder,
 }
 
 /// How the arguments of a method are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum What {
+enum Decoder {
     /// By the definition of the method: the number of its list, and its own number in that list.
     Defined(usize, usize),
     /// As a message of another node.
@@ -183,12 +183,13 @@ pub(crate) const LONG_NUMBERS: &str = " An int of the node's own that is beyond 
 
 /// All methods, by name.
 pub static METHODS: LazyLock<Vec<Method>> = LazyLock::new(|| {
-    let defined = Call::all()
-        .into_iter()
-        .map(|(list, number, is_long, entry)| Method { is_long, ..Method::new(entry, What::Defined(list, number)) });
-    let said = Message::methods().map(|name| Entry { name, ..SAID }).collect::<Vec<_>>();
-    let messages = CALLS.iter().chain(&said).map(|entry| Method::new(entry, What::Message));
-    let mut all: Vec<Method> = defined.chain(messages).chain([Method::new(&MULTICALL, What::Multicall)]).collect();
+    let defined = Call::all().into_iter().map(|(list, number, has_long_numbers, entry)| Method {
+        has_long_numbers,
+        ..Method::new(entry, Decoder::Defined(list, number))
+    });
+    let peer_messages = Message::methods().map(|name| Entry { name, ..PEER_MESSAGE }).collect::<Vec<_>>();
+    let messages = CALLS.iter().chain(&peer_messages).map(|entry| Method::new(entry, Decoder::Message));
+    let mut all: Vec<Method> = defined.chain(messages).chain([Method::new(&MULTICALL, Decoder::Multicall)]).collect();
     all.sort_unstable_by_key(|method| method.name);
     all
 });
@@ -206,7 +207,7 @@ const MULTICALL: Entry = Entry {
 };
 
 /// The description of messages that only nodes send: all but those of single-decree Paxos.
-const SAID: Entry = Entry {
+const PEER_MESSAGE: Entry = Entry {
     name: "",
     help: "For nodes among themselves: a message of the election, of the log, of the eventual board, of a register or of an \
            overlay.",
@@ -252,11 +253,23 @@ impl Request {
 }
 
 impl Method {
-    fn new(entry: &Entry, what: What) -> Self {
+    fn new(entry: &Entry, decoder: Decoder) -> Self {
         let &Entry { name, help, role, lab, is_audited, parameters, returns, shapes } = entry;
         let (usage, signatures) = (usage(parameters), signatures(returns, parameters));
         let help = help.trim_start();
-        Self { name, signatures, usage, help, lab, role, is_audited, parameters, shapes, is_long: false, what }
+        Self {
+            name,
+            signatures,
+            usage,
+            help,
+            lab,
+            role,
+            is_audited,
+            parameters,
+            shapes,
+            has_long_numbers: false,
+            decoder,
+        }
     }
 
     /// The method of a name.
@@ -276,7 +289,7 @@ impl Method {
     /// Whether this is `system.multicall`, which contains other calls.
     #[must_use]
     pub fn is_multicall(&self) -> bool {
-        self.what == What::Multicall
+        self.decoder == Decoder::Multicall
     }
 
     /// The signatures in the form of `system.methodSignature`: one for each type that a parameter takes.
@@ -302,8 +315,8 @@ impl Method {
             usage if usage.starts_with('[') => "",
             usage => usage.split(" [").next().unwrap_or_default(),
         };
-        let Self { name, usage, is_long, .. } = self;
-        let (about, long) = (self.about(), if *is_long { LONG_NUMBERS } else { "" });
+        let Self { name, usage, has_long_numbers, .. } = self;
+        let (about, long) = (self.about(), if *has_long_numbers { LONG_NUMBERS } else { "" });
         format!(
             "{name}({usage})\n\n{about}{long}\n\nPython: \
              xmlrpc.client.ServerProxy('http://127.0.0.1:8000').{name}({required})"
@@ -322,10 +335,10 @@ impl Method {
 
     /// Reads the arguments.
     fn read<'de, D: Deserializer<'de>>(&self, params: D) -> Result<Request, D::Error> {
-        match self.what {
-            What::Defined(list, number) => Call::read(list, number, params).map(Request::Call),
-            What::Message => read_message(self.name, params),
-            What::Multicall => Err(D::Error::custom("system.multicall cannot call itself")),
+        match self.decoder {
+            Decoder::Defined(list, number) => Call::read(list, number, params).map(Request::Call),
+            Decoder::Message => read_message(self.name, params),
+            Decoder::Multicall => Err(D::Error::custom("system.multicall cannot call itself")),
         }
     }
 }
@@ -354,8 +367,8 @@ impl<'de> DeserializeSeed<'de> for InOnePass {
             }
         }
 
-        match self.0.what {
-            What::Message if !is_of_paxos(self.0.name) => params.deserialize_tuple(2, Parts(self.0.name)),
+        match self.0.decoder {
+            Decoder::Message if !is_paxos_message(self.0.name) => params.deserialize_tuple(2, Parts(self.0.name)),
             _ => self.0.read(params),
         }
     }
@@ -369,8 +382,8 @@ impl Method {
         text: &str,
         limits: &Limits,
     ) -> Result<Request, DecodeError> {
-        call.params_seed(InOnePass(self)).or_else(|error| match self.what {
-            What::Message => xmlrpc::Call::parse(text, limits)?.params_seed(Arguments(self)),
+        call.params_seed(InOnePass(self)).or_else(|error| match self.decoder {
+            Decoder::Message => xmlrpc::Call::parse(text, limits)?.params_seed(Arguments(self)),
             _ => Err(error),
         })
     }
@@ -424,7 +437,7 @@ fn signatures(returns: &'static str, parameters: &[Parameter]) -> Vec<Vec<&'stat
 }
 
 fn read_message<'de, D: Deserializer<'de>>(name: &'static str, params: D) -> Result<Request, D::Error> {
-    let (message, envelope): (Message, _) = if is_of_paxos(name) {
+    let (message, envelope): (Message, _) = if is_paxos_message(name) {
         let (message, envelope) = paxos::Message::read(name, params)?;
         (message.into(), envelope)
     } else {
@@ -435,7 +448,7 @@ fn read_message<'de, D: Deserializer<'de>>(name: &'static str, params: D) -> Res
 }
 
 /// Whether it is a message of single-decree Paxos, which has parameters of its own.
-fn is_of_paxos(name: &str) -> bool {
+fn is_paxos_message(name: &str) -> bool {
     CALLS.iter().any(|entry| entry.name == name)
 }
 

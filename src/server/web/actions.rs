@@ -1,21 +1,26 @@
-//! The forms of the page, and what they do.
+//! The handlers of the page's forms: posts, proposals, overlay lookups, and a lab's races and faults.
 //!
 //! After a form the server sends a browser back to the page (303), so that a reload does not repeat the form. A client
 //! that does not accept HTML gets a status and a line of JSON.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use tiny_http::Method;
 
-use super::form::{Done, Form, Undone, bad};
-use super::nodes::Caller;
-use super::{Web, html, json, lab, page, refusal, wants_html};
+use super::form::Form;
+use super::nodes::{Caller, Nodes};
+use super::{Web, html, json, page, refusal, wants_html};
 use crate::api::{KeyAnswer, Proposed, Whose};
-use crate::protocol::types::{Instance, Value};
+use crate::control::race::{Case, Observer, Race};
+use crate::control::{self, Scope};
+use crate::protocol::types::{Instance, NodeId, Value};
 use crate::protocol::values::shown;
+use crate::rpc::client::CallError;
 use crate::rpc::http::{Reply, Request};
+use crate::rpc::problem::status_of;
 use crate::xmlrpc::{self, Fault};
 
 /// How long a browser waits until this node has applied what the browser wrote.
@@ -56,7 +61,7 @@ impl Board {
         }
     }
 
-    const fn part(self) -> &'static str {
+    const fn name(self) -> &'static str {
         match self {
             Self::Strong => "strong",
             Self::Eventual => "eventual",
@@ -72,7 +77,7 @@ impl Board {
     }
 
     fn method(self, name: &str) -> String {
-        format!("board.{}.{name}", self.part())
+        format!("board.{}.{name}", self.name())
     }
 }
 
@@ -85,7 +90,7 @@ enum PostId {
 }
 
 impl PostId {
-    fn read(board: Board, text: &str) -> Result<Self, Undone> {
+    fn read(board: Board, text: &str) -> Result<Self, Failure> {
         let id = match board {
             Board::Strong => text.parse().ok().map(Self::Number),
             Board::Eventual => {
@@ -95,7 +100,7 @@ impl PostId {
                 is_stamp.then(|| Self::Stamp(text.to_owned()))
             }
         };
-        id.ok_or_else(|| Undone { status: 404, why: format!("There is no post '{text}'; nothing was done.") })
+        id.ok_or_else(|| Failure { status: 404, why: format!("There is no post '{text}'; nothing was done.") })
     }
 }
 
@@ -121,6 +126,49 @@ struct Changed {
     counter: Option<u64>,
 }
 
+/// The result of a form that succeeded.
+struct Success {
+    status: u16,
+    /// A sentence for the user.
+    message: String,
+    /// A side effect that the page reports even where it does not show `message`.
+    notice: Option<String>,
+    /// The path of a new post.
+    location: Option<String>,
+    /// The address to which a browser without scripts returns.
+    back_to: &'static str,
+}
+
+/// The result of a form that failed.
+struct Failure {
+    status: u16,
+    why: String,
+}
+
+impl From<Fault> for Failure {
+    fn from(fault: Fault) -> Self {
+        Self { status: status_of(&fault), why: fault.string }
+    }
+}
+
+impl From<control::Error> for Failure {
+    fn from(error: control::Error) -> Self {
+        let status = match &error {
+            control::Error::Usage(_) => 400,
+            control::Error::Refused(_) => 409,
+            control::Error::Unavailable(_) => 503,
+            control::Error::Unknown(_) => 504,
+            control::Error::Call(_, CallError::Fault(fault)) => status_of(fault),
+            control::Error::Call(..) => 502,
+        };
+        Self { status, why: error.to_string() }
+    }
+}
+
+fn bad_request(why: &str) -> Failure {
+    Failure { status: 400, why: why.to_owned() }
+}
+
 impl<'a> Route<'a> {
     pub(super) fn of(path: &'a str) -> Option<Self> {
         let path = path.strip_suffix('/').unwrap_or(path);
@@ -141,13 +189,13 @@ impl<'a> Route<'a> {
 
 pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply {
     debug_assert_eq!(request.method, Method::Post);
-    match act(web, request, caller) {
+    match dispatch(web, request, caller) {
         // No page shows the result of a lookup.
-        Ok(done) if wants_html(request) && Route::of(request.path) == Some(Route::Overlay) => {
-            html::reply(200, page::notice("Overlays", &done.message, done.back_to))
+        Ok(success) if wants_html(request) && Route::of(request.path) == Some(Route::Overlay) => {
+            html::reply(200, page::notice("Overlays", &success.message, success.back_to))
         }
-        Ok(done) if wants_html(request) => Reply::new(303_u16, "", "").with_header("Location", done.back_to),
-        Ok(Done { status, message, notice, location, .. }) => {
+        Ok(success) if wants_html(request) => Reply::new(303_u16, "", "").with_header("Location", success.back_to),
+        Ok(Success { status, message, notice, location, .. }) => {
             let mut body = serde_json::json!({ "ok": true, "message": message });
             if let Some(notice) = notice {
                 body["notice"] = notice.into();
@@ -155,37 +203,37 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
             let reply = json(status, &body);
             location.into_iter().fold(reply, |reply, location| reply.with_header("Location", &location))
         }
-        Err(Undone { status, why }) => refusal(request, status, &why),
+        Err(Failure { status, why }) => refusal(request, status, &why),
     }
 }
 
-fn act(web: &Web, request: &Request<'_>, caller: &Caller) -> Result<Done, Undone> {
+fn dispatch(web: &Web, request: &Request<'_>, caller: &Caller) -> Result<Success, Failure> {
     let media = request.headers.value("Content-Type").map(|media| media.split(';').next().unwrap_or(media).trim());
     if media.is_some_and(|media| !media.eq_ignore_ascii_case(FORM)) {
-        return Err(Undone { status: 415, why: format!("A form here is {FORM}; nothing was done.") });
+        return Err(Failure { status: 415, why: format!("A form here is {FORM}; nothing was done.") });
     }
-    let form = Form::read(request.body).map_err(|error| bad(&format!("{error}; nothing was done")))?;
-    web.token.check(request.headers, &form).map_err(|why| Undone { status: 403, why: why.to_owned() })?;
+    let form = Form::read(request.body).map_err(|error| bad_request(&format!("{error}; nothing was done")))?;
+    web.token.check(request.headers, &form).map_err(|why| Failure { status: 403, why: why.to_owned() })?;
     match Route::of(request.path) {
         Some(Route::Board(board)) => post(web, caller, board, &form),
         Some(Route::Post(board, id)) => change(web, caller, (board, id), &form),
         Some(Route::Propose) => web.expiring(propose(web, caller, &form)),
-        Some(Route::Lab) => web.expiring(lab::act(&web.nodes, caller, &form)),
-        Some(Route::Race) => web.expiring(lab::race(web, caller, &form)),
+        Some(Route::Lab) => web.expiring(lab(&web.nodes, caller, &form)),
+        Some(Route::Race) => web.expiring(race(web, caller, &form)),
         Some(Route::Overlay) => overlay(web, caller, &form),
-        None => Err(Undone { status: 404, why: "Nothing here takes a form.".to_owned() }),
+        None => Err(Failure { status: 404, why: "Nothing here takes a form.".to_owned() }),
     }
 }
 
-fn entry(form: &Form) -> Result<&str, Undone> {
+fn entry(form: &Form) -> Result<&str, Failure> {
     let entry = form.value("entry").filter(|entry| !entry.trim().is_empty());
-    entry.ok_or_else(|| bad("The form has no entry, or an empty one; nothing was done."))
+    entry.ok_or_else(|| bad_request("The form has no entry, or an empty one; nothing was done."))
 }
 
-fn post(web: &Web, caller: &Caller, board: Board, form: &Form) -> Result<Done, Undone> {
-    let Posted { id, counter } = web.nodes.here(caller, &board.method("post"), &(entry(form)?,))?;
-    await_here(web, caller, counter);
-    Ok(Done {
+fn post(web: &Web, caller: &Caller, board: Board, form: &Form) -> Result<Success, Failure> {
+    let Posted { id, counter } = web.nodes.call_local(caller, &board.method("post"), &(entry(form)?,))?;
+    await_applied(web, caller, counter);
+    Ok(Success {
         status: 201,
         message: format!("Posted, with id {id}."),
         notice: None,
@@ -196,60 +244,66 @@ fn post(web: &Web, caller: &Caller, board: Board, form: &Form) -> Result<Done, U
 
 /// Waits until this node has applied the leader's entry, so that the next page shows it. A post on the eventual board
 /// has no `counter`, and needs no wait.
-fn await_here(web: &Web, caller: &Caller, counter: Option<u64>) {
+fn await_applied(web: &Web, caller: &Caller, counter: Option<u64>) {
     let Some(counter) = counter else { return };
     // An error is ignored: the entry is committed, even if this node applies it much later.
     let _: Result<IgnoredAny, Fault> =
-        web.nodes.here(caller, "board.strong.watch", &(counter.saturating_sub(1), CATCH_UP_MS));
+        web.nodes.call_local(caller, "board.strong.watch", &(counter.saturating_sub(1), CATCH_UP_MS));
 }
 
-fn change(web: &Web, caller: &Caller, (board, id): (Board, &str), form: &Form) -> Result<Done, Undone> {
+fn change(web: &Web, caller: &Caller, (board, id): (Board, &str), form: &Form) -> Result<Success, Failure> {
     let id = PostId::read(board, id)?;
     let message = match form.value("delete").unwrap_or("0") {
         "0" => {
-            let Changed { counter } = web.nodes.here(caller, &board.method("modify"), &(&id, entry(form)?))?;
-            await_here(web, caller, counter);
+            let Changed { counter } = web.nodes.call_local(caller, &board.method("modify"), &(&id, entry(form)?))?;
+            await_applied(web, caller, counter);
             format!("Post {id} has a new text.")
         }
         "1" => {
-            let Changed { counter } = web.nodes.here(caller, &board.method("delete"), &(&id,))?;
-            await_here(web, caller, counter);
+            let Changed { counter } = web.nodes.call_local(caller, &board.method("delete"), &(&id,))?;
+            await_applied(web, caller, counter);
             format!("Post {id} is deleted.")
         }
-        _ => return Err(bad("The field delete is 0, to change the post, or 1, to delete it; nothing was done.")),
+        _ => {
+            return Err(bad_request(
+                "The field delete is 0, to change the post, or 1, to delete it; nothing was done.",
+            ));
+        }
     };
-    Ok(Done { status: 200, message, notice: None, location: None, back_to: board.section() })
+    Ok(Success { status: 200, message, notice: None, location: None, back_to: board.section() })
 }
 
-fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Done, Undone> {
+fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     let value = value(form, "value")?;
     let instance: Result<Instance, _> =
         form.value("instance").filter(|name| !name.is_empty()).map_or_else(|| Ok(Instance::default()), str::parse);
-    let instance = instance.map_err(|error| bad(&format!("{error}; nothing was proposed")))?;
-    let proposed: Proposed = web.nodes.here(caller, "propose", &(&value, instance))?;
-    Ok(Done { status: 200, message: outcome(&value, proposed)?, notice: None, location: None, back_to: page::STAGE })
+    let instance = instance.map_err(|error| bad_request(&format!("{error}; nothing was proposed")))?;
+    let proposed: Proposed = web.nodes.call_local(caller, "propose", &(&value, instance))?;
+    outcome(&value, proposed).map(on_stage)
 }
 
 /// The node's message if the user's value was chosen. Otherwise that message would read like a success.
-pub(super) fn outcome(wanted: &Value, proposed: Proposed) -> Result<String, Undone> {
+fn outcome(wanted: &Value, proposed: Proposed) -> Result<String, Failure> {
     if proposed.outcome == Whose::Yours {
         return Ok(proposed.message);
     }
     let (wanted, chosen) = (shown(wanted), shown(&proposed.value));
     let why = format!("Your value '{wanted}' was not chosen: this instance has chosen '{chosen}', and that is final.");
-    Err(Undone { status: 409, why })
+    Err(Failure { status: 409, why })
 }
 
-fn overlay(web: &Web, caller: &Caller, form: &Form) -> Result<Done, Undone> {
+fn overlay(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     let (Some(overlay @ ("dht" | "index" | "flood")), Some(action @ ("get" | "set")), Some(key)) =
         (form.value("overlay"), form.value("do"), form.value("key"))
     else {
-        return Err(bad("The form needs overlay (dht, index or flood), do (get or set) and key; nothing was done."));
+        return Err(bad_request(
+            "The form needs overlay (dht, index or flood), do (get or set) and key; nothing was done.",
+        ));
     };
     let method = format!("{overlay}.{action}");
     let answer: KeyAnswer = match action {
-        "get" => web.nodes.here(caller, &method, &(key,))?,
-        _ => web.nodes.here(caller, &method, &(key, value(form, "value")?))?,
+        "get" => web.nodes.call_local(caller, &method, &(key,))?,
+        _ => web.nodes.call_local(caller, &method, &(key, value(form, "value")?))?,
     };
     let result = match (action, &answer.value) {
         ("set", _) => "set".to_owned(),
@@ -259,21 +313,204 @@ fn overlay(web: &Web, caller: &Caller, form: &Form) -> Result<Done, Undone> {
     let route: Vec<String> = answer.hops.iter().map(ToString::to_string).collect();
     let count = answer.messages.map(|count| format!(" Messages: {count}.")).unwrap_or_default();
     let message = format!("'{key}' is {result}. Route: {}.{count}", route.join(" → "));
-    Ok(Done { status: 200, message, notice: None, location: None, back_to: "/overlays" })
+    Ok(Success { status: 200, message, notice: None, location: None, back_to: "/overlays" })
 }
 
 /// The value in a field.
-pub(super) fn value(form: &Form, field: &str) -> Result<Value, Undone> {
+fn value(form: &Form, field: &str) -> Result<Value, Failure> {
     let text = form.value(field).filter(|text| !text.is_empty());
-    let text = text.ok_or_else(|| bad(&format!("The form has no {field}; nothing was done.")))?;
-    let fragment = xmlrpc::to_fragment(&meant(text)).map_err(|error| bad(&format!("{error}; nothing was done")))?;
+    let text = text.ok_or_else(|| bad_request(&format!("The form has no {field}; nothing was done.")))?;
+    let fragment =
+        xmlrpc::to_fragment(&parse_value(text)).map_err(|error| bad_request(&format!("{error}; nothing was done")))?;
     Ok(Value::new(&fragment))
 }
 
 /// Returns a number if the text is the usual form of one, and the text otherwise.
-fn meant(text: &str) -> xmlrpc::Value {
+fn parse_value(text: &str) -> xmlrpc::Value {
     let number = text.parse::<i64>().ok().filter(|number| number.to_string() == text);
     number.map_or_else(|| xmlrpc::Value::String(text.to_owned()), xmlrpc::Value::Int)
+}
+
+/// A call to one node.
+struct Call {
+    node: NodeId,
+    method: &'static str,
+    params: Vec<xmlrpc::Value>,
+}
+
+impl Call {
+    fn new(node: NodeId, method: &'static str, params: impl IntoIterator<Item = u32>) -> Self {
+        Self { node, method, params: params.into_iter().map(|number| xmlrpc::Value::Int(number.into())).collect() }
+    }
+}
+
+/// Plays a race from its beginning, or lets one node propose to the acceptors as they are.
+fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
+    let nodes = &*web.nodes;
+    require_lab_admin(nodes, caller)?;
+    let case = form.value("case").and_then(Case::named).ok_or_else(|| {
+        bad_request(&format!(
+            "The field case is one of {}; nothing was done.",
+            Case::ALL.map(|case| case.name()).join(", ")
+        ))
+    })?;
+    let (first, wanted) = (node(nodes, form, "p1")?, value(form, "v1")?);
+    let busy = || Failure { status: 409, why: "Another race is running; try again in a moment.".to_owned() };
+    let _alone = web.race_lock.try_lock().ok_or_else(busy)?;
+    let mut notice = ResetNotice(None);
+    let message = if matches!(case, Case::Single) {
+        let proposed = nodes.call_long(first, caller, "propose", &(&wanted,));
+        outcome(&wanted, proposed.map_err(|error| control::Error::Call(first, error))?)?
+    } else {
+        let race = Race { case, proposers: [first, node(nodes, form, "p2")?], values: [wanted, value(form, "v2")?] };
+        // What would stop the race must be found before anything is changed.
+        race.check_nodes(&(nodes, caller))?;
+        control::end_faults(&(nodes, caller))?;
+        format!("The race has chosen '{}'.", race.play(&(nodes, caller), &mut notice)?.value)
+    };
+    Ok(Success { back_to: "/stage?step=1", notice: notice.0, ..on_stage(message) })
+}
+
+/// Keeps the line in which a race reports a reset.
+struct ResetNotice(Option<String>);
+
+impl Observer for ResetNotice {
+    fn instance_reset(&mut self, line: &str) {
+        self.0 = Some(line.to_owned());
+    }
+}
+
+/// Carries out a form about nodes or links.
+fn lab(nodes: &Nodes, caller: &Caller, form: &Form) -> Result<Success, Failure> {
+    require_lab_admin(nodes, caller)?;
+    let lab = (nodes, caller);
+    Ok(on_stage(match form.value("do") {
+        Some("restart") => control::restart(&lab, Scope::Agreement)?.pop().unwrap_or_default(),
+        Some("start") => control::start(&lab, node(nodes, form, "node")?)?,
+        Some("crash") => match node(nodes, form, "node")? {
+            node if node == nodes.handle.place.id => {
+                return Err(bad_request(
+                    "This node serves the page: crash it from another node's page; nothing was done.",
+                ));
+            }
+            node => control::crash(&lab, node)?,
+        },
+        _ => {
+            let (calls, message) = plan(nodes, form)?;
+            call_all(nodes, caller, calls)?;
+            message
+        }
+    }))
+}
+
+/// Fails with the fault of the lab's methods, unless this is a lab and the user may control it.
+fn require_lab_admin(nodes: &Nodes, caller: &Caller) -> Result<IgnoredAny, Failure> {
+    Ok(nodes.call_local(caller, "lab.link.list", &())?)
+}
+
+fn on_stage(message: String) -> Success {
+    Success { status: 200, message, notice: None, location: None, back_to: page::STAGE }
+}
+
+/// The node in a field.
+fn node(nodes: &Nodes, form: &Form, field: &str) -> Result<NodeId, Failure> {
+    let node = form.value(field).and_then(|node| node.parse().ok()).filter(|node| nodes.all().contains(node));
+    node.ok_or_else(|| bad_request(&format!("The field {field} is no member of this cluster; nothing was done.")))
+}
+
+/// The calls that a form about links or an election needs, and the sentence for the user.
+fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
+    let members = Vec::from_iter(nodes.all());
+    let link = |field: &str| node(nodes, form, field);
+    Ok(match form.value("do") {
+        Some("partition") => partition(&members, form)?,
+        Some("isolate") => {
+            let node = link("node")?;
+            (between("lab.link.cut", &[node], &members), format!("{node} is cut off."))
+        }
+        Some("rejoin") => {
+            let node = link("node")?;
+            (between("lab.link.heal", &[node], &members), format!("The links of {node} are whole."))
+        }
+        Some("sever") => match (link("from")?, link("to")?) {
+            (from, to) if from == to => {
+                return Err(bad_request("A link is between two different nodes; nothing was done."));
+            }
+            (from, to) => {
+                (between("lab.link.cut", &[from], &[to]), format!("The link between {from} and {to} is cut."))
+            }
+        },
+        Some("heal") => {
+            let heal = |&node: &NodeId| Call::new(node, "lab.link.heal", []);
+            (members.iter().map(heal).collect(), "All links are whole.".to_owned())
+        }
+        Some("elect") => (vec![Call::new(nodes.handle.place.id, "bully.elect", [])], "An election is held.".to_owned()),
+        Some(fault @ ("cut" | "delay" | "drop" | "mend")) => {
+            let (from, to) = (link("from")?, link("to")?);
+            let (method, how, effect) = match fault {
+                "cut" => ("lab.link.cut", None, "is cut"),
+                "delay" => ("lab.link.delay", Some(200), "is 200 ms late"),
+                "drop" => ("lab.link.drop", Some(30), "loses 30 % of the messages"),
+                _ => ("lab.link.heal", None, "is whole"),
+            };
+            let params = [Some(to.number()), how];
+            (
+                vec![Call::new(from, method, params.into_iter().flatten())],
+                format!("The link from {from} to {to} {effect}."),
+            )
+        }
+        _ => {
+            return Err(bad_request(
+                "The field do is partition, isolate, rejoin, sever, cut, delay, drop, mend, heal, elect, crash, start or \
+                 restart; nothing was done.",
+            ));
+        }
+    })
+}
+
+/// A call for each link between two groups of nodes, in both directions.
+fn between(method: &'static str, one: &[NodeId], other: &[NodeId]) -> Vec<Call> {
+    let pairs = one.iter().flat_map(|&a| other.iter().flat_map(move |&b| [(a, b), (b, a)]));
+    pairs.filter(|(from, to)| from != to).map(|(from, to)| Call::new(from, method, [to.number()])).collect()
+}
+
+/// Cuts the links in both directions between the chosen nodes and all others.
+fn partition(members: &[NodeId], form: &Form) -> Result<(Vec<Call>, String), Failure> {
+    let is_chosen = |node: &&NodeId| form.value(&format!("side-{node}")).is_some();
+    let one: Vec<NodeId> = members.iter().filter(is_chosen).copied().collect();
+    let other: Vec<NodeId> = members.iter().filter(|node| !one.contains(node)).copied().collect();
+    if one.is_empty() || other.is_empty() {
+        return Err(bad_request("Choose some of the nodes, and not all; nothing was done."));
+    }
+    let calls = between("lab.link.cut", &one, &other);
+    let names: Vec<String> = one.iter().map(ToString::to_string).collect();
+    Ok((calls, format!("Cut off: {}.", names.join(", "))))
+}
+
+/// Makes all calls, and reports the nodes that failed.
+fn call_all(nodes: &Nodes, caller: &Caller, calls: Vec<Call>) -> Result<(), Failure> {
+    let mut failed = Vec::new();
+    let mut unreachable = BTreeSet::new();
+    for Call { node, method, params } in &calls {
+        // A node that did not answer gets no further calls.
+        if unreachable.contains(node) {
+            continue;
+        }
+        match nodes.call::<_, IgnoredAny>(*node, caller, method, params) {
+            Ok(_) => {}
+            Err(CallError::Fault(fault)) if calls.len() == 1 => return Err(fault.into()),
+            // A node that is down has no links to break or heal.
+            Err(error) if error.is_refused() && calls.len() > 1 => {}
+            Err(error) => {
+                unreachable.insert(*node);
+                failed.push(format!("{node}: {error}"));
+            }
+        }
+    }
+    if failed.is_empty() {
+        return Ok(());
+    }
+    Err(Failure { status: 502, why: format!("Not all nodes have done it. {}", failed.join("; ")) })
 }
 
 #[cfg(test)]
@@ -302,7 +539,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_as_their_boards_make_them() {
+    fn post_ids_follow_the_format_of_their_board() {
         assert_eq!(PostId::read(Board::Strong, "17").ok(), Some(PostId::Number(17)));
         assert_eq!(PostId::read(Board::Eventual, "7.8000").ok(), Some(PostId::Stamp("7.8000".to_owned())));
         for text in ["", "x", "1.2", "-1"] {
@@ -314,11 +551,11 @@ mod tests {
     }
 
     #[test]
-    fn what_looks_like_a_number_is_one() {
-        assert_eq!(meant("5"), xmlrpc::Value::Int(5));
-        assert_eq!(meant("-5"), xmlrpc::Value::Int(-5));
+    fn canonical_integers_parse_as_integers() {
+        assert_eq!(parse_value("5"), xmlrpc::Value::Int(5));
+        assert_eq!(parse_value("-5"), xmlrpc::Value::Int(-5));
         for text in ["05", "+5", "5.0", " 5", "9223372036854775808", "red"] {
-            assert_eq!(meant(text), xmlrpc::Value::String(text.to_owned()));
+            assert_eq!(parse_value(text), xmlrpc::Value::String(text.to_owned()));
         }
     }
 }

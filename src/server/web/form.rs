@@ -1,11 +1,6 @@
-//! The format of forms and queries: `application/x-www-form-urlencoded`; and what becomes of a form.
+//! The format of forms and queries: `application/x-www-form-urlencoded`.
 
 use percent_encoding::percent_decode;
-
-use super::status_of;
-use crate::control;
-use crate::rpc::client::CallError;
-use crate::xmlrpc::Fault;
 
 /// The most fields of a form.
 const MAX_FIELDS: usize = 32;
@@ -18,11 +13,11 @@ pub(super) struct Form(Vec<(String, String)>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FormError {
     #[error("the form has more than {MAX_FIELDS} fields")]
-    TooMany,
+    TooManyFields,
     #[error("the form is not in UTF-8")]
     NotUtf8,
     #[error("the form has a field twice")]
-    Twice,
+    DuplicateField,
 }
 
 impl Form {
@@ -38,10 +33,10 @@ impl Form {
             let (name, value) = at.map_or((pair, &[][..]), |at| (&pair[..at], &pair[at + 1..]));
             let (name, value) = (decoded(name)?, decoded(value)?);
             if fields.iter().any(|(known, _)| *known == name) {
-                return Err(FormError::Twice);
+                return Err(FormError::DuplicateField);
             }
             if fields.len() == MAX_FIELDS {
-                return Err(FormError::TooMany);
+                return Err(FormError::TooManyFields);
             }
             fields.push((name, value));
         }
@@ -59,49 +54,6 @@ fn decoded(bytes: &[u8]) -> Result<String, FormError> {
     let text = percent_decode(&spaced).decode_utf8().map_err(|_| FormError::NotUtf8)?;
     // Browsers send every line end of a text area as CR LF.
     Ok(text.replace("\r\n", "\n"))
-}
-
-/// The result of a form that succeeded.
-pub(super) struct Done {
-    pub(super) status: u16,
-    /// A sentence for the user.
-    pub(super) message: String,
-    /// A side effect that the page reports even where it does not show `message`.
-    pub(super) notice: Option<String>,
-    /// The path of a new post.
-    pub(super) location: Option<String>,
-    /// The address to which a browser without scripts returns.
-    pub(super) back_to: &'static str,
-}
-
-/// The result of a form that failed.
-pub(super) struct Undone {
-    pub(super) status: u16,
-    pub(super) why: String,
-}
-
-impl From<Fault> for Undone {
-    fn from(fault: Fault) -> Self {
-        Self { status: status_of(&fault), why: fault.string }
-    }
-}
-
-impl From<control::Error> for Undone {
-    fn from(error: control::Error) -> Self {
-        let status = match &error {
-            control::Error::Usage(_) => 400,
-            control::Error::Refused(_) => 409,
-            control::Error::Unavailable(_) => 503,
-            control::Error::Unknown(_) => 504,
-            control::Error::Call(_, CallError::Fault(fault)) => status_of(fault),
-            control::Error::Call(..) => 502,
-        };
-        Self { status, why: error.to_string() }
-    }
-}
-
-pub(super) fn bad(why: &str) -> Undone {
-    Undone { status: 400, why: why.to_owned() }
 }
 
 #[cfg(test)]
@@ -129,17 +81,17 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn ambiguous_forms_are_rejected() {
         assert_eq!(read("a=%FF"), Err(FormError::NotUtf8));
         assert_eq!(read("%C3=1"), Err(FormError::NotUtf8));
-        assert_eq!(read("a=1&a=2"), Err(FormError::Twice));
+        assert_eq!(read("a=1&a=2"), Err(FormError::DuplicateField));
         let many: String = (0..=MAX_FIELDS).map(|field| format!("f{field}=&")).collect();
-        assert_eq!(read(&many), Err(FormError::TooMany));
+        assert_eq!(read(&many), Err(FormError::TooManyFields));
     }
 
     proptest! {
         #[test]
-        fn every_text_arrives_as_it_was(name in "[a-z]{1,5}", value in any::<String>()) {
+        fn any_value_round_trips(name in "[a-z]{1,5}", value in any::<String>()) {
             let encoded = format!("{name}={}", utf8_percent_encode(&value, NON_ALPHANUMERIC));
             let form = Form::read(encoded.as_bytes()).unwrap();
             let expected = value.replace("\r\n", "\n");
@@ -150,7 +102,7 @@ mod tests {
     /// Any bytes are read within the limits or refused. Encoding the result and reading it again gives the same number
     /// of fields.
     #[test]
-    fn whatever_comes_is_read_or_refused() {
+    fn arbitrary_bytes_parse_or_fail() {
         bolero::check!().with_type::<Vec<u8>>().for_each(|bytes| {
             let Ok(Form(fields)) = Form::read(bytes) else { return };
             assert!(fields.len() <= MAX_FIELDS);

@@ -13,7 +13,7 @@ use crate::rpc::handle::Handle;
 use crate::rpc::http::{Reply, Request};
 
 /// The node counts as not serving if its driver does not report its state within this time.
-const PATIENCE: Duration = Duration::from_secs(1);
+const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// No node is ready once the leader has had pending entries for this long without committing one.
 const MAX_COMMIT_STALL: Duration = Duration::from_secs(3);
 /// The query with which a follower asks the leader for [`Snapshot::commit_stall`], in milliseconds.
@@ -23,7 +23,7 @@ pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
     if request.method != tiny_http::Method::Get {
         return None;
     }
-    let judged = match request.path {
+    let result = match request.path {
         "/livez" => status(&nodes.handle).map(|_| "ok".to_owned()),
         "/readyz" if request.query == STALL_QUERY => {
             status(&nodes.handle).map(|status| status.commit_stall.as_millis().to_string())
@@ -31,7 +31,7 @@ pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
         "/readyz" => is_ready(nodes).map(|()| "ok".to_owned()),
         _ => return None,
     };
-    let reply = match judged {
+    let reply = match result {
         Ok(text) => Reply::text(200_u16, format!("{text}\n")),
         Err(why) => Reply::text(503_u16, format!("{why}\n")).with_header("Retry-After", "1"),
     };
@@ -56,12 +56,12 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
     }
     // Knowing the leader is not enough, because the connection to it may be broken. A linearizable read needs an answer
     // from the leader.
-    let ticks = (PATIENCE.as_millis() / TICK.as_millis()) as u64;
-    let (told, answer) = sync_channel(1);
-    handle.ask(Ask::Read, ticks, Box::new(move |_, done| _ = told.send(done.readable())));
-    match answer.recv_timeout(2 * PATIENCE) {
+    let ticks = (DRIVER_TIMEOUT.as_millis() / TICK.as_millis()) as u64;
+    let (sender, answer) = sync_channel(1);
+    handle.ask(Ask::Read, ticks, Box::new(move |_, done| _ = sender.send(done.readable())));
+    match answer.recv_timeout(2 * DRIVER_TIMEOUT) {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => Err(format!("{leader} leads, and does not confirm it within {} s", PATIENCE.as_secs())),
+        Ok(Err(_)) => Err(format!("{leader} leads, and does not confirm it within {} s", DRIVER_TIMEOUT.as_secs())),
         Err(_) => Err("the node is stopping, or its driver is stuck".to_owned()),
     }?;
     // Reads need no new entry, so they succeed while writes are stuck. Only the leader knows of entries that reach no
@@ -77,5 +77,5 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
 /// The node is alive if this succeeds.
 fn status(handle: &Handle) -> Result<Snapshot, String> {
     let stuck = |_| "the node is stopping, or its driver is stuck".to_owned();
-    handle.status(None, 0).recv_timeout(PATIENCE).map_err(stuck)
+    handle.status(None, 0).recv_timeout(DRIVER_TIMEOUT).map_err(stuck)
 }

@@ -15,7 +15,7 @@ pub(super) fn reply(status: u16, markup: Markup) -> Reply {
 }
 
 /// The text to send. Also escapes the two characters that maud passes through and an HTML parser changes: it turns a
-/// bare carriage return into a line feed, and drops or replaces NUL depending on the context. Templates contain neither.
+/// bare carriage return into a line feed, and drops or replaces NUL. The templates themselves contain neither.
 pub(super) fn serialize(markup: Markup) -> String {
     markup.into_string().replace('\r', "&#13;").replace('\0', "\u{fffd}")
 }

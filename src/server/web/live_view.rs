@@ -1,6 +1,6 @@
 //! The state that the page shows. It is kept up to date while a page is open.
 //!
-//! All open pages share one view. A request that finds the view too old renews it, and concurrent requests use the
+//! All open pages share one view. A request that finds the view too old refreshes it, and concurrent requests use the
 //! existing one. So a hundred open pages cost as much as one, and without open pages there is no cost. A separate
 //! thread asks the other nodes, and ends with their answers.
 //!
@@ -30,47 +30,47 @@ use crate::rpc::http::Stream;
 use crate::xmlrpc::Fault;
 
 /// The maximum age of the view of this node.
-const AGE: Duration = Duration::from_millis(100);
+const MAX_AGE: Duration = Duration::from_millis(100);
 /// The maximum age of the view of the other nodes.
-const AGE_OF_OTHERS: Duration = Duration::from_millis(400);
+const MAX_PEER_AGE: Duration = Duration::from_millis(400);
 /// The maximum age of the view of the other nodes when a page is opened. If it is older, the page waits for a new one.
-const OLD: Duration = Duration::from_secs(2);
+const MAX_PEER_AGE_ON_LOAD: Duration = Duration::from_secs(2);
 /// The most open streams. Each holds a thread of the HTTP server, which has a thousand.
 const MAX_STREAMS: usize = 64;
 /// The longest duration of a stream. Then the page opens another, and gets the changes that it has not seen.
-const STREAM_LIFE: Duration = Duration::from_secs(600);
+const MAX_STREAM_DURATION: Duration = Duration::from_secs(600);
 /// After this long without an event a stream sends an empty comment, which keeps its connection open.
-const PULSE: Duration = Duration::from_secs(15);
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// The shared view, its panels, and the number of open streams.
 pub(super) struct LiveView {
     nodes: Arc<Nodes>,
     token: String,
     /// A random id of this start of the node.
-    life: String,
-    /// Locked while a request renews the view.
-    renewing: Mutex<Renewed>,
+    boot_id: String,
+    /// Locked while a request refreshes the view.
+    refresh_state: Mutex<RefreshState>,
     panels: Mutex<Panels>,
-    others: Mutex<Others>,
-    asking: Mutex<()>,
+    peers: Mutex<Peers>,
+    polling: Mutex<()>,
     streams: AtomicUsize,
     trace_feed: TraceFeed,
 }
 
-/// The state of the last renewal, which the next one needs.
+/// The state of the last refresh, which the next one needs.
 #[derive(Default)]
-struct Renewed {
+struct RefreshState {
     at: BTreeMap<bool, Instant>,
     /// The services' state, and the position in the log at which it was read.
-    services: Option<(Key, Arc<Services>)>,
+    services: Option<(StateVersion, Arc<Services>)>,
     eventual: Option<Eventual>,
-    /// The instances at the last renewal, to find the one that has changed.
+    /// The instances at the last refresh, to find the one that has changed.
     rows: Option<BTreeMap<NodeId, Vec<InstanceRow>>>,
     current: Instance,
 }
 
 /// Generation, last applied entry and state hash. While they stay the same, the services' state does, too.
-type Key = (u64, u64, String);
+type StateVersion = (u64, u64, String);
 
 #[derive(Default)]
 struct Panels {
@@ -80,9 +80,9 @@ struct Panels {
 
 /// The answers of the other nodes, and their times.
 #[derive(Default)]
-struct Others {
+struct Peers {
     at: Option<Instant>,
-    said: BTreeMap<NodeId, Option<Status>>,
+    statuses: BTreeMap<NodeId, Option<Status>>,
     boards: BTreeMap<NodeId, BoardStatus>,
     rings: BTreeMap<NodeId, RingAnswer>,
     /// The failing links; only administrators see them.
@@ -92,11 +92,11 @@ struct Others {
 
 /// The changes since an id.
 #[derive(Serialize)]
-pub(super) struct News {
+pub(super) struct Updates {
     /// The id for the next request.
     pub(super) id: String,
     /// The changed panels, with their HTML.
-    pub(super) panels: Vec<Fresh>,
+    pub(super) panels: Vec<PanelUpdate>,
     trace: Trace,
 }
 
@@ -104,13 +104,14 @@ pub(super) struct News {
 #[derive(Serialize)]
 struct Trace {
     /// Identifies the start of this node, within which event numbers are valid.
-    life: String,
+    #[serde(rename = "life")]
+    boot_id: String,
     events: Vec<Arc<Event>>,
 }
 
 /// What a client has received, as encoded in an event id.
 #[derive(Clone, Copy, Default)]
-struct Seen {
+struct Cursor {
     /// The highest version of a panel.
     version: u64,
     /// The number of the last trace event, or 0.
@@ -119,7 +120,7 @@ struct Seen {
 
 /// A panel that has changed.
 #[derive(Serialize)]
-pub(super) struct Fresh {
+pub(super) struct PanelUpdate {
     panel: &'static str,
     html: Arc<str>,
     #[serde(skip)]
@@ -127,15 +128,15 @@ pub(super) struct Fresh {
 }
 
 impl LiveView {
-    pub(super) fn new(nodes: Arc<Nodes>, token: String, life: String) -> Self {
+    pub(super) fn new(nodes: Arc<Nodes>, token: String, boot_id: String) -> Self {
         Self {
             nodes,
             token,
-            life,
-            renewing: Mutex::default(),
+            boot_id,
+            refresh_state: Mutex::default(),
             panels: Mutex::default(),
-            others: Mutex::default(),
-            asking: Mutex::default(),
+            peers: Mutex::default(),
+            polling: Mutex::default(),
             streams: AtomicUsize::new(0),
             trace_feed: TraceFeed::new(),
         }
@@ -145,16 +146,16 @@ impl LiveView {
     ///
     /// # Errors
     /// This node does not answer, or the caller lacks the role.
-    pub(super) fn look(&self, caller: &Caller, instance: Option<Instance>) -> Result<View, Fault> {
-        self.ask_others(caller, OLD);
-        let mut renewed = self.renewing.lock();
-        self.view(caller, &mut renewed, instance)
+    pub(super) fn snapshot(&self, caller: &Caller, instance: Option<Instance>) -> Result<View, Fault> {
+        self.poll_peers(caller, MAX_PEER_AGE_ON_LOAD);
+        let mut state = self.refresh_state.lock();
+        self.view(caller, &mut state, instance)
     }
 
     /// The changes since an id, or everything if the id comes from an earlier start of the node.
-    pub(super) fn news(self: &Arc<Self>, caller: &Caller, after: &str, with_trace: bool) -> News {
-        self.renew(caller);
-        let Seen { version: after, traced } = self.seen(after);
+    pub(super) fn updates(self: &Arc<Self>, caller: &Caller, after: &str, with_trace: bool) -> Updates {
+        self.refresh(caller);
+        let Cursor { version: after, traced } = self.parse_id(after);
         let events = match with_trace && caller.known.grant.includes(Role::Admin) {
             true => self.trace_feed.since(&self.nodes, caller, traced),
             false => Vec::new(),
@@ -163,19 +164,23 @@ impl LiveView {
         let panels = self.panels.lock();
         let is_for_caller = |panel: &Panel| caller.known.grant.includes(panel.role());
         let changed = panels.all.iter().filter(|(panel, (version, _))| *version > after && is_for_caller(panel));
-        let mut fresh: Vec<Fresh> = changed
-            .map(|(panel, (version, html))| Fresh { panel: panel.name(), html: Arc::clone(html), version: *version })
+        let mut changed: Vec<PanelUpdate> = changed
+            .map(|(panel, (version, html))| PanelUpdate {
+                panel: panel.name(),
+                html: Arc::clone(html),
+                version: *version,
+            })
             .collect();
         // In the order of their versions, so that a page whose connection breaks between two panels has seen everything
         // up to its last id.
-        fresh.sort_unstable_by_key(|fresh| fresh.version);
-        let id = self.id(Seen { version: panels.version.max(after), traced });
-        News { id, panels: fresh, trace: Trace { life: self.life.clone(), events } }
+        changed.sort_unstable_by_key(|update| update.version);
+        let id = self.id(Cursor { version: panels.version.max(after), traced });
+        Updates { id, panels: changed, trace: Trace { boot_id: self.boot_id.clone(), events } }
     }
 
     /// The id of the current state.
-    pub(super) fn now(&self) -> String {
-        self.id(Seen { version: self.panels.lock().version, traced: 0 })
+    pub(super) fn current_id(&self) -> String {
+        self.id(Cursor { version: self.panels.lock().version, traced: 0 })
     }
 
     /// Opens a stream of the changes since an id; returns `None` if [`MAX_STREAMS`] are open.
@@ -183,7 +188,7 @@ impl LiveView {
         let open = |open: usize| (open < MAX_STREAMS).then_some(open + 1);
         self.streams.fetch_update(Ordering::AcqRel, Ordering::Acquire, open).ok()?;
         let (now, after) = (Instant::now(), after.to_owned());
-        Some(Events { live_view: Arc::clone(self), caller, after, with_trace, opened: now, spoke: None })
+        Some(Events { live_view: Arc::clone(self), caller, after, with_trace, opened: now, last_write: None })
     }
 
     /// The number of open streams.
@@ -193,40 +198,40 @@ impl LiveView {
 
     /// Makes the next request ask the other nodes, so that it sees what a form has just done to them.
     pub(super) fn expire(&self) {
-        self.others.lock().at = None;
+        self.peers.lock().at = None;
     }
 
-    fn id(&self, Seen { version, traced }: Seen) -> String {
+    fn id(&self, Cursor { version, traced }: Cursor) -> String {
         match traced {
-            0 => format!("{}.{version}", self.life),
-            _ => format!("{}.{version}.{traced}", self.life),
+            0 => format!("{}.{version}", self.boot_id),
+            _ => format!("{}.{version}.{traced}", self.boot_id),
         }
     }
 
     /// Decodes an id. One from an earlier start of the node has seen nothing.
-    fn seen(&self, id: &str) -> Seen {
+    fn parse_id(&self, id: &str) -> Cursor {
         let mut parts = id.split('.');
-        if parts.next() != Some(&self.life) {
-            return Seen::default();
+        if parts.next() != Some(&self.boot_id) {
+            return Cursor::default();
         }
         let mut number = || parts.next().and_then(|part| part.parse().ok()).unwrap_or(0);
-        Seen { version: number(), traced: number() }
+        Cursor { version: number(), traced: number() }
     }
 
-    /// Renews the panels, unless they are recent or another request is renewing them.
-    fn renew(self: &Arc<Self>, caller: &Caller) {
-        let Some(mut renewed) = self.renewing.try_lock() else { return };
+    /// Refreshes the panels, unless they are recent or another request is refreshing them.
+    fn refresh(self: &Arc<Self>, caller: &Caller) {
+        let Some(mut state) = self.refresh_state.try_lock() else { return };
         let is_admin = caller.known.grant.includes(Role::Admin);
-        if renewed.at.get(&is_admin).is_some_and(|at| at.elapsed() < AGE) {
+        if state.at.get(&is_admin).is_some_and(|at| at.elapsed() < MAX_AGE) {
             return;
         }
-        self.ask_others_aside(caller);
-        // On an error the panels stay as they are, and the page shows when they were last renewed.
-        let Ok(view) = self.view(caller, &mut renewed, None) else { return };
-        renewed.at.insert(is_admin, Instant::now());
+        self.poll_peers_in_background(caller);
+        // On an error the panels stay as they are, and the page shows when they were last refreshed.
+        let Ok(view) = self.view(caller, &mut state, None) else { return };
+        state.at.insert(is_admin, Instant::now());
         // The panels that the caller may not see stay as they are, because their data was not requested.
-        let seen = Panel::ALL.into_iter().filter(|panel| caller.known.grant.includes(panel.role()));
-        let drawn: Vec<_> = seen.map(|panel| (panel, serialize(panels::draw(panel, &view, &self.token)))).collect();
+        let visible = Panel::ALL.into_iter().filter(|panel| caller.known.grant.includes(panel.role()));
+        let drawn: Vec<_> = visible.map(|panel| (panel, serialize(panels::draw(panel, &view, &self.token)))).collect();
         let mut panels = self.panels.lock();
         for (panel, html) in drawn {
             let is_same = panels.all.get(&panel).is_some_and(|(_, known)| **known == *html.as_str());
@@ -238,68 +243,68 @@ impl LiveView {
         }
     }
 
-    fn view(&self, caller: &Caller, renewed: &mut Renewed, instance: Option<Instance>) -> Result<View, Fault> {
-        let here: Status = self.nodes.here(caller, "status", &())?;
+    fn view(&self, caller: &Caller, state: &mut RefreshState, instance: Option<Instance>) -> Result<View, Fault> {
+        let here: Status = self.nodes.call_local(caller, "status", &())?;
         let log = here.log.as_ref();
         let key = log.map(|log| (here.generation, log.applied, log.state_hash.clone())).unwrap_or_default();
-        let services = match renewed.services.take() {
+        let services = match state.services.take() {
             Some((known, services)) if known == key => services,
             _ => Arc::new(Services::read(&self.nodes, caller)?),
         };
-        renewed.services = Some((key, Arc::clone(&services)));
+        state.services = Some((key, Arc::clone(&services)));
         let (others, boards, links, rings) = {
-            let others = self.others.lock();
-            (others.said.clone(), others.boards.clone(), others.links.clone(), others.rings.clone())
+            let others = self.peers.lock();
+            (others.statuses.clone(), others.boards.clone(), others.links.clone(), others.rings.clone())
         };
-        renewed.eventual = Eventual::read(&self.nodes, caller, &boards, renewed.eventual.as_ref()).ok();
-        let eventual = renewed.eventual.clone();
+        state.eventual = Eventual::read(&self.nodes, caller, &boards, state.eventual.as_ref()).ok();
+        let eventual = state.eventual.clone();
         let rows = |status: &Status| (status.node, status.instances.clone());
         let rows = others.values().flatten().chain([&here]).map(rows).collect();
-        renewed.current = current(renewed.rows.as_ref(), &rows, &renewed.current);
-        renewed.rows = Some(rows);
-        let current = instance.unwrap_or_else(|| renewed.current.clone());
+        state.current = current(state.rows.as_ref(), &rows, &state.current);
+        state.rows = Some(rows);
+        let current = instance.unwrap_or_else(|| state.current.clone());
         let mut view = View { here, others, services, eventual, links, rings, current };
         view.complete(&self.nodes, caller);
         Ok(view)
     }
 
     /// Starts a thread that asks the other nodes, unless their answers are recent.
-    fn ask_others_aside(self: &Arc<Self>, caller: &Caller) {
-        if self.are_others_young(caller, AGE_OF_OTHERS) || self.asking.is_locked() {
+    fn poll_peers_in_background(self: &Arc<Self>, caller: &Caller) {
+        if self.are_peers_fresh(caller, MAX_PEER_AGE) || self.polling.is_locked() {
             return;
         }
         let (live_view, caller) = (Arc::clone(self), caller.clone());
-        let ask = move || live_view.ask_others(&caller, AGE_OF_OTHERS);
-        if let Err(error) = thread::Builder::new().name("page-look".to_owned()).spawn(ask) {
+        let poll = move || live_view.poll_peers(&caller, MAX_PEER_AGE);
+        if let Err(error) = thread::Builder::new().name("page-look".to_owned()).spawn(poll) {
             synod_base::warn!("the page cannot ask the other nodes: {error}");
         }
     }
 
     /// Asks the other nodes, unless their answers are younger than `age`. Concurrent callers share one round of
     /// questions.
-    fn ask_others(&self, caller: &Caller, age: Duration) {
-        let _one = self.asking.lock();
-        if self.are_others_young(caller, age) {
+    fn poll_peers(&self, caller: &Caller, age: Duration) {
+        let _one = self.polling.lock();
+        if self.are_peers_fresh(caller, age) {
             return;
         }
-        let said: BTreeMap<NodeId, Option<Status>> = self.nodes.others(caller, "status", &());
+        let statuses: BTreeMap<NodeId, Option<Status>> = self.nodes.call_peers(caller, "status", &());
         // A silent node gets no further calls, since each would wait for its timeout.
-        let up = said.values().flatten().map(|status| status.node);
+        let up = statuses.values().flatten().map(|status| status.node);
         let up: Vec<NodeId> = up.chain([self.nodes.handle.place.id]).collect();
-        let boards = self.nodes.answers(&up, caller, "board.eventual.status");
-        let rings = self.nodes.answers(&up, caller, "dht.ring");
-        let links = self.shows_links(caller).then(|| self.nodes.answers(&up, caller, "lab.link.list"));
-        let mut others = self.others.lock();
-        (others.at, others.said, others.boards, others.rings) = (Some(Instant::now()), said, boards, rings);
+        let boards = self.nodes.call_each(&up, caller, "board.eventual.status");
+        let rings = self.nodes.call_each(&up, caller, "dht.ring");
+        let links = self.shows_links(caller).then(|| self.nodes.call_each(&up, caller, "lab.link.list"));
+        let mut others = self.peers.lock();
+        (others.at, others.statuses, others.boards, others.rings) = (Some(Instant::now()), statuses, boards, rings);
         if let Some(links) = links {
             (others.links_at, others.links) = (others.at, links);
         }
     }
 
-    fn are_others_young(&self, caller: &Caller, age: Duration) -> bool {
-        let others = self.others.lock();
-        let is_young = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < age);
-        is_young(others.at) && (is_young(others.links_at) || !self.shows_links(caller))
+    fn are_peers_fresh(&self, caller: &Caller, age: Duration) -> bool {
+        let others = self.peers.lock();
+        let is_fresh = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < age);
+        is_fresh(others.at) && (is_fresh(others.links_at) || !self.shows_links(caller))
     }
 
     /// Whether this is a lab, and the caller may see its links.
@@ -331,7 +336,7 @@ pub(super) struct Events {
     with_trace: bool,
     opened: Instant,
     /// The time of the last bytes sent.
-    spoke: Option<Instant>,
+    last_write: Option<Instant>,
 }
 
 impl Events {
@@ -344,35 +349,35 @@ impl Events {
 
 impl Stream for Events {
     fn next(&mut self) -> Option<Vec<u8>> {
-        if self.opened.elapsed() > STREAM_LIFE || self.is_revoked() {
+        if self.opened.elapsed() > MAX_STREAM_DURATION || self.is_revoked() {
             return None;
         }
         let mut out = String::new();
-        if self.spoke.is_none() {
+        if self.last_write.is_none() {
             out.push_str("retry: 1000\n\n");
         }
-        let news = self.live_view.news(&self.caller, &self.after, self.with_trace);
-        // Again, because the news may include changes that followed a reload.
+        let updates = self.live_view.updates(&self.caller, &self.after, self.with_trace);
+        // Again, because the updates may include changes that followed a reload.
         if self.is_revoked() {
             return None;
         }
-        let Seen { traced, .. } = self.live_view.seen(&self.after);
-        for fresh in &news.panels {
-            let id = self.live_view.id(Seen { version: fresh.version, traced });
+        let Cursor { traced, .. } = self.live_view.parse_id(&self.after);
+        for update in &updates.panels {
+            let id = self.live_view.id(Cursor { version: update.version, traced });
             // Encoded JSON contains no line ends, so it fits into one `data` line.
-            let data = serde_json::to_string(fresh).unwrap_or_default();
+            let data = serde_json::to_string(update).unwrap_or_default();
             out.push_str(&format!("id: {id}\nevent: panel\ndata: {data}\n\n"));
         }
-        if !news.trace.events.is_empty() {
-            let data = serde_json::to_string(&news.trace).unwrap_or_default();
-            out.push_str(&format!("id: {}\nevent: trace\ndata: {data}\n\n", news.id));
+        if !updates.trace.events.is_empty() {
+            let data = serde_json::to_string(&updates.trace).unwrap_or_default();
+            out.push_str(&format!("id: {}\nevent: trace\ndata: {data}\n\n", updates.id));
         }
-        self.after = news.id;
-        if out.is_empty() && self.spoke.is_some_and(|spoke| spoke.elapsed() > PULSE) {
+        self.after = updates.id;
+        if out.is_empty() && self.last_write.is_some_and(|last_write| last_write.elapsed() > KEEP_ALIVE) {
             out.push_str(":\n\n");
         }
         if !out.is_empty() {
-            self.spoke = Some(Instant::now());
+            self.last_write = Some(Instant::now());
         }
         Some(out.into_bytes())
     }

@@ -22,14 +22,14 @@ use crate::rpc::handle::Handle;
 
 /// The content type of the answer.
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-const PATIENCE: Duration = Duration::from_secs(1);
+const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// All metrics. `streams` is the number of open pages that get changes.
 ///
 /// # Errors
 /// The driver does not answer.
 pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static str> {
-    let snapshot = handle.status(None, 0).recv_timeout(PATIENCE);
+    let snapshot = handle.status(None, 0).recv_timeout(DRIVER_TIMEOUT);
     let snapshot = snapshot.map_err(|_| "the node is stopping, or its driver is stuck")?;
     let mut out = Exposition(String::with_capacity(8 << 10));
     out.one("synod_server_id", GAUGE, "The node; always 1.", &[("server_id", &handle.place.id)], 1);
@@ -161,7 +161,7 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
     }
 }
 
-/// The metrics of the process. Those that the system does not provide are left out.
+/// The metrics of the process. Those read from `/proc` are left out where it does not exist, as on macOS.
 fn process(out: &mut Exposition, handle: &Handle) {
     let started = SystemTime::now().checked_sub(handle.since.elapsed());
     if let Some(started) = started.and_then(|started| started.duration_since(UNIX_EPOCH).ok()) {
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_as_the_format_has_them() {
+    fn samples_follow_the_text_format() {
         let mut out = Exposition(String::new());
         out.one("a_total", COUNTER, "Help.", &[], 5);
         out.one("b", GAUGE, "Help.", &[("x", &"q\"\\\n"), ("y", &1)], 0.5);
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_histogram_ends_in_what_there_is() {
+    fn a_histogram_ends_with_inf_sum_and_count() {
         let (mut out, mut histogram) = (Exposition(String::new()), Histogram::default());
         histogram.observe(Duration::from_millis(1));
         histogram.observe(Duration::from_secs(60));
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_systems_words() {
+    fn resident_size_is_parsed_from_proc_status() {
         assert_eq!(resident_kib("Name:\tsynod\nVmRSS:\t   1234 kB\n"), Some(1234));
         assert_eq!(resident_kib("Name:\tsynod\n"), None);
     }

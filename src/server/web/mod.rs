@@ -52,7 +52,6 @@ mod form;
 mod guide;
 mod health;
 mod html;
-mod lab;
 mod live_view;
 mod methods;
 mod metrics;
@@ -98,7 +97,7 @@ use crate::rpc::service::Service;
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-const NOTHING: &str =
+const NOT_FOUND: &str =
     "There is nothing here. The page is at /, the guide at /guide, and XML-RPC calls are POSTed to /RPC2.";
 
 /// The service behind a node's HTTP server.
@@ -108,7 +107,7 @@ pub(crate) struct Web {
     live_view: Arc<LiveView>,
     runs: Mutex<Runs>,
     /// Locked while a form plays a race.
-    racing: Mutex<()>,
+    race_lock: Mutex<()>,
     token: Token,
     /// Whether callers without credentials may read the metrics.
     open_metrics: bool,
@@ -120,11 +119,11 @@ impl http::Service for Web {
             return reply;
         }
         if self.open_metrics && request.method == Method::Get && request.path == "/metrics" {
-            return guarded(self.metrics(request));
+            return with_security_headers(self.metrics(request));
         }
         let authorization = request.headers.value("Authorization");
         match self.nodes.handle.access.check(authorization, request.certified, request.peer.ip()) {
-            Ok(known) => self.answer_known(request, known),
+            Ok(known) => self.answer_authenticated(request, known),
             Err(denied) => {
                 self.nodes.handle.refusals.stranger(request.peer.ip());
                 match (denied, request.certified) {
@@ -149,8 +148,9 @@ pub(crate) struct LocalWeb(pub(crate) Arc<Web>);
 
 impl http::Service for LocalWeb {
     fn answer(&self, request: &Request<'_>) -> Reply {
-        health::answer(&self.0.nodes, request)
-            .unwrap_or_else(|| self.0.answer_known(request, self.0.nodes.handle.access.local(request.peer.ip())))
+        health::answer(&self.0.nodes, request).unwrap_or_else(|| {
+            self.0.answer_authenticated(request, self.0.nodes.handle.access.local(request.peer.ip()))
+        })
     }
 
     fn takes(&self, path: &str) -> bool {
@@ -164,7 +164,7 @@ impl http::Service for LocalWeb {
 
 impl Web {
     /// Answers a client that the node knows.
-    fn answer_known(&self, request: &Request<'_>, known: Known) -> Reply {
+    fn answer_authenticated(&self, request: &Request<'_>, known: Known) -> Reply {
         if request.method == Method::Post && is_for_calls(request.path) {
             let cluster = request.headers.value(cluster_id::HEADER);
             return self.service.answer(request.body, &known, cluster, &|| Some(request.defer()));
@@ -192,19 +192,19 @@ impl Web {
         } else {
             self.show(request, &caller)
         };
-        guarded(reply)
+        with_security_headers(reply)
     }
 
     /// # Errors
     /// The system gives no random numbers.
     pub(crate) fn new(handle: Arc<Handle>, calling: &Calling, open_metrics: bool) -> io::Result<Self> {
         let random = |_| io::Error::other("the system gives no random numbers");
-        let (token, life) = (Token::random().map_err(random)?, getrandom::u64().map_err(random)?);
+        let (token, boot_id) = (Token::random().map_err(random)?, getrandom::u64().map_err(random)?);
         let service = Arc::new(Service::new(Arc::clone(&handle)));
         let nodes = Arc::new(Nodes::new(handle, Arc::clone(&service), calling));
-        let live_view = LiveView::new(Arc::clone(&nodes), token.as_str().to_owned(), format!("{life:016x}"));
-        let (runs, racing) = (Mutex::new(Runs::new()), Mutex::default());
-        Ok(Self { service, nodes, live_view: Arc::new(live_view), runs, racing, token, open_metrics })
+        let live_view = LiveView::new(Arc::clone(&nodes), token.as_str().to_owned(), format!("{boot_id:016x}"));
+        let (runs, race_lock) = (Mutex::new(Runs::new()), Mutex::default());
+        Ok(Self { service, nodes, live_view: Arc::new(live_view), runs, race_lock, token, open_metrics })
     }
 
     fn show(&self, request: &Request<'_>, caller: &Caller) -> Reply {
@@ -232,10 +232,10 @@ impl Web {
             }
             path if is_rpc2(path) => html::reply(200, methods::page(&self.nodes.handle)),
             path => self
-                .part(path, caller, &query)
+                .panel(path, caller, &query)
                 .or_else(|| assets::asset(request))
                 .or_else(|| guide::page(path).map(|page| html::reply(200, page)))
-                .unwrap_or_else(|| refusal(request, 404, NOTHING)),
+                .unwrap_or_else(|| refusal(request, 404, NOT_FOUND)),
         }
     }
 
@@ -255,11 +255,12 @@ impl Web {
         let run = has_stage.then(|| self.runs.lock().last(&self.nodes, caller, topic, instance.as_ref()));
         let step = query.value("step").and_then(|step| step.parse::<usize>().ok()?.checked_sub(1));
         let selection = run.as_deref().map(|run| Selection { run, topic, step });
-        let after = self.live_view.now();
-        match self.live_view.look(caller, instance.clone()) {
+        let after = self.live_view.current_id();
+        match self.live_view.snapshot(caller, instance.clone()) {
             Ok(view) => {
                 let token = self.token.as_str();
-                let context = page::Context { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant };
+                let context =
+                    page::Context { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant };
                 html::reply(200, page::live(page, selection.as_ref(), &view, &context))
             }
             Err(fault) => refusal(request, status_of(&fault), &fault.string),
@@ -287,10 +288,8 @@ impl Web {
     }
 
     fn board(&self, request: &Request<'_>, caller: &Caller, panel: Panel) -> Reply {
-        match self.live_view.look(caller, None) {
-            Ok(view) if wants_html(request) => {
-                html::reply(200, page::board(panel, &view, self.token.as_str()))
-            }
+        match self.live_view.snapshot(caller, None) {
+            Ok(view) if wants_html(request) => html::reply(200, page::board(panel, &view, self.token.as_str())),
             Ok(view) if panel == Panel::Eventual => {
                 json(200, &view.eventual.map(|eventual| eventual.entries).unwrap_or_default())
             }
@@ -300,14 +299,14 @@ impl Web {
     }
 
     /// One panel for the instance that the client asks for.
-    fn part(&self, path: &str, caller: &Caller, query: &Form) -> Option<Reply> {
+    fn panel(&self, path: &str, caller: &Caller, query: &Form) -> Option<Reply> {
         let name = path.strip_prefix("/panel/")?;
         let panel = Panel::ALL.into_iter().find(|panel| panel.name() == name)?;
         if !caller.known.grant.includes(panel.role()) {
             return Some(Reply::text(403_u16, "This part of the page is for administrators.\n"));
         }
         let instance = query.value("instance").and_then(|name| name.parse().ok());
-        Some(match self.live_view.look(caller, instance) {
+        Some(match self.live_view.snapshot(caller, instance) {
             Ok(view) => html::reply(200, panels::draw(panel, &view, self.token.as_str())),
             Err(fault) => Reply::text(status_of(&fault), format!("{}\n", fault.string)),
         })
@@ -319,7 +318,7 @@ impl Web {
         let after = request.headers.value("Last-Event-ID").or_else(|| query.value("after")).unwrap_or_default();
         let with_trace = query.value("trace") == Some("1");
         if !accepts(request, "text/event-stream") {
-            return json(200, &self.live_view.news(caller, after, with_trace));
+            return json(200, &self.live_view.updates(caller, after, with_trace));
         }
         match self.live_view.stream(caller.clone(), after, with_trace) {
             Some(events) => Reply::stream("text/event-stream", Box::new(events)),
@@ -351,7 +350,7 @@ fn not_in_file(request: &Request<'_>, name: &str) -> Reply {
     if is_post && method_of(request.path).is_some() {
         return problem(&FORBIDDEN.fault(why));
     }
-    guarded(refusal(request, 403, &why))
+    with_security_headers(refusal(request, 403, &why))
 }
 
 /// The answer to a caller whom the node does not know, or whose secret it did not check.
@@ -381,7 +380,7 @@ fn denial(denied: Denied, is_tls: bool, form: RefusalForm) -> Reply {
 }
 
 /// Adds the security headers of every answer to a browser.
-fn guarded(reply: Reply) -> Reply {
+fn with_security_headers(reply: Reply) -> Reply {
     let reply =
         if reply.header("Cache-Control").is_some() { reply } else { reply.with_header("Cache-Control", "no-store") };
     reply
@@ -423,7 +422,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_caller_is_told_when_to_come_again() {
+    fn denials_carry_retry_after() {
         for (denied, status, retry_after) in [
             (Denied::Unknown, 401, None),
             (Denied::Busy, 503, Some("1")),
@@ -439,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_is_told_the_address_that_this_node_serves() {
+    fn the_401_names_the_scheme_of_this_node() {
         for (is_tls, address) in [(false, " http://NAME:SECRET@"), (true, " https://NAME:SECRET@")] {
             let reply = denial(Denied::Unknown, is_tls, Reply::line);
             assert!(str::from_utf8(&reply.body).unwrap().contains(address), "{address}");

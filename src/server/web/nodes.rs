@@ -72,7 +72,7 @@ impl Nodes {
     ///
     /// # Errors
     /// The same fault as over XML-RPC.
-    pub(super) fn here<P: Serialize + ?Sized, T: DeserializeOwned>(
+    pub(super) fn call_local<P: Serialize + ?Sized, T: DeserializeOwned>(
         &self,
         caller: &Caller,
         method: &str,
@@ -89,28 +89,28 @@ impl Nodes {
     ///
     /// # Errors
     /// The errors of any client; also a fault if this node no longer has a connection to `node`.
-    pub(super) fn at<P: Serialize + ?Sized, T: DeserializeOwned>(
+    pub(super) fn call<P: Serialize + ?Sized, T: DeserializeOwned>(
         &self,
         node: NodeId,
         caller: &Caller,
         method: &str,
         params: &P,
     ) -> Result<T, CallError> {
-        self.within(TIMEOUT, node, caller, method, params)
+        self.call_with_timeout(TIMEOUT, node, caller, method, params)
     }
 
-    /// Like [`Self::at`], for a call that takes a while.
-    pub(super) fn patiently<P: Serialize + ?Sized, T: DeserializeOwned>(
+    /// Like [`Self::call`], for a call that takes a while.
+    pub(super) fn call_long<P: Serialize + ?Sized, T: DeserializeOwned>(
         &self,
         node: NodeId,
         caller: &Caller,
         method: &str,
         params: &P,
     ) -> Result<T, CallError> {
-        self.within(LONG_TIMEOUT, node, caller, method, params)
+        self.call_with_timeout(LONG_TIMEOUT, node, caller, method, params)
     }
 
-    fn within<P: Serialize + ?Sized, T: DeserializeOwned>(
+    fn call_with_timeout<P: Serialize + ?Sized, T: DeserializeOwned>(
         &self,
         timeout: Duration,
         node: NodeId,
@@ -119,7 +119,7 @@ impl Nodes {
         params: &P,
     ) -> Result<T, CallError> {
         if node == self.handle.place.id {
-            return Ok(self.here(caller, method, params)?);
+            return Ok(self.call_local(caller, method, params)?);
         }
         let client =
             self.client(node, timeout).ok_or_else(|| NO_MEMBER.fault(format!("{node} is no member any more")))?;
@@ -127,29 +127,29 @@ impl Nodes {
     }
 
     /// Calls a method of all other nodes concurrently; the result of a node that fails is `None`.
-    pub(super) fn others<P: Serialize + Sync, T: DeserializeOwned + Send>(
+    pub(super) fn call_peers<P: Serialize + Sync, T: DeserializeOwned + Send>(
         &self,
         caller: &Caller,
         method: &str,
         params: &P,
     ) -> BTreeMap<NodeId, Option<T>> {
-        self.each(self.handle.peers.addresses().into_keys(), |node| self.at(node, caller, method, params).ok())
+        self.in_parallel(self.handle.peers.addresses().into_keys(), |node| self.call(node, caller, method, params).ok())
     }
 
     /// Calls a method without parameters of these nodes concurrently, and leaves out those that fail.
-    pub(super) fn answers<T: DeserializeOwned + Send>(
+    pub(super) fn call_each<T: DeserializeOwned + Send>(
         &self,
         nodes: &[NodeId],
         caller: &Caller,
         method: &str,
     ) -> BTreeMap<NodeId, T> {
-        let answers = self.each(nodes.iter().copied(), |node| self.at(node, caller, method, &()).ok());
+        let answers = self.in_parallel(nodes.iter().copied(), |node| self.call(node, caller, method, &()).ok());
         answers.into_iter().filter_map(|(node, answer)| Some((node, answer?))).collect()
     }
 
     /// The present acceptors of single values, as this node knows them.
     pub(super) fn acceptors(&self, caller: &Caller) -> Vec<u32> {
-        let status = self.here::<_, Status>(caller, "status", &(Instance::default(),));
+        let status = self.call_local::<_, Status>(caller, "status", &(Instance::default(),));
         status.iter().flat_map(|status| &status.founders).map(|node| node.number()).collect()
     }
 
@@ -159,23 +159,23 @@ impl Nodes {
     }
 
     /// Runs `ask` for all nodes concurrently, each in its own thread.
-    pub(super) fn each<T: Send>(
+    pub(super) fn in_parallel<T: Send>(
         &self,
         nodes: impl Iterator<Item = NodeId>,
-        ask: impl Fn(NodeId) -> Option<T> + Sync,
+        task: impl Fn(NodeId) -> Option<T> + Sync,
     ) -> BTreeMap<NodeId, Option<T>> {
-        let ask = &ask;
+        let task = &task;
         thread::scope(|scope| {
             let start = |node: NodeId| {
-                let asking = thread::Builder::new().name("page-ask".to_owned());
+                let builder = thread::Builder::new().name("page-ask".to_owned());
                 // If no thread can be started, the node counts as not answering.
-                (node, asking.spawn_scoped(scope, move || ask(node)).ok())
+                (node, builder.spawn_scoped(scope, move || task(node)).ok())
             };
-            let asking: Vec<_> = nodes.map(start).collect();
-            let answer = |(node, asking): (NodeId, Option<thread::ScopedJoinHandle<'_, Option<T>>>)| {
-                (node, asking.and_then(|asking| asking.join().ok().flatten()))
+            let spawned: Vec<_> = nodes.map(start).collect();
+            let answer = |(node, spawned): (NodeId, Option<thread::ScopedJoinHandle<'_, Option<T>>>)| {
+                (node, spawned.and_then(|spawned| spawned.join().ok().flatten()))
             };
-            asking.into_iter().map(answer).collect()
+            spawned.into_iter().map(answer).collect()
         })
     }
 }
@@ -186,6 +186,6 @@ impl control::Nodes for (&Nodes, &Caller) {
     }
 
     fn call<P: Serialize, T: DeserializeOwned>(&self, node: NodeId, method: &str, params: &P) -> Result<T, CallError> {
-        self.0.patiently(node, self.1, method, params)
+        self.0.call_long(node, self.1, method, params)
     }
 }

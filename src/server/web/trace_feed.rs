@@ -80,8 +80,8 @@ impl TraceFeed {
             return;
         }
         let cursors = &poller.cursors;
-        let fetched =
-            nodes.each(nodes.all().into_iter(), |node| self.fetch(nodes, caller, node, cursors.get(&node).copied()));
+        let fetched = nodes
+            .in_parallel(nodes.all().into_iter(), |node| self.fetch(nodes, caller, node, cursors.get(&node).copied()));
         poller.last_poll = Some(Instant::now());
         let mut events = self.events.lock();
         for (node, response) in fetched {
@@ -98,13 +98,13 @@ impl TraceFeed {
     }
 
     fn fetch(&self, nodes: &Nodes, caller: &Caller, node: NodeId, known: Option<Cursor>) -> Option<(Cursor, Vec<Row>)> {
-        let TracePage { last, now_us: uptime_us, .. } = nodes.at(node, caller, "lab.trace", &(0, 0)).ok()?;
+        let TracePage { last, now_us: uptime_us, .. } = nodes.call(node, caller, "lab.trace", &(0, 0)).ok()?;
         let estimate = i64::try_from(self.started.elapsed().as_micros()).ok()?.saturating_sub_unsigned(uptime_us);
         let (since, offset_us) = match known.filter(|known| known.uptime_us <= uptime_us && known.next <= last) {
             Some(known) => (known.next, estimate.min(known.offset_us)),
             None => (last.saturating_sub(NODE_BACKLOG), estimate),
         };
-        let page: TracePage = nodes.at(node, caller, "lab.trace", &(since, PAGE_SIZE)).ok()?;
+        let page: TracePage = nodes.call(node, caller, "lab.trace", &(since, PAGE_SIZE)).ok()?;
         Some((Cursor { next: page.next, uptime_us, offset_us }, page.events))
     }
 }

@@ -62,26 +62,26 @@ impl Services {
         let local = || ReadOptions { read: Some(Consistency::Local), ..ReadOptions::default() };
         let limited = || ReadOptions { limit: Some(ROWS), ..local() };
         let newest = ReadOptions { newest: Some(true), ..limited() };
-        let keys: Listed = nodes.here(caller, "kv.list", &("", limited()))?;
-        let sessions: ListedSessions = nodes.here(caller, "session.list", &(limited(),))?;
-        let queues: ListedQueues = nodes.here(caller, "queue.names", &(limited(),))?;
-        let endpoints: Listed = nodes.here(caller, "kv.list", &(SERVICES, limited()))?;
-        let limits: LimitsAnswer = nodes.here(caller, "kv.limits", &(local(),))?;
+        let keys: Listed = nodes.call_local(caller, "kv.list", &("", limited()))?;
+        let sessions: ListedSessions = nodes.call_local(caller, "session.list", &(limited(),))?;
+        let queues: ListedQueues = nodes.call_local(caller, "queue.names", &(limited(),))?;
+        let endpoints: Listed = nodes.call_local(caller, "kv.list", &(SERVICES, limited()))?;
+        let limits: LimitsAnswer = nodes.call_local(caller, "kv.limits", &(local(),))?;
         let since = limits.freshness.applied.unwrap_or(0).saturating_sub(ROWS.into());
         let since = since.max(limits.history.map_or(0, |history| history.oldest));
         // They may be forgotten meanwhile, and the rest of the page is worth showing without them.
-        let changes = nodes.here(caller, "kv.watch", &("", since, 0)).map(|watched: Watched| watched.events);
+        let changes = nodes.call_local(caller, "kv.watch", &("", since, 0)).map(|watched: Watched| watched.events);
         Ok(Self {
             changes: changes.unwrap_or_default(),
-            posts: nodes.here(caller, "board.strong.list", &(newest,))?,
-            files: nodes.here(caller, "files.list", &(local(),))?,
-            locks: nodes.here(caller, "lock.list", &(local(),))?,
+            posts: nodes.call_local(caller, "board.strong.list", &(newest,))?,
+            files: nodes.call_local(caller, "files.list", &(local(),))?,
+            locks: nodes.call_local(caller, "lock.list", &(local(),))?,
             sessions: (sessions.entries, sessions.more),
             queues: (queues.entries, queues.more),
             endpoints: (endpoints.entries, endpoints.more),
             keys: keys.entries,
             more_keys: keys.more,
-            learners: nodes.here::<_, MembersAnswer>(caller, "cluster.members", &(local(),))?.learners,
+            learners: nodes.call_local::<_, MembersAnswer>(caller, "cluster.members", &(local(),))?.learners,
         })
     }
 }
@@ -123,14 +123,14 @@ impl Eventual {
         known: Option<&Self>,
     ) -> Result<Self, Fault> {
         let me = nodes.handle.place.id;
-        let here: BoardStatus = nodes.here(caller, "board.eventual.status", &())?;
+        let here: BoardStatus = nodes.call_local(caller, "board.eventual.status", &())?;
         let entries = match known {
             Some(known) if known.nodes.get(&me).is_some_and(|known| known.digest == here.digest) => {
                 known.entries.clone()
             }
             _ => {
                 let newest = ReadOptions { limit: Some(ROWS), newest: Some(true), ..ReadOptions::default() };
-                nodes.here(caller, "board.eventual.list", &(newest,))?
+                nodes.call_local(caller, "board.eventual.list", &(newest,))?
             }
         };
         let nodes = others.iter().map(|(node, status)| (*node, status.clone())).chain([(me, here)]).collect();
@@ -163,7 +163,7 @@ impl View {
             let is_partial = status.counters.get("instances").is_some_and(|&all| all > status.instances.len() as u64);
             if is_partial
                 && status.instances.iter().all(|row| row.instance != self.current)
-                && let Ok(named) = nodes.at::<_, Status>(status.node, caller, "status", &(&self.current,))
+                && let Ok(named) = nodes.call::<_, Status>(status.node, caller, "status", &(&self.current,))
             {
                 status.instances.extend(named.instances);
             }

@@ -25,7 +25,7 @@ pub(super) struct Column<'a> {
     /// The distance between two lanes.
     lane: f64,
     /// The width of the labels.
-    words: f64,
+    label_width: f64,
     /// The factor by which rows are higher than they must be.
     pub(super) stretch: f64,
 }
@@ -34,12 +34,12 @@ impl<'a> Column<'a> {
     /// A column with this distance between its lanes, or more if their names need it.
     pub(super) fn new(picture: &'a Picture, lane: f64) -> Self {
         let name = (0..picture.nodes.len()).map(|lane| width_of(&picture.name(lane), 19.0)).fold(0.0, f64::max);
-        let words = picture.rows.iter().map(|row| {
+        let label_width = picture.rows.iter().map(|row| {
             let label = width_of(&row.label, if row.is_key { 17.0 } else { 15.0 });
             label + row.fate().map_or(0.0, |fate| width_of(&fate, 13.0) + 8.0)
         });
-        let words = words.fold(200.0, f64::max);
-        Self { picture, left: LEFT.max(name / 2.0), lane: lane.max(name + 8.0), words, stretch: 1.0 }
+        let label_width = label_width.fold(200.0, f64::max);
+        Self { picture, left: LEFT.max(name / 2.0), lane: lane.max(name + 8.0), label_width, stretch: 1.0 }
     }
 
     /// Moves the lanes apart towards this width, but at most to twice their distance.
@@ -48,7 +48,7 @@ impl<'a> Column<'a> {
     }
 
     pub(super) fn width(&self) -> f64 {
-        (self.labels() + self.words + 10.0).ceil()
+        (self.labels() + self.label_width + 10.0).ceil()
     }
 
     pub(super) fn height(&self, rows: Range<usize>) -> f64 {

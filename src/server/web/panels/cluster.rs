@@ -65,7 +65,7 @@ fn health_row(node: NodeId, status: Option<&Status>) -> Markup {
     tables::row(&node, &node, &[&coarse_duration(status.uptime_ms / 1000), &disk, &state, &certificate, &waiting])
 }
 
-/// A duration without seconds, so that the panel does not change with every renewal.
+/// A duration without seconds, so that the panel does not change with every refresh.
 fn coarse_duration(seconds: u64) -> String {
     match seconds / 60 {
         minutes @ ..120 => format!("{minutes} min"),

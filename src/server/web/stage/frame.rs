@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use maud::{Markup, Render, html};
 
 use super::super::panels::short;
-use super::tracer::Topic;
 use super::super::view::View;
+use super::tracer::Topic;
 use crate::lab::diagram::{Fate, Mark, Row, Shape};
 use crate::lab::explain::list;
 use crate::lab::steps::{Cells, LECTURE, Message, Question, Step};

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use maud::{Markup, PreEscaped, html};
 
 use super::super::nodes::{Caller, Nodes};
-use super::tracer::{Topic, Tracer};
 use super::frame;
+use super::tracer::{Topic, Tracer};
 use crate::control::race::trace_in;
 use crate::lab::diagram::{Picture, Scope, svg};
 use crate::lab::steps;
@@ -17,7 +17,7 @@ use crate::lab::trace::{Event, Kind, Trace};
 use crate::protocol::types::Instance;
 
 /// The maximum age of the events. All open stages share them.
-const AGE: Duration = Duration::from_millis(250);
+const MAX_AGE: Duration = Duration::from_millis(250);
 /// The most steps of a run; a longer one loses its beginning.
 const MAX_STEPS: usize = 200;
 /// A silence of this many microseconds separates two elections or writes.
@@ -26,10 +26,10 @@ const SILENCE_US: u64 = 1_500_000;
 /// The nodes' events, and the run that was last drawn of each topic.
 pub(in crate::web) struct Runs {
     tracer: Tracer,
-    /// The acceptors at the last renewal.
+    /// The acceptors at the last refresh.
     acceptors: Vec<u32>,
-    renewed: Option<Instant>,
-    drawn: BTreeMap<Topic, Arc<Run>>,
+    refreshed_at: Option<Instant>,
+    cache: BTreeMap<Topic, Arc<Run>>,
 }
 
 /// One operation, ready to be shown.
@@ -48,12 +48,12 @@ pub(in crate::web) struct Run {
 
 impl Runs {
     pub(in crate::web) fn new() -> Self {
-        Self { tracer: Tracer::new(), acceptors: Vec::new(), renewed: None, drawn: BTreeMap::new() }
+        Self { tracer: Tracer::new(), acceptors: Vec::new(), refreshed_at: None, cache: BTreeMap::new() }
     }
 
     /// Makes the next request ask the nodes, so that it sees what a form has just done.
     pub(in crate::web) fn expire(&mut self) {
-        self.renewed = None;
+        self.refreshed_at = None;
     }
 
     /// The last operation of a topic; for Paxos, in this instance if one is given.
@@ -64,10 +64,10 @@ impl Runs {
         topic: Topic,
         instance: Option<&Instance>,
     ) -> Arc<Run> {
-        if self.renewed.is_none_or(|at| at.elapsed() >= AGE) {
-            self.tracer.renew(nodes, caller);
+        if self.refreshed_at.is_none_or(|at| at.elapsed() >= MAX_AGE) {
+            self.tracer.refresh(nodes, caller);
             self.acceptors = nodes.acceptors(caller);
-            self.renewed = Some(Instant::now());
+            self.refreshed_at = Some(Instant::now());
         }
         let mut trace = self.tracer.trace(topic);
         let start = match topic {
@@ -89,18 +89,18 @@ impl Runs {
         // Without the times, which are estimates.
         let events = Vec::from_iter(trace.events.iter().map(|event| (event.node, event.kind, &event.clock)));
         let version = fingerprint((&id, &trace.header.nodes, events));
-        let known = self.drawn.remove(&topic).filter(|run| run.version == version);
+        let known = self.cache.remove(&topic).filter(|run| run.version == version);
         let run = known.unwrap_or_else(|| Arc::new(Run::of(&trace, topic, id, version)));
-        self.drawn.insert(topic, Arc::clone(&run));
+        self.cache.insert(topic, Arc::clone(&run));
         run
     }
 }
 
 impl Run {
     fn of(trace: &Trace, topic: Topic, id: String, version: String) -> Self {
-        let mut waiting = Waiting::default();
-        trace.events.iter().for_each(|event| _ = waiting.follow(event));
-        let is_open = !waiting.0.is_empty();
+        let mut pending = PendingProposals::default();
+        trace.events.iter().for_each(|event| _ = pending.follow(event));
+        let is_open = !pending.0.is_empty();
         let picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
         let steps = steps::of(trace, &picture);
         let (mut frames, mut wanted) = (Vec::new(), BTreeMap::new());
@@ -177,9 +177,9 @@ fn arrange_race(trace: &mut Trace) {
 
 /// The nodes of the proposals that have no answer yet.
 #[derive(Default)]
-struct Waiting(Vec<Option<u32>>);
+struct PendingProposals(Vec<Option<u32>>);
 
-impl Waiting {
+impl PendingProposals {
     /// Takes the next event. Returns false for an answer to none of the proposals.
     fn follow(&mut self, event: &Event) -> bool {
         if is_proposal(event) {
@@ -201,18 +201,18 @@ fn keep_instance(events: &mut Vec<Event>, instance: Option<&Instance>) {
     let has_races = instance.as_deref() == Some(Instance::default().as_str());
     events.retain(|event| has_races || !is_race_mark(event));
     // An answer does not name its instance.
-    let mut waiting = Waiting::default();
+    let mut pending = PendingProposals::default();
     events
-        .retain(|event| (event.about.instance.is_none() || event.about.instance == instance) && waiting.follow(event));
+        .retain(|event| (event.about.instance.is_none() || event.about.instance == instance) && pending.follow(event));
 }
 
 /// Ends a run whose proposals are all answered before the next crash or start, which is no part of it.
 fn end_before_faults(events: &mut Vec<Event>) {
     let Some(last) = events.iter().rposition(is_proposal) else { return };
-    let mut waiting = Waiting::default();
+    let mut pending = PendingProposals::default();
     let end = events.iter().enumerate().position(|(at, event)| {
-        let is_over = at > last && waiting.0.is_empty();
-        waiting.follow(event);
+        let is_over = at > last && pending.0.is_empty();
+        pending.follow(event);
         is_over && matches!(event.kind, Kind::Crash | Kind::Start)
     });
     events.truncate(end.unwrap_or(events.len()));

@@ -16,7 +16,7 @@ use crate::protocol::types::{Instance, NodeId};
 use crate::rpc::client::CallError;
 
 /// The most events that are fetched from a node at once, and that are kept of one node and topic.
-const KEPT: usize = 2000;
+const CAPACITY: usize = 2000;
 /// The time of this node's start, in microseconds. It is not 0 because other nodes may have started earlier.
 const START_US: u64 = 1 << 50;
 
@@ -33,16 +33,16 @@ impl Topic {
     fn includes(self, row: &Row) -> bool {
         let name = row.name.as_deref().unwrap_or_default();
         // Nodes send these by themselves, all the time.
-        let is_upkeep = ["Learn", "dht.", "flood.", "index."].iter().any(|start| name.starts_with(start));
+        let is_background = ["Learn", "dht.", "flood.", "index."].iter().any(|start| name.starts_with(start));
         let is_paxos = row.about.instance.is_some() || ["Answered", "Mark"].contains(&name);
-        matches!(row.kind, Kind::Start | Kind::Crash) || (!is_upkeep && is_paxos == (self == Self::Paxos))
+        matches!(row.kind, Kind::Start | Kind::Crash) || (!is_background && is_paxos == (self == Self::Paxos))
     }
 }
 
 /// The events of all nodes since the last restart or reset.
 pub(super) struct Tracer {
     started: Instant,
-    logs: BTreeMap<NodeId, Log>,
+    traces: BTreeMap<NodeId, NodeTrace>,
 }
 
 /// `generation`, `restarts` and `resets` in the status of a node. Every restart or reset makes the triple greater.
@@ -50,7 +50,7 @@ type Generation = (u64, u64, u64);
 
 /// What is known of one node.
 #[derive(Default)]
-struct Log {
+struct NodeTrace {
     /// The `since` of the next question.
     next: u64,
     /// The node's own time at its last answer. It goes back when the node starts again.
@@ -59,35 +59,35 @@ struct Log {
     /// earliest one counts.
     origin_us: u64,
     /// The incarnation and the start, which identify the process.
-    life: Option<(u64, u64)>,
+    process_id: Option<(u64, u64)>,
     generation: Generation,
     is_down: bool,
     rows: BTreeMap<Topic, VecDeque<Row>>,
 }
 
-/// The answers of one node; the fields are those of [`Log`].
+/// The answers of one node; the fields are those of [`NodeTrace`].
 struct Fetched {
     next: u64,
     uptime_us: u64,
     origin_us: u64,
-    life: Option<(u64, u64)>,
+    process_id: Option<(u64, u64)>,
     generation: Generation,
     rows: Vec<Row>,
 }
 
 impl Tracer {
     pub(super) fn new() -> Self {
-        Self { started: Instant::now(), logs: BTreeMap::new() }
+        Self { started: Instant::now(), traces: BTreeMap::new() }
     }
 
     /// Asks all nodes for their new events.
-    pub(super) fn renew(&mut self, nodes: &Nodes, caller: &Caller) {
-        let mut old = std::mem::take(&mut self.logs);
-        self.logs = nodes.all().into_iter().map(|node| (node, old.remove(&node).unwrap_or_default())).collect();
-        let fetch = |node| Some(self.fetch(nodes, caller, node, self.logs.get(&node)?));
+    pub(super) fn refresh(&mut self, nodes: &Nodes, caller: &Caller) {
+        let mut old = std::mem::take(&mut self.traces);
+        self.traces = nodes.all().into_iter().map(|node| (node, old.remove(&node).unwrap_or_default())).collect();
+        let fetch = |node| Some(self.fetch(nodes, caller, node, self.traces.get(&node)?));
         let mut crashed = Vec::new();
-        for (node, answer) in nodes.each(self.logs.keys().copied(), fetch) {
-            let log = self.logs.entry(node).or_default();
+        for (node, answer) in nodes.in_parallel(self.traces.keys().copied(), fetch) {
+            let log = self.traces.entry(node).or_default();
             match answer {
                 Some(Ok(fetched)) => log.add(fetched),
                 Some(Err(error)) if error.is_refused() => crashed.push(node),
@@ -95,25 +95,25 @@ impl Tracer {
             }
         }
         // A node that is down misses a restart, and its events are out of date all the same.
-        let generation = self.logs.values().map(|log| log.generation).max().unwrap_or_default();
+        let generation = self.traces.values().map(|log| log.generation).max().unwrap_or_default();
         for node in crashed {
-            self.note_crash(node, generation);
+            self.record_crash(node, generation);
         }
     }
 
     /// The events of a topic, in causal order.
     pub(super) fn trace(&self, topic: Topic) -> Trace {
-        let generation = self.logs.values().map(|log| log.generation).max();
-        let part = |(node, log): (&NodeId, &Log)| {
+        let generation = self.traces.values().map(|log| log.generation).max();
+        let part = |(node, log): (&NodeId, &NodeTrace)| {
             let rows = log.rows.get(&topic).filter(|_| Some(log.generation) == generation)?;
             Some(Part { node: node.number(), offset_us: 0, rows: rows.iter().cloned().collect() })
         };
-        merge(self.logs.keys().map(|node| node.number()).collect(), self.logs.iter().filter_map(part).collect())
+        merge(self.traces.keys().map(|node| node.number()).collect(), self.traces.iter().filter_map(part).collect())
     }
 
-    fn fetch(&self, nodes: &Nodes, caller: &Caller, node: NodeId, log: &Log) -> Result<Fetched, CallError> {
+    fn fetch(&self, nodes: &Nodes, caller: &Caller, node: NodeId, log: &NodeTrace) -> Result<Fetched, CallError> {
         // An answer without events is quick, so it compares the clocks best.
-        let TracePage { last, now_us: uptime_us, .. } = nodes.at(node, caller, "lab.trace", &(0, 0))?;
+        let TracePage { last, now_us: uptime_us, .. } = nodes.call(node, caller, "lab.trace", &(0, 0))?;
         let now_us = START_US.saturating_add(u64::try_from(self.started.elapsed().as_micros()).unwrap_or(0));
         let origin_us = now_us.saturating_sub(uptime_us);
         if last == log.next && !log.is_down && uptime_us >= log.uptime_us {
@@ -121,33 +121,33 @@ impl Tracer {
                 next: last,
                 uptime_us,
                 origin_us: origin_us.min(log.origin_us),
-                life: log.life,
+                process_id: log.process_id,
                 generation: log.generation,
                 rows: Vec::new(),
             });
         }
-        let status = || nodes.at::<_, Status>(node, caller, "status", &(Instance::default(),));
-        let life = status().map(|status| Some((status.memory.incarnation, status.memory.start)))?;
-        let is_same_process = life == log.life;
+        let status = || nodes.call::<_, Status>(node, caller, "status", &(Instance::default(),));
+        let process_id = status().map(|status| Some((status.memory.incarnation, status.memory.start)))?;
+        let is_same_process = process_id == log.process_id;
         let origin_us = if is_same_process { origin_us.min(log.origin_us) } else { origin_us };
-        let mut next = last.saturating_sub(KEPT as u64).max(if is_same_process { log.next } else { 0 });
+        let mut next = last.saturating_sub(CAPACITY as u64).max(if is_same_process { log.next } else { 0 });
         let mut rows: Vec<Row> = Vec::new();
-        while next < last && rows.len() < KEPT {
-            let page: TracePage = nodes.patiently(node, caller, "lab.trace", &(next, MAX_EVENTS))?;
+        while next < last && rows.len() < CAPACITY {
+            let page: TracePage = nodes.call_long(node, caller, "lab.trace", &(next, MAX_EVENTS))?;
             next = if page.events.is_empty() { last } else { page.next };
             rows.extend(page.events);
         }
         // Asked after the events, so that no event is of a later generation.
         let generation = status().map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)))?;
-        Ok(Fetched { next, uptime_us, origin_us, life, generation, rows })
+        Ok(Fetched { next, uptime_us, origin_us, process_id, generation, rows })
     }
 
     /// Records a crash, which the node cannot do itself, just after its last sign of life.
-    fn note_crash(&mut self, node: NodeId, generation: Generation) {
-        let rows = self.logs.values().flat_map(|log| log.rows.values().flatten());
+    fn record_crash(&mut self, node: NodeId, generation: Generation) {
+        let rows = self.traces.values().flat_map(|log| log.rows.values().flatten());
         let heard = rows.filter(|row| row.kind == Kind::Receive && row.peer == Some(node.number()));
         let heard_us = heard.map(|row| row.us).max().unwrap_or(0);
-        let log = self.logs.entry(node).or_default();
+        let log = self.traces.entry(node).or_default();
         if log.is_down && log.generation == generation {
             return;
         }
@@ -167,13 +167,13 @@ impl Tracer {
     }
 }
 
-impl Log {
-    fn add(&mut self, Fetched { next, uptime_us, origin_us, life, generation, rows }: Fetched) {
+impl NodeTrace {
+    fn add(&mut self, Fetched { next, uptime_us, origin_us, process_id, generation, rows }: Fetched) {
         self.enter(generation);
         let correction_us = self.origin_us.saturating_sub(origin_us);
         self.rows.values_mut().flatten().for_each(|row| row.us = row.us.saturating_sub(correction_us));
-        (self.next, self.uptime_us, self.origin_us, self.life, self.is_down) =
-            (next, uptime_us, origin_us, life, false);
+        (self.next, self.uptime_us, self.origin_us, self.process_id, self.is_down) =
+            (next, uptime_us, origin_us, process_id, false);
         for row in rows {
             match (row.kind, row.name.as_deref()) {
                 (Kind::Tell, Some("Restarted")) => self.rows.clear(),
@@ -192,7 +192,7 @@ impl Log {
     fn push(&mut self, row: &Row) {
         for topic in [Topic::Paxos, Topic::Replication].into_iter().filter(|topic| topic.includes(row)) {
             let rows = self.rows.entry(topic).or_default();
-            if rows.len() == KEPT {
+            if rows.len() == CAPACITY {
                 rows.pop_front();
             }
             rows.push_back(row.clone());
