@@ -77,6 +77,11 @@ fn the_page_reads_and_posts_without_scripts() {
     let change = |form: &str| post(port, "/board/1/", &format!("token={}&{form}", token(&page)), &as_browser);
     assert_eq!(change("entry=other%0D%0Atext&delete=0").status, 303);
     assert_eq!(texts(port), ["other\ntext"]);
+    // A browser would read a bare carriage return as a line feed.
+    assert_eq!(change("entry=bare%0Dreturn&delete=0").status, 303);
+    for path in ["/boards", "/panel/strong", "/live"] {
+        until_so(path, || get(port, path, &as_browser).body.contains("<bdi>bare&#13;return</bdi>"));
+    }
     assert_eq!(change("entry=x&delete=1").status, 303);
     assert_eq!(texts(port), Vec::<String>::new());
     let gone = change("entry=x&delete=1");
@@ -323,7 +328,11 @@ fn metrics_count() {
     at_least(&format!("synod_network_peer_sent_bytes_total{{To=\"{peer}\"}}"), 100.0);
     at_least(&format!("synod_network_peer_round_trip_time_seconds_count{{To=\"{peer}\"}}"), 1.0);
     at_least("synod_paxos_proposals_total", 1.0);
-    at_least("process_open_fds", 3.0);
+    if cfg!(target_os = "linux") {
+        at_least("process_open_fds", 3.0);
+    } else {
+        assert!(!text.contains("process_open_fds") && !text.contains("process_resident_memory_bytes"), "{text}");
+    }
     // Every sample has its family, named before it.
     let mut families = BTreeSet::new();
     for line in text.lines() {
