@@ -1,6 +1,7 @@
 //! Test support that the crates of the workspace share.
 
 mod golden;
+pub mod scripts;
 
 use std::path::Path;
 

@@ -1,38 +1,27 @@
 //! Known valid and invalid histories, in `tests/histories`; the scripts in `tests/scripts/histories` describe each one
 //! and hold the checker's report.
-//!
-//! `UPDATE_GOLDENFILES=1 cargo test --lib history::tests::scripts` writes the reports again; review the diff.
 
 use std::collections::BTreeSet;
-use std::error::Error;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::BufReader;
-use std::path::Path;
 
-use goldenscript::{Command, Context, Runner};
+use synod_testkit::root;
+use synod_testkit::scripts::{self, Args, Fallible, Interpreter, word};
 
 use super::*;
 
-const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scripts/histories");
-const HISTORIES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/histories");
+/// The histories that the scripts have checked.
+#[derive(Default)]
+struct Checked(BTreeSet<String>);
 
-#[derive(Debug, Default)]
-struct Checking {
-    checked: BTreeSet<String>,
-}
-
-impl Runner for Checking {
-    type Command = Command;
-
-    fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn Error>> {
-        let mut args = command.consume_args();
-        let name = args.next_pos().ok_or("which history?")?.to_owned();
-        args.reject_next()?;
-        let file = BufReader::new(File::open(format!("{HISTORIES}/{name}.jsonl"))?);
+impl Interpreter for Checked {
+    fn command(&mut self, _: &str, args: &mut Args<'_>) -> Fallible<String> {
+        let name = format!("{}.jsonl", word(args)?);
+        let file = BufReader::new(File::open(root().join("tests/histories").join(&name))?);
         let report = check(&History::read(file)?, Options::default())?;
         let (folder, _) = name.split_once('/').ok_or("valid or invalid?")?;
         assert_eq!(folder, if report.is_valid() { "valid" } else { "invalid" }, "{name}: {report:?}");
-        self.checked.insert(name);
+        self.0.insert(name);
         let witnesses: Vec<String> = report.witnesses().map(ToString::to_string).collect();
         Ok(if witnesses.is_empty() { "valid".to_owned() } else { witnesses.join("\n") })
     }
@@ -40,21 +29,12 @@ impl Runner for Checking {
 
 #[test]
 fn known_histories_are_told_apart() {
-    let mut checking = Checking::default();
-    for script in names(SCRIPTS) {
-        goldenscript::run(&mut checking, Path::new(SCRIPTS).join(script)).unwrap();
-    }
+    let mut checked = Checked::default();
+    scripts::list(&["histories"]).iter().for_each(|script| scripts::run(&mut checked, script));
     let in_folder = |folder: &'static str| {
-        let names = names(&format!("{HISTORIES}/{folder}")).into_iter();
-        names.map(move |name| format!("{folder}/{}", name.trim_end_matches(".jsonl")))
+        let files = root().join("tests/histories").join(folder).read_dir().unwrap();
+        files.map(move |file| format!("{folder}/{}", file.unwrap().file_name().display()))
     };
     let all: BTreeSet<String> = in_folder("valid").chain(in_folder("invalid")).collect();
-    assert_eq!(checking.checked, all, "every history is checked by a script");
-}
-
-fn names(folder: &str) -> Vec<String> {
-    let entries = fs::read_dir(folder).unwrap();
-    let mut names: Vec<String> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-    names.sort();
-    names
+    assert_eq!(checked.0, all, "every history is checked by a script");
 }

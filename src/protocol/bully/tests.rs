@@ -1,14 +1,11 @@
 //! Golden scripts for whole scenarios, and properties over many seeds.
 
 use super::*;
+use crate::protocol::testing::cluster::node;
 
+mod adapter;
+mod format;
 pub(crate) mod model;
+pub(crate) mod non_members;
 pub(crate) mod properties;
 pub(crate) mod scripts;
-mod show;
-pub(crate) mod strangers;
-mod world;
-
-fn node(id: u32) -> NodeId {
-    NodeId::new(id).unwrap()
-}

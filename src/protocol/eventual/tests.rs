@@ -1,6 +1,6 @@
 //! Tests of the board with scripts, and with operations in random order.
 
-mod losses;
+pub(crate) mod adapter;
 mod properties;
 pub(crate) mod scripts;
-pub(crate) mod world;
+mod state_loss;

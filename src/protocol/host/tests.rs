@@ -1,21 +1,18 @@
 //! Generations: which node follows which, which messages are dropped, and where a lab ends whose nodes are restarted
 //! one by one.
 
+mod adapter;
 pub(crate) mod lifecycle;
-pub(crate) mod memories;
 mod model;
-mod network;
+pub(crate) mod state_loss;
 
 use super::*;
 use crate::protocol::Effect;
 use crate::protocol::ask::Done;
 use crate::protocol::eventual::{self, Eventual};
 use crate::protocol::paxos::{self, Outcome, Proposal};
+use crate::protocol::testing::cluster::node;
 use crate::protocol::types::{Ballot, Instance, RequestId, Value};
-
-fn node(id: u32) -> NodeId {
-    NodeId::new(id).unwrap()
-}
 
 fn host(id: u32, durable: Durable) -> Host {
     Host::new(

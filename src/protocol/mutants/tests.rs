@@ -8,11 +8,11 @@ use comfy_table::{Table, presets};
 use rayon::prelude::*;
 
 use super::{Finder, Mutant, failure};
-use crate::protocol::bully::tests::{properties as elections, scripts as bully, strangers};
+use crate::protocol::bully::tests::{non_members, properties as elections, scripts as bully};
 use crate::protocol::eventual::tests::scripts as weak;
-use crate::protocol::host::tests::{self as host, lifecycle, memories};
+use crate::protocol::host::tests::{self as host, lifecycle, state_loss};
 use crate::protocol::log::tests as log;
-use crate::protocol::log::tests::{changes, forgetful, replicas, transfers};
+use crate::protocol::log::tests::{changes, recovering, replicas, transfers};
 use crate::protocol::paxos::tests::{acceptor, learning, proposing, scripts};
 use crate::protocol::service::kv::history::tests as history;
 use crate::protocol::service::locks::tests as locks;
@@ -52,9 +52,9 @@ const TABLES: &[(&str, fn())] = &[
     ("a_new_leader", deadlines::a_new_leader_gives_every_session_its_full_time),
     ("a_session_ends", sessions::all_that_lives_by_a_session_ends_with_it_in_one_entry),
     ("no_room", room::what_was_not_saved_and_has_not_left_did_not_happen),
-    ("a_newcomer", strangers::a_newcomer_that_does_not_know_yet_makes_a_majority),
-    ("a_stranger", strangers::a_member_hears_a_newer_one_of_which_it_does_not_know),
-    ("a_removed_node", strangers::a_removed_node_is_not_heard),
+    ("a_newcomer", non_members::a_newcomer_that_does_not_know_yet_makes_a_majority),
+    ("a_stranger", non_members::a_member_hears_a_newer_one_of_which_it_does_not_know),
+    ("a_removed_node", non_members::a_removed_node_is_not_heard),
     ("a_leader_that_leaves", changes::a_leader_that_removes_itself_leads_on_without_counting_itself),
     ("another_membership", changes::promises_are_counted_by_the_members_of_the_log_that_is_adopted),
     ("a_promise", changes::a_promise_names_the_members_of_its_log),
@@ -74,21 +74,21 @@ const TABLES: &[(&str, fn())] = &[
     ("an_age", age::the_state_is_as_old_as_the_read_that_confirmed_it),
     ("a_source_forgets", changes::what_a_node_has_lost_is_not_fetched_from_it),
     ("a_change_waits", changes::a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_change_before),
-    ("an_unchosen_removal", memories::a_third_member_is_asked_until_its_removal_is_chosen),
-    ("a_loss", memories::promises_of_before_a_loss_do_not_count),
-    ("a_loss_told", memories::nor_do_they_if_another_node_tells_of_the_loss),
-    ("a_loss_told_by_the_lost", memories::nor_if_that_node_is_not_heard_itself),
-    ("an_answer_before_a_loss", memories::answers_of_before_a_loss_do_not_count),
-    ("a_repair_without_room", memories::a_repair_that_finds_no_room_asks_again),
-    ("behind_a_gap", forgetful::what_it_had_accepted_behind_a_gap_is_not_given_up_in_that_epoch),
-    ("a_forgotten_part", memories::who_has_forgotten_a_part_tells_nothing_of_it),
-    ("damage_is_no_blank", memories::who_has_found_damage_does_not_say_that_it_has_no_memory),
-    ("an_older_epoch", memories::an_epoch_older_than_the_entries_is_noticed_at_the_start),
-    ("votes_again", forgetful::it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch),
-    ("promised_again", forgetful::it_promises_again_what_the_others_promised),
-    ("a_late_promise", forgetful::its_vote_stands_with_its_log_in_any_order_of_its_promises),
-    ("a_later_snapshot", forgetful::what_it_has_of_a_later_epoch_commits_nothing_for_an_earlier_one),
-    ("a_gap", forgetful::a_gap_is_filled_by_nothing_but_what_was_there),
+    ("an_unchosen_removal", state_loss::a_third_member_is_asked_until_its_removal_is_chosen),
+    ("a_loss", state_loss::promises_of_before_a_loss_do_not_count),
+    ("a_loss_told", state_loss::nor_do_they_if_another_node_tells_of_the_loss),
+    ("a_loss_told_by_the_lost", state_loss::nor_if_that_node_is_not_heard_itself),
+    ("an_answer_before_a_loss", state_loss::answers_of_before_a_loss_do_not_count),
+    ("a_repair_without_room", state_loss::a_repair_that_finds_no_room_asks_again),
+    ("behind_a_gap", recovering::what_it_had_accepted_behind_a_gap_is_not_given_up_in_that_epoch),
+    ("a_forgotten_part", state_loss::who_has_forgotten_a_part_tells_nothing_of_it),
+    ("damage_is_no_blank", state_loss::who_has_found_damage_does_not_say_that_it_has_no_memory),
+    ("an_older_epoch", state_loss::an_epoch_older_than_the_entries_is_noticed_at_the_start),
+    ("votes_again", recovering::it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch),
+    ("promised_again", recovering::it_promises_again_what_the_others_promised),
+    ("a_late_promise", recovering::its_vote_stands_with_its_log_in_any_order_of_its_promises),
+    ("a_later_snapshot", recovering::what_it_has_of_a_later_epoch_commits_nothing_for_an_earlier_one),
+    ("a_gap", recovering::a_gap_is_filled_by_nothing_but_what_was_there),
     ("asked_again", changes::who_joined_later_is_asked_again_in_answer),
     ("a_refused_transaction", txn::what_is_too_much_is_refused),
     ("events_of_a_transaction", txn::events_of_a_transaction_stay_together),

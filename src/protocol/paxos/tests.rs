@@ -2,19 +2,17 @@
 
 use super::*;
 use crate::protocol::Effect;
+use crate::protocol::testing::cluster::{members, node};
 
 pub(crate) mod acceptor;
+mod adapter;
+mod format;
 pub(crate) mod learning;
 mod model;
-mod open;
 mod order;
+mod outcomes;
 pub(crate) mod proposing;
 pub(crate) mod scripts;
-mod world;
-
-fn node(id: u32) -> NodeId {
-    NodeId::new(id).unwrap()
-}
 
 fn ballot(text: &str) -> Ballot {
     text.parse().unwrap()
@@ -22,10 +20,6 @@ fn ballot(text: &str) -> Ballot {
 
 fn value(text: &str) -> Value {
     Value::new(text)
-}
-
-fn members(count: u32) -> Members {
-    Members::new((8000..8000 + count).map(node)).unwrap()
 }
 
 /// Node 8000 in a cluster of this size, with this durable state.
@@ -55,10 +49,10 @@ fn effects(paxos: &mut Paxos, input: impl FnOnce(&mut Paxos, &mut Out)) -> Vec<E
 /// Describes effects in the words of the scripts.
 fn shown(effects: &[Effect]) -> Vec<String> {
     let each = |effect: &Effect| match effect {
-        Effect::Save(record) => format!("saves {}", world::shown_record(record)),
-        Effect::Note(record) => format!("notes {}", world::shown_record(record)),
-        Effect::Send { to, message } => format!("→ {to} {}", world::shown_message(message)),
-        Effect::Notify(event) => world::told(node(8000), event).trim_end().to_owned(),
+        Effect::Save(record) => format!("saves {}", format::record(record)),
+        Effect::Note(record) => format!("notes {}", format::record(record)),
+        Effect::Send { to, message } => format!("→ {to} {}", format::message(message)),
+        Effect::Notify(event) => format::event(node(8000), event).trim_end().to_owned(),
     };
     effects.iter().map(each).collect()
 }

@@ -6,7 +6,7 @@ use std::hash::{Hash, Hasher};
 use proptest::prelude::*;
 
 use super::Register;
-use crate::protocol::eventual::tests::world::World;
+use crate::protocol::eventual::tests::adapter::BoardCluster;
 use crate::protocol::eventual::{self};
 use crate::protocol::register::Timestamp;
 use crate::protocol::types::Value;
@@ -31,7 +31,7 @@ proptest! {
     /// before, and a write uses a higher one.
     #[test]
     fn timestamps_rise(choices in prop::collection::vec(any::<(u8, u8, u8)>(), 1..60)) {
-        let mut world = World::new(5, eventual::Options::default());
+        let mut world = BoardCluster::of(5, eventual::Options::default());
         let ids = world.ids();
         let mut last: Option<Timestamp> = None;
         for (number, &(kind, at, other)) in choices.iter().enumerate() {
@@ -39,18 +39,18 @@ proptest! {
             match kind % 6 {
                 0 if world.is_up(at) => world.crash(at),
                 0 => world.start(at),
-                1 => world.cut(at, other),
+                1 => world.partition(&[at], &[other]),
                 2 => world.heal(),
                 _ if !world.is_up(at) => {}
                 kind => {
-                    world.text.clear();
+                    world.output.clear();
                     let value = Value::new(&number.to_string());
                     world.call(at, |register, request, out| match kind {
                         3 => register.write(request, "x", value, 10, out),
                         _ => register.read(request, "x", 10, out),
                     });
-                    (0..10).for_each(|_| world.tick());
-                    let line = world.text.lines().find(|line| line.contains(": ")).unwrap_or_default();
+                    world.run(10);
+                    let line = world.output.lines().find(|line| line.contains(": ")).unwrap_or_default();
                     if line.contains("written") {
                         prop_assert!(timestamp(line) > last, "{line} after {last:?}");
                         last = timestamp(line);

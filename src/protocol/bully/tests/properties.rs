@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::super::Options;
+use super::adapter::BullyCluster;
 use super::node;
-use super::world::World;
 use crate::protocol::types::{Ballot, NodeId};
 
 /// The ticks in which a core must get its coordinator; it must then keep it for ten times as long.
@@ -23,57 +23,62 @@ fn pairs(numbers: &[(u32, u32)]) -> Vec<(NodeId, NodeId)> {
 }
 
 /// The epoch that the whole core follows.
-fn agreed(world: &World, core: &[NodeId]) -> Option<Ballot> {
-    let epochs: BTreeSet<_> = core.iter().map(|&id| world.coordinator(id)).collect();
+fn agreed(cluster: &BullyCluster, core: &[NodeId]) -> Option<Ballot> {
+    let epochs: BTreeSet<_> = core.iter().map(|&id| cluster.coordinator(id)).collect();
     if epochs.len() == 1 { epochs.into_iter().next().flatten() } else { None }
 }
 
-/// `trouble` runs before every tick. If it makes a coordinator outside the core leave, that one does not count.
-fn one_coordinator_for_good(world: &mut World, core: &[NodeId], trouble: impl FnMut(&mut World)) -> Ballot {
-    settles(world, core, false, trouble)
+/// `fault` runs before every tick. If it makes a coordinator outside the core leave, that one does not count.
+fn stable_coordinator(cluster: &mut BullyCluster, core: &[NodeId], fault: impl FnMut(&mut BullyCluster)) -> Ballot {
+    settles(cluster, core, false, fault)
 }
 
-fn settles(world: &mut World, core: &[NodeId], may_leave: bool, mut trouble: impl FnMut(&mut World)) -> Ballot {
-    let start = world.now;
+fn settles(
+    cluster: &mut BullyCluster,
+    core: &[NodeId],
+    may_leave: bool,
+    mut fault: impl FnMut(&mut BullyCluster),
+) -> Ballot {
+    let start = cluster.now;
     let leaves = |epoch: Ballot| !core.contains(&epoch.node) && may_leave;
-    while agreed(world, core).is_none_or(leaves) || world.now < start + 60 {
-        assert!(world.now < start + BOUND, "no coordinator for {core:?} after {BOUND} ticks:\n{}", world.text);
-        trouble(world);
-        world.tick();
+    while agreed(cluster, core).is_none_or(leaves) || cluster.now < start + 60 {
+        assert!(cluster.now < start + BOUND, "no coordinator for {core:?} after {BOUND} ticks:\n{}", cluster.output);
+        fault(cluster);
+        cluster.run(1);
     }
-    let (epoch, epochs) = (agreed(world, core).unwrap(), world.epochs.len());
+    let (epoch, epochs) = (agreed(cluster, core).unwrap(), cluster.adapter.epochs.len());
     for _ in 0..10 * BOUND {
-        trouble(world);
-        world.tick();
-        assert_eq!(agreed(world, core), Some(epoch), "the coordinator changes:\n{}", world.text);
+        fault(cluster);
+        cluster.run(1);
+        assert_eq!(agreed(cluster, core), Some(epoch), "the coordinator changes:\n{}", cluster.output);
     }
-    assert_eq!(world.epochs.len(), epochs, "another node coordinates:\n{}", world.text);
+    assert_eq!(cluster.adapter.epochs.len(), epochs, "another node coordinates:\n{}", cluster.output);
     epoch
 }
 
 /// A running cluster of this size, with random delays and logs.
-fn cluster(count: u32, seed: u64) -> World {
-    let mut world = World::new(count, Options::default(), seed);
-    world.delay = seed % 3;
+fn running(count: u32, seed: u64) -> BullyCluster {
+    let mut cluster = BullyCluster::of(count, Options::default(), seed);
+    cluster.adapter.delay = seed % 3;
     if seed % 2 == 1 {
-        for id in world.ids() {
-            world.know(id, None, (seed ^ u64::from(id.number())).wrapping_mul(0x9e37_79b9) % 5);
+        for id in cluster.ids() {
+            cluster.set_log(id, None, (seed ^ u64::from(id.number())).wrapping_mul(0x9e37_79b9) % 5);
         }
     }
-    world.start_all();
-    world
+    cluster.start_all();
+    cluster
 }
 
 /// A network of this shape, from the start, and again after it was complete.
 fn shape(count: u32, links: &[(u32, u32)], core: &[u32]) {
     for seed in 0..SEEDS {
         for whole_first in [false, true] {
-            let mut world = cluster(count, seed);
+            let mut cluster = running(count, seed);
             if whole_first {
-                one_coordinator_for_good(&mut world, &ids(&(0..count).collect::<Vec<_>>()), |_| {});
+                stable_coordinator(&mut cluster, &ids(&(0..count).collect::<Vec<_>>()), |_| {});
             }
-            world.only(&pairs(links));
-            one_coordinator_for_good(&mut world, &ids(core), |_| {});
+            cluster.connect_only(&pairs(links));
+            stable_coordinator(&mut cluster, &ids(core), |_| {});
         }
     }
 }
@@ -82,12 +87,12 @@ fn shape(count: u32, links: &[(u32, u32)], core: &[u32]) {
 pub(crate) fn all_up() {
     for seed in 0..SEEDS {
         for count in [1, 2, 3, 4, 5, 7] {
-            let mut world = cluster(count, seed);
-            let all = world.ids();
-            let epoch = one_coordinator_for_good(&mut world, &all, |_| {});
-            assert_eq!(world.epochs, [epoch], "{}", world.text);
+            let mut cluster = running(count, seed);
+            let all = cluster.ids();
+            let epoch = stable_coordinator(&mut cluster, &all, |_| {});
+            assert_eq!(cluster.adapter.epochs, [epoch], "{}", cluster.output);
             if seed.is_multiple_of(2) {
-                assert_eq!(Some(&epoch.node), all.last(), "equal logs, so the highest id wins:\n{}", world.text);
+                assert_eq!(Some(&epoch.node), all.last(), "equal logs, so the highest id wins:\n{}", cluster.output);
             }
         }
     }
@@ -98,16 +103,16 @@ pub(crate) fn the_coordinator_dies_and_another_takes_over() {
     for seed in 0..SEEDS {
         for silently in [false, true] {
             for count in [3, 5, 7] {
-                let mut world = cluster(count, seed);
-                let first = one_coordinator_for_good(&mut world, &ids(&[0, 1]), |_| {});
-                world.crash(first.node, silently);
-                let core: Vec<NodeId> = world.ids().into_iter().filter(|&id| id != first.node).collect();
-                let second = one_coordinator_for_good(&mut world, &core, |_| {});
-                assert_eq!(world.epochs, [first, second], "{}", world.text);
+                let mut cluster = running(count, seed);
+                let first = stable_coordinator(&mut cluster, &ids(&[0, 1]), |_| {});
+                cluster.kill(first.node, silently);
+                let core: Vec<NodeId> = cluster.ids().into_iter().filter(|&id| id != first.node).collect();
+                let second = stable_coordinator(&mut cluster, &core, |_| {});
+                assert_eq!(cluster.adapter.epochs, [first, second], "{}", cluster.output);
                 // The coordinator restarts, and becomes a follower.
-                world.start(first.node);
-                let all = world.ids();
-                assert_eq!(one_coordinator_for_good(&mut world, &all, |_| {}), second);
+                cluster.start(first.node);
+                let all = cluster.ids();
+                assert_eq!(stable_coordinator(&mut cluster, &all, |_| {}), second);
             }
         }
     }
@@ -116,9 +121,9 @@ pub(crate) fn the_coordinator_dies_and_another_takes_over() {
 #[test]
 pub(crate) fn one_is_down_from_the_start() {
     for seed in 0..SEEDS {
-        let mut world = cluster(5, seed);
-        world.crash(node(8004), true);
-        one_coordinator_for_good(&mut world, &ids(&[0, 1, 2, 3]), |_| {});
+        let mut cluster = running(5, seed);
+        cluster.kill(node(8004), true);
+        stable_coordinator(&mut cluster, &ids(&[0, 1, 2, 3]), |_| {});
     }
 }
 
@@ -129,17 +134,17 @@ pub(crate) fn deaf_and_mute_nodes() {
         for deaf in [true, false] {
             for victim in 0..5 {
                 for settled in [true, false] {
-                    let mut world = cluster(5, seed);
+                    let mut cluster = running(5, seed);
                     let others: Vec<u32> = (0..5).filter(|&other| other != victim).collect();
                     let before = settled
-                        .then(|| one_coordinator_for_good(&mut world, &ids(&others), |_| {}))
+                        .then(|| stable_coordinator(&mut cluster, &ids(&others), |_| {}))
                         .filter(|epoch| epoch.node != node(8000 + victim));
                     for &other in &others {
                         let (from, to) = if deaf { (other, victim) } else { (victim, other) };
-                        world.cut(node(8000 + from), node(8000 + to));
+                        cluster.cut(node(8000 + from), node(8000 + to));
                     }
-                    let epoch = one_coordinator_for_good(&mut world, &ids(&others), |_| {});
-                    assert!(before.is_none_or(|before| before == epoch), "a second election:\n{}", world.text);
+                    let epoch = stable_coordinator(&mut cluster, &ids(&others), |_| {});
+                    assert!(before.is_none_or(|before| before == epoch), "a second election:\n{}", cluster.output);
                 }
             }
         }
@@ -150,20 +155,20 @@ pub(crate) fn deaf_and_mute_nodes() {
 pub(crate) fn the_highest_id_comes_and_goes() {
     for seed in 0..SEEDS {
         for silently in [true, false] {
-            let mut world = cluster(5, seed);
+            let mut cluster = running(5, seed);
             let highest = node(8004);
             let mut up = true;
-            let mut trouble = |world: &mut World| {
-                if world.now % (20 + seed) == 7 {
+            let mut fault = |cluster: &mut BullyCluster| {
+                if cluster.now % (20 + seed) == 7 {
                     if up {
-                        world.crash(highest, silently);
+                        cluster.kill(highest, silently);
                     } else {
-                        world.start(highest);
+                        cluster.start(highest);
                     }
                     up = !up;
                 }
             };
-            settles(&mut world, &ids(&[0, 1, 2, 3]), true, &mut trouble);
+            settles(&mut cluster, &ids(&[0, 1, 2, 3]), true, &mut fault);
         }
     }
 }
@@ -207,23 +212,19 @@ pub(crate) fn a_minority_is_cut_off() {
 #[test]
 pub(crate) fn quorum_loss_and_back() {
     for seed in 0..SEEDS {
-        let mut world = cluster(5, seed);
-        let all = world.ids();
-        one_coordinator_for_good(&mut world, &all, |_| {});
-        world.only(&pairs(&[(0, 1), (2, 3)]));
-        for _ in 0..BOUND {
-            world.tick();
-        }
-        assert!(all.iter().all(|&id| world.coordinator(id).is_none()), "{}", world.text);
-        let epochs = world.epochs.len();
-        for _ in 0..10 * BOUND {
-            world.tick();
-        }
-        assert_eq!(world.epochs.len(), epochs, "{}", world.text);
+        let mut cluster = running(5, seed);
+        let all = cluster.ids();
+        stable_coordinator(&mut cluster, &all, |_| {});
+        cluster.connect_only(&pairs(&[(0, 1), (2, 3)]));
+        cluster.run(BOUND);
+        assert!(all.iter().all(|&id| cluster.coordinator(id).is_none()), "{}", cluster.output);
+        let epochs = cluster.adapter.epochs.len();
+        cluster.run(10 * BOUND);
+        assert_eq!(cluster.adapter.epochs.len(), epochs, "{}", cluster.output);
         // Node 8004 stays isolated; the others elect a coordinator.
-        world.only(&pairs(&[(0, 1), (0, 2), (0, 3), (1, 2), (1, 3), (2, 3)]));
-        one_coordinator_for_good(&mut world, &ids(&[0, 1, 2, 3]), |_| {});
-        assert_eq!(world.epochs.len(), epochs + 1, "{}", world.text);
+        cluster.connect_only(&pairs(&[(0, 1), (0, 2), (0, 3), (1, 2), (1, 3), (2, 3)]));
+        stable_coordinator(&mut cluster, &ids(&[0, 1, 2, 3]), |_| {});
+        assert_eq!(cluster.adapter.epochs.len(), epochs + 1, "{}", cluster.output);
     }
 }
 
@@ -233,20 +234,25 @@ pub(crate) fn quorum_loss_and_back() {
 pub(crate) fn an_election_is_short_and_cheap() {
     for seed in 0..SEEDS {
         for count in [3, 5, 7, 9] {
-            let mut world = cluster(count, seed);
-            let all = world.ids();
-            let first = one_coordinator_for_good(&mut world, &all, |_| {});
-            world.sent.clear();
-            let start = world.now;
-            world.crash(first.node, false);
-            world.deliver();
+            let mut cluster = running(count, seed);
+            let all = cluster.ids();
+            let first = stable_coordinator(&mut cluster, &all, |_| {});
+            cluster.adapter.sent.clear();
+            let start = cluster.now;
+            cluster.kill(first.node, false);
+            cluster.deliver_due();
             let core: Vec<NodeId> = all.into_iter().filter(|&id| id != first.node).collect();
-            while agreed(&world, &core).is_none() {
-                world.tick();
-                assert!(world.now - start < 10 + 10 * world.delay, "{}", world.text);
+            while agreed(&cluster, &core).is_none() {
+                cluster.run(1);
+                assert!(cluster.now - start < 10 + 10 * cluster.adapter.delay, "{}", cluster.output);
             }
-            let sent: u64 = world.sent.values().sum();
-            assert!(sent <= C * u64::from(count * count), "{count} nodes sent {:?}:\n{}", world.sent, world.text);
+            let sent: u64 = cluster.adapter.sent.values().sum();
+            assert!(
+                sent <= C * u64::from(count * count),
+                "{count} nodes sent {:?}:\n{}",
+                cluster.adapter.sent,
+                cluster.output
+            );
         }
     }
 }
@@ -257,16 +263,16 @@ pub(crate) fn an_election_is_short_and_cheap() {
 pub(crate) fn elections_by_hand_do_not_set_each_other_off() {
     for seed in 0..10 * SEEDS {
         for count in [3, 5, 7] {
-            let mut world = cluster(count, seed);
-            let all = world.ids();
-            one_coordinator_for_good(&mut world, &all, |_| {});
-            world.delay = seed % 4;
-            world.sent.clear();
-            all.iter().for_each(|&id| world.elect(id));
-            one_coordinator_for_good(&mut world, &all, |_| {});
-            let asked = world.sent["election"];
+            let mut cluster = running(count, seed);
+            let all = cluster.ids();
+            stable_coordinator(&mut cluster, &all, |_| {});
+            cluster.adapter.delay = seed % 4;
+            cluster.adapter.sent.clear();
+            all.iter().for_each(|&id| cluster.elect(id));
+            stable_coordinator(&mut cluster, &all, |_| {});
+            let asked = cluster.adapter.sent["election"];
             let most = 3 * u64::from(count * (count - 1));
-            assert!(asked <= most, "{count} nodes sent {:?}:\n{}", world.sent, world.text);
+            assert!(asked <= most, "{count} nodes sent {:?}:\n{}", cluster.adapter.sent, cluster.output);
         }
     }
 }
@@ -275,8 +281,8 @@ pub(crate) fn elections_by_hand_do_not_set_each_other_off() {
 #[test]
 pub(crate) fn any_sequence_of_cuts_and_crashes_heals() {
     for seed in 0..10 * SEEDS {
-        let mut world = cluster(5, seed);
-        let all = world.ids();
+        let mut cluster = running(5, seed);
+        let all = cluster.ids();
         let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
         let mut draw = move |most: u64| {
             state ^= state << 13;
@@ -287,25 +293,18 @@ pub(crate) fn any_sequence_of_cuts_and_crashes_heals() {
         for _ in 0..30 {
             let (a, b) = (all[draw(5) as usize], all[draw(5) as usize]);
             match draw(7) {
-                0 | 1 if a != b => world.cut(a, b),
-                2 if a != b => world.heal(a, b),
-                3 if world.bully(a).is_some() => world.crash(a, draw(2) == 0),
-                4 if world.bully(a).is_none() => world.start(a),
-                5 if a != b => world.disconnect(a, b),
-                6 => world.elect(a),
+                0 | 1 if a != b => cluster.cut(a, b),
+                2 if a != b => _ = cluster.cuts.remove(&(a, b)),
+                3 if cluster.is_up(a) => cluster.kill(a, draw(2) == 0),
+                4 if !cluster.is_up(a) => cluster.start(a),
+                5 if a != b => cluster.disconnect(a, b),
+                6 => cluster.elect(a),
                 _ => {}
             }
-            for _ in 0..draw(50) {
-                world.tick();
-            }
+            cluster.run(draw(50));
         }
-        let links: Vec<_> = all.iter().flat_map(|&a| all.iter().map(move |&b| (a, b))).collect();
-        world.only(&links);
-        for &id in &all {
-            if world.bully(id).is_none() {
-                world.start(id);
-            }
-        }
-        one_coordinator_for_good(&mut world, &all, |_| {});
+        cluster.heal();
+        cluster.start_all();
+        stable_coordinator(&mut cluster, &all, |_| {});
     }
 }

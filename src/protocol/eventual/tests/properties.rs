@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::world::World;
+use super::adapter::BoardCluster;
 use crate::protocol::clock::VectorClock;
 use crate::protocol::eventual::Options;
 use crate::protocol::eventual::board::Board;
@@ -84,7 +84,7 @@ proptest! {
 }
 
 /// Disturbs a cluster at random: `kind` selects the disturbance, `at` the node, and `what` the rest.
-fn disturb(world: &mut World, deleted: &mut BTreeSet<Stamp>, (kind, at, what): (u8, u8, u8)) {
+fn disturb(world: &mut BoardCluster, deleted: &mut BTreeSet<Stamp>, (kind, at, what): (u8, u8, u8)) {
     let ids = world.ids();
     let (at, other) = (ids[usize::from(at) % ids.len()], ids[usize::from(what) % ids.len()]);
     let seen: Vec<Stamp> = match world.is_up(at) {
@@ -95,9 +95,9 @@ fn disturb(world: &mut World, deleted: &mut BTreeSet<Stamp>, (kind, at, what): (
     match (kind, target) {
         (0, _) => world.crash(at),
         (1, _) if !world.is_up(at) => world.start(at),
-        (2, _) => world.cut(at, other),
+        (2, _) => world.partition(&[at], &[other]),
         (3, _) => world.heal(),
-        (4, _) => (0..what % 64).for_each(|_| world.tick()),
+        (4, _) => world.run(u64::from(what % 64)),
         (5, Some(id)) => {
             let done = world.act(at, |board, out| board.delete(id, out));
             deleted.extend(done.is_ok().then_some(id));
@@ -109,7 +109,7 @@ fn disturb(world: &mut World, deleted: &mut BTreeSet<Stamp>, (kind, at, what): (
             if !members.remove(&other) {
                 members.insert(other);
             }
-            Members::new(members).iter().for_each(|members| world.members(at, members));
+            Members::new(members).iter().for_each(|members| world.set_members(at, members));
         }
         _ if world.is_up(at) => _ = world.act(at, |board, out| board.post(&what.to_string(), out)),
         _ => {}
@@ -117,27 +117,27 @@ fn disturb(world: &mut World, deleted: &mut BTreeSet<Stamp>, (kind, at, what): (
 }
 
 /// All nodes are up, connected, and members again: their boards must become equal, and contain no deleted entry.
-fn settles(world: &mut World, deleted: &BTreeSet<Stamp>) -> Result<(), TestCaseError> {
+fn settles(world: &mut BoardCluster, deleted: &BTreeSet<Stamp>) -> Result<(), TestCaseError> {
     let ids = world.ids();
     world.heal();
     let all = Members::new(ids.iter().copied()).unwrap();
     for &id in &ids {
-        world.members(id, &all);
+        world.set_members(id, &all);
         if !world.is_up(id) {
             world.start(id);
         }
     }
     // Each node asks each other one within four intervals. This takes two rounds, and a third for the tombstones, with
     // long intervals at the end.
-    (0..1500).for_each(|_| world.tick());
+    world.run(1500);
     let first = world.board(ids[0]).status();
     let versions: VectorClock = first.versions.clone();
     for &id in &ids {
         let status = world.board(id).status();
-        prop_assert_eq!((status.digest, &status.versions), (first.digest, &versions), "{}", world.text);
-        prop_assert_eq!((status.pending, status.tombstones), (0, 0), "{}", world.text);
-        prop_assert!(!status.astray, "{}", world.text);
-        prop_assert!(world.board(id).board().posts(None).all(|(id, ..)| !deleted.contains(&id)), "{}", world.text);
+        prop_assert_eq!((status.digest, &status.versions), (first.digest, &versions), "{}", world.output);
+        prop_assert_eq!((status.pending, status.tombstones), (0, 0), "{}", world.output);
+        prop_assert!(!status.astray, "{}", world.output);
+        prop_assert!(world.board(id).board().posts(None).all(|(id, ..)| !deleted.contains(&id)), "{}", world.output);
     }
     Ok(())
 }
@@ -150,7 +150,7 @@ proptest! {
         tombstones in prop_oneof![Just(0_usize), Just(2), Just(1000)],
         page in 1..4_usize,
     ) {
-        let mut world = World::new(4, Options { tombstones, page, ..Options::default() });
+        let mut world = BoardCluster::of(4, Options { tombstones, page, ..Options::default() });
         let mut deleted = BTreeSet::new();
         choices.into_iter().for_each(|choice| disturb(&mut world, &mut deleted, choice));
         settles(&mut world, &deleted)?;
@@ -162,8 +162,8 @@ proptest! {
         tombstones in prop_oneof![Just(0_usize), Just(2), Just(1000)],
         page in 1..4_usize,
     ) {
-        let mut world = World::new(3, Options { tombstones, page, ..Options::default() });
-        (8003..8005).filter_map(NodeId::new).for_each(|id| world.newcomer(id));
+        let mut world = BoardCluster::of(3, Options { tombstones, page, ..Options::default() });
+        (8003..8005).filter_map(NodeId::new).for_each(|id| world.add_node(id));
         let mut deleted = BTreeSet::new();
         choices.into_iter().for_each(|choice| disturb(&mut world, &mut deleted, choice));
         settles(&mut world, &deleted)?;

@@ -1,13 +1,15 @@
 //! Which votes count during a membership change, step by step at one node.
 
+use std::collections::BTreeSet;
+
 use super::super::memory::Memory;
 use super::*;
 use crate::protocol::log::entries::{Command, Entry};
 
 /// A node, and its messages since the last check.
-pub(super) struct One {
+pub(super) struct TestNode {
     pub(super) log: Log,
-    pub(super) said: Vec<(NodeId, Message)>,
+    pub(super) sent: Vec<(NodeId, Message)>,
 }
 
 pub(super) fn epoch(round: u64, id: u32) -> Ballot {
@@ -30,12 +32,12 @@ pub(super) const fn nothing() -> Holding {
     Holding { accepted: None, length: 0, committed: 0 }
 }
 
-impl One {
+impl TestNode {
     /// Node 1 of nodes 1 to `count`, which has never forgotten anything.
     pub(super) fn of(count: u32) -> Self {
         let founding = Members::new((1..=count).map(node)).unwrap();
         let memory = Memory { proven: true, ..Memory::default() };
-        Self { log: Log::new(node(1), founding, Options::default(), memory), said: Vec::new() }
+        Self { log: Log::new(node(1), founding, Options::default(), memory), sent: Vec::new() }
     }
 
     pub(super) fn step(&mut self, input: impl FnOnce(&mut Log, &mut Out)) {
@@ -46,7 +48,7 @@ impl One {
             for effect in out.drain() {
                 match effect {
                     Effect::Send { to, message: AnyMessage::Log(message) } if to == node(1) => own.push(message),
-                    Effect::Send { to, message: AnyMessage::Log(message) } => self.said.push((to, message)),
+                    Effect::Send { to, message: AnyMessage::Log(message) } => self.sent.push((to, message)),
                     _ => {}
                 }
             }
@@ -76,7 +78,7 @@ impl One {
         // A follower that is not synchronised gets nothing before the next tick.
         one.step(Log::on_tick);
         one.step(Log::flush);
-        one.said.clear();
+        one.sent.clear();
         one
     }
 
@@ -99,13 +101,13 @@ impl One {
 
     /// The receivers of such messages since the last check.
     pub(super) fn told(&mut self, is_such: fn(&Message) -> bool) -> BTreeSet<u32> {
-        self.said.drain(..).filter(|(_, message)| is_such(message)).map(|(to, _)| to.number()).collect()
+        self.sent.drain(..).filter(|(_, message)| is_such(message)).map(|(to, _)| to.number()).collect()
     }
 }
 
 #[test]
 pub(crate) fn a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_change_before() {
-    let mut one = One::elected(3, &[2]);
+    let mut one = TestNode::elected(3, &[2]);
     assert_eq!(one.change(&remove(3)), Err(Unchanged::Busy), "its own epoch has committed nothing");
     one.accepted(2);
     assert_eq!(one.committed(), 1);
@@ -123,7 +125,7 @@ pub(crate) fn a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_c
 
 #[test]
 fn a_newcomer_counts_only_once_its_entry_is_there() {
-    let mut one = One::elected(3, &[2]);
+    let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
     assert_eq!(one.told(|message| matches!(message, Message::Prepare { .. })), [4].into());
@@ -148,7 +150,7 @@ fn a_newcomer_counts_only_once_its_entry_is_there() {
 
 #[test]
 fn a_newcomer_that_says_nothing_changes_nothing() {
-    let mut one = One::elected(3, &[2]);
+    let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
     one.log.take_notices();
@@ -162,7 +164,7 @@ fn a_newcomer_that_says_nothing_changes_nothing() {
 
 #[test]
 pub(crate) fn a_leader_that_removes_itself_leads_on_without_counting_itself() {
-    let mut one = One::elected(3, &[2, 3]);
+    let mut one = TestNode::elected(3, &[2, 3]);
     one.accepted(2);
     assert!(one.change(&remove(1)).is_ok());
     assert_eq!(one.log.leaving(), Some(node(1)));
@@ -181,7 +183,7 @@ pub(crate) fn a_leader_that_removes_itself_leads_on_without_counting_itself() {
 
 #[test]
 fn a_removed_node_is_told_until_it_knows() {
-    let mut one = One::elected(3, &[2, 3]);
+    let mut one = TestNode::elected(3, &[2, 3]);
     [2, 3].into_iter().for_each(|from| one.accepted(from));
     assert!(one.change(&remove(3)).is_ok());
     (0..2).for_each(|_| one.accepted(2));
@@ -204,19 +206,19 @@ fn a_removed_node_is_told_until_it_knows() {
 
 #[test]
 pub(crate) fn promises_are_counted_by_the_members_of_the_log_that_is_adopted() {
-    let mut one = One::of(3);
+    let mut one = TestNode::of(3);
     one.log.highest_round = 1;
     one.step(Log::campaign);
-    one.said.clear();
+    one.sent.clear();
     // The candidate knew three members, and two have promised; but the second one's log has a fourth member.
     let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
     one.promise(2, holds, Some(members(&[1, 2, 3, 4])));
-    assert_eq!(one.said.len(), 1);
+    assert_eq!(one.sent.len(), 1);
     assert_eq!(one.told(|message| matches!(message, Message::Prepare { .. })), [4].into());
     one.promise(4, nothing(), None);
     assert_eq!(one.told(|message| matches!(message, Message::Fetch { .. })), [2].into());
     // A candidate whose best log does not contain it as a member does not lead.
-    let mut one = One::of(3);
+    let mut one = TestNode::of(3);
     one.log.highest_round = 1;
     one.step(Log::campaign);
     one.promise(2, holds, Some(members(&[2, 3])));
@@ -226,12 +228,12 @@ pub(crate) fn promises_are_counted_by_the_members_of_the_log_that_is_adopted() {
 
 #[test]
 pub(crate) fn a_promise_names_the_members_of_its_log() {
-    let mut one = One::elected(3, &[2, 3]);
+    let mut one = TestNode::elected(3, &[2, 3]);
     one.accepted(2);
     assert!(one.change(&remove(3)).is_ok());
     one.step(Log::flush);
     one.hear(2, Message::Prepare { epoch: epoch(9, 2) });
-    let named = one.said.iter().find_map(|(_, message)| match message {
+    let named = one.sent.iter().find_map(|(_, message)| match message {
         Message::Promise { members, .. } => members.as_ref(),
         _ => None,
     });
@@ -240,7 +242,7 @@ pub(crate) fn a_promise_names_the_members_of_its_log() {
 
 #[test]
 fn a_membership_that_is_cut_off_is_in_force_no_more() {
-    let mut one = One::of(3);
+    let mut one = TestNode::of(3);
     let first = Entry::after(0, epoch(1, 2), Command::Noop);
     let second = Entry::after(first.hash, epoch(1, 2), Command::Members(members(&[1, 2, 3, 4])));
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
@@ -258,7 +260,8 @@ fn a_membership_that_is_cut_off_is_in_force_no_more() {
 #[test]
 fn who_joins_neither_votes_nor_leads_before_the_log_says_so() {
     let founding = Members::new((1..=3).map(node)).unwrap();
-    let mut one = One { log: Log::new(node(4), founding, Options::default(), Memory::default()), said: Vec::new() };
+    let mut one =
+        TestNode { log: Log::new(node(4), founding, Options::default(), Memory::default()), sent: Vec::new() };
     let mut out = Out::default();
     one.log.on_tick(&mut out);
     one.log.campaign(&mut out);
@@ -275,7 +278,7 @@ fn who_joins_neither_votes_nor_leads_before_the_log_says_so() {
 /// had already sent, and so removed later ones.
 #[test]
 fn what_is_fetched_does_not_cut_off_what_was_streamed_meanwhile() {
-    let mut one = One::of(3);
+    let mut one = TestNode::of(3);
     let mut entries = vec![Entry::after(0, epoch(1, 2), Command::Noop)];
     for _ in 0..4 {
         entries.push(Entry::after(entries.last().unwrap().hash, epoch(1, 2), Command::Noop));
@@ -299,20 +302,20 @@ fn what_is_fetched_does_not_cut_off_what_was_streamed_meanwhile() {
 /// had told the clients that nothing had happened.
 #[test]
 fn what_a_leader_may_take_back_is_not_to_be_fetched() {
-    let mut one = One::elected(3, &[2, 3]);
+    let mut one = TestNode::elected(3, &[2, 3]);
     one.accepted(2);
     one.step(|log, _| _ = log.append(Command::Noop));
     let epoch = one.log.leads().unwrap();
-    let fetched = |one: &mut One| {
-        one.said.clear();
+    let fetched = |one: &mut TestNode| {
+        one.sent.clear();
         one.hear(2, Message::Fetch { epoch: Some(epoch), after: 0, offset: 0, rows: None });
-        match one.said.pop() {
+        match one.sent.pop() {
             Some((_, Message::Fetched { piece: Piece::Entries { entries, .. }, .. })) => entries.len(),
             other => panic!("{other:?}"),
         }
     };
     // It does not report them either: a node that has forgotten its log would wait for them forever.
-    let told = |one: &One| one.log.tell().unwrap().holds.length;
+    let told = |one: &TestNode| one.log.tell().unwrap().holds.length;
     assert_eq!((fetched(&mut one), told(&one)), (1, 1), "the second entry has not left yet");
     one.step(Log::flush);
     assert_eq!((fetched(&mut one), told(&one)), (2, 2));
@@ -322,7 +325,7 @@ fn what_a_leader_may_take_back_is_not_to_be_fetched() {
 /// replaced meanwhile, and never sent anything from there.
 #[test]
 fn a_late_word_of_less_does_not_set_the_leader_back_for_good() {
-    let mut one = One::elected(3, &[2]);
+    let mut one = TestNode::elected(3, &[2]);
     one.log.options = Options { tail: 0, batch_entries: 1, ..Options::default() };
     one.accepted(2);
     (0..3).for_each(|_| one.step(|log, _| _ = log.append(Command::Noop)));
@@ -336,22 +339,22 @@ fn a_late_word_of_less_does_not_set_the_leader_back_for_good() {
         log.compact((4, hash), state(""), out);
     });
     one.accepted(2);
-    one.said.clear();
+    one.sent.clear();
     one.step(|log, _| _ = log.append(Command::Noop));
     one.step(Log::flush);
     let has_it = |(_, message): &(NodeId, Message)| matches!(message, Message::Accept { after: 4, entries, .. } if entries.len() == 1);
-    assert!(one.said.iter().any(has_it), "{:?}", one.said);
+    assert!(one.sent.iter().any(has_it), "{:?}", one.sent);
 }
 
 /// Found by simulation: a leader that joined after this node's last entry is not in its log, so only an answer reaches
 /// it.
 #[test]
 pub(crate) fn who_joined_later_is_asked_again_in_answer() {
-    let mut one = One::of(3);
+    let mut one = TestNode::of(3);
     let (epoch, none) = (epoch(1, 9), Vec::new());
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     let lacking = Message::Accept { epoch, began, after: 3, hash: 7, entries: none, committed: 0 };
-    let asked = |one: &mut One| one.told(|message| matches!(message, Message::Fetch { .. })).contains(&9);
+    let asked = |one: &mut TestNode| one.told(|message| matches!(message, Message::Fetch { .. })).contains(&9);
     one.hear(9, lacking.clone());
     assert!(asked(&mut one));
     for _ in 0..=Options::default().resend_ticks {
@@ -366,7 +369,7 @@ pub(crate) fn who_joined_later_is_asked_again_in_answer() {
 /// recover from the second alone.
 #[test]
 pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
-    let mut one = One::elected(2, &[2]);
+    let mut one = TestNode::elected(2, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(3)), Ok(Begun::Preparing));
     one.promise(3, nothing(), None);
@@ -381,7 +384,7 @@ pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
 
 #[test]
 pub(crate) fn a_joint_configuration_elects_with_both_majorities() {
-    let mut one = One::of(3);
+    let mut one = TestNode::of(3);
     one.log.highest_round = 1;
     one.step(Log::campaign);
     let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
@@ -394,7 +397,7 @@ pub(crate) fn a_joint_configuration_elects_with_both_majorities() {
 
 #[test]
 pub(crate) fn the_last_of_two_leads_alone_without_its_commit_index() {
-    let mut one = One::elected(2, &[2]);
+    let mut one = TestNode::elected(2, &[2]);
     one.accepted(2);
     assert!(one.change(&remove(2)).is_ok());
     one.accepted(2);
@@ -411,7 +414,7 @@ pub(crate) fn the_last_of_two_leads_alone_without_its_commit_index() {
 #[test]
 pub(crate) fn what_a_node_has_lost_is_not_fetched_from_it() {
     for has_forgotten in [false, true] {
-        let mut one = One::of(3);
+        let mut one = TestNode::of(3);
         let entry = Entry::after(0, epoch(1, 2), Command::Noop);
         let began = Some(Beginning { accepted: None, length: 0, start: 1 });
         let epoch = epoch(2, 2);

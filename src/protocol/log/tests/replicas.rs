@@ -1,6 +1,6 @@
 //! Learners, new members and the leader's successor, step by step at one node.
 
-use super::changes::{One, add, epoch, nothing};
+use super::changes::{TestNode, add, epoch, nothing};
 use super::*;
 
 fn learners(ids: &[u32]) -> BTreeMap<NodeId, Arc<str>> {
@@ -22,7 +22,7 @@ fn append(log: &mut Log, out: &mut Out) {
 
 #[test]
 pub(crate) fn a_node_has_the_log_before_it_becomes_a_member() {
-    let mut one = One::elected(3, &[2]);
+    let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
     one.promise(4, nothing(), None);
@@ -35,7 +35,7 @@ pub(crate) fn a_node_has_the_log_before_it_becomes_a_member() {
 
 #[test]
 pub(crate) fn a_learner_gets_the_log_and_no_majority_counts_it() {
-    let mut one = One::elected(3, &[2]);
+    let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     one.step(|log, _| log.set_learners(&learners(&[4])));
     one.step(|log, out| (0..Options::default().resend_ticks).for_each(|_| log.on_tick(out)));
@@ -51,7 +51,7 @@ pub(crate) fn a_learner_gets_the_log_and_no_majority_counts_it() {
     assert_eq!(one.committed(), 2);
     // One that is no learner any more gets nothing.
     one.step(|log, _| log.set_learners(&learners(&[])));
-    one.said.clear();
+    one.sent.clear();
     one.step(append);
     one.step(|log, out| (0..100).for_each(|_| log.on_tick(out)));
     assert!(!one.told(|_| true).contains(&4));
@@ -59,7 +59,7 @@ pub(crate) fn a_learner_gets_the_log_and_no_majority_counts_it() {
 
 #[test]
 pub(crate) fn a_leader_hands_over_when_its_successor_has_everything() {
-    let mut one = One::elected(3, &[2, 3]);
+    let mut one = TestNode::elected(3, &[2, 3]);
     (2..=3).for_each(|from| one.accepted(from));
     assert!(!one.log.hand_over(Some(node(4))), "it is no member");
     one.step(append);
@@ -85,7 +85,7 @@ pub(crate) fn a_leader_hands_over_when_its_successor_has_everything() {
 
 #[test]
 fn what_a_leader_held_back_is_discarded_when_the_successor_leads() {
-    let mut one = One::elected(3, &[2]);
+    let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     one.step(|log, _| assert!(log.hand_over(Some(node(2)))));
     one.step(append);
@@ -96,7 +96,7 @@ fn what_a_leader_held_back_is_discarded_when_the_successor_leads() {
 
 #[test]
 pub(crate) fn only_its_leader_tells_a_node_to_lead() {
-    let mut one = One::of(3);
+    let mut one = TestNode::of(3);
     let first = epoch(1, 2);
     one.hear(2, Message::Prepare { epoch: first });
     let mut succeeds = |from, epoch| {

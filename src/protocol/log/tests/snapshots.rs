@@ -1,6 +1,6 @@
 //! A snapshot goes to another node in pieces.
 
-use super::forgetful::{chain, damaged};
+use super::recovering::{chain, damaged};
 use super::*;
 use crate::protocol::log::memory::Snapshot;
 

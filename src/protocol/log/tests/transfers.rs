@@ -1,23 +1,23 @@
 //! A state transfer outlasts elections and silent sources.
 
-use super::changes::{One, epoch};
-use super::forgetful::chain;
+use super::changes::{TestNode, epoch};
+use super::recovering::chain;
 use super::*;
 use crate::protocol::log::memory::Gap;
 
 /// Node 1 of five, whose entries 2 to 5 of 6 are corrupt.
-fn repairing(entries: &[Entry]) -> One {
+fn repairing(entries: &[Entry]) -> TestNode {
     let mut memory = Memory { proven: true, ..Memory::default() };
     memory.apply(&Record::Sync { epoch: epoch(1, 2), after: 0, entries: entries[..1].to_vec() });
     memory.gaps.push_back(Gap { through: 5, hash: entries[4].hash, rest: entries[5..].to_vec() });
     let members = Members::new((1..=5).map(node)).unwrap();
-    One { log: Log::new(node(1), members, Options::default(), memory), said: Vec::new() }
+    TestNode { log: Log::new(node(1), members, Options::default(), memory), sent: Vec::new() }
 }
 
 /// Ticks until the node asks; returns whom, and after which slot.
-fn next_request(one: &mut One) -> (u32, u64) {
+fn next_request(one: &mut TestNode) -> (u32, u64) {
     for _ in 0..1000 {
-        let asked = one.said.drain(..).find_map(|(to, message)| match message {
+        let asked = one.sent.drain(..).find_map(|(to, message)| match message {
             Message::Fetch { after, .. } => Some((to.number(), after)),
             _ => None,
         });
@@ -29,7 +29,7 @@ fn next_request(one: &mut One) -> (u32, u64) {
     panic!("the node asks no more");
 }
 
-fn send(one: &mut One, from: u32, epoch: Option<Ballot>, after: usize, entries: &[Entry]) {
+fn send(one: &mut TestNode, from: u32, epoch: Option<Ballot>, after: usize, entries: &[Entry]) {
     one.hear(
         from,
         Message::Fetched { epoch, piece: Piece::Entries { after: after as u64, entries: entries.to_vec() } },
@@ -76,14 +76,14 @@ fn entries_of_another_log_do_not_disqualify_the_next_source() {
 fn a_follower_resumes_with_the_next_leader() {
     let mut entries = chain(epoch(1, 2), 5);
     entries.push(Entry::after(entries[4].hash, epoch(2, 3), Command::Noop));
-    let mut one = One::of(3);
+    let mut one = TestNode::of(3);
     let announce = |epoch, accepted, length, start: u64| {
         let (began, hash) = (Some(Beginning { accepted, length, start }), entries[start as usize - 1].hash);
         Message::Accept { epoch, began, after: start, hash, entries: Vec::new(), committed: 0 }
     };
     one.hear(2, announce(epoch(1, 2), None, 4, 5));
     send(&mut one, 2, Some(epoch(1, 2)), 0, &entries[..3]);
-    one.said.clear();
+    one.sent.clear();
     one.hear(3, announce(epoch(2, 3), Some(epoch(1, 2)), 5, 6));
     assert_eq!(next_request(&mut one), (3, 3));
     send(&mut one, 3, Some(epoch(2, 3)), 3, &entries[3..]);

@@ -13,14 +13,14 @@ const NAMES: [&str; 3] = ["l0", "l1", "l2"];
 const OWNERS: [&str; 5] = ["o0", "o1", "o2", "o3", "o4"];
 
 #[derive(Debug, Clone, Copy)]
-struct Asked {
+struct Acquisition {
     name: &'static str,
     owner: &'static str,
     ttl_ms: u64,
     wait_ms: u64,
 }
 
-impl Asked {
+impl Acquisition {
     fn action(self) -> Action<'static> {
         let Self { name, owner, ttl_ms, wait_ms } = self;
         Action::LockAcquire { name, owner, ttl_ms, wait_ms }
@@ -29,7 +29,7 @@ impl Asked {
 
 #[derive(Debug, Clone)]
 enum Op {
-    Acquire(Asked),
+    Acquire(Acquisition),
     /// Repeats the last acquire of this owner.
     Repeat(&'static str),
     Renew {
@@ -43,7 +43,7 @@ enum Op {
         owner: &'static str,
         token: Option<u64>,
     },
-    Steal(Asked),
+    Steal(Acquisition),
     Write {
         token: u64,
         lock: Option<&'static str>,
@@ -59,12 +59,12 @@ fn op() -> impl Strategy<Value = Op> {
     let ttl = || 0..=101_u64;
     prop_oneof![
         6 => (name(), owner(), ttl(), 0..=60_u64)
-            .prop_map(|(name, owner, ttl_ms, wait_ms)| Op::Acquire(Asked { name, owner, ttl_ms, wait_ms })),
+            .prop_map(|(name, owner, ttl_ms, wait_ms)| Op::Acquire(Acquisition { name, owner, ttl_ms, wait_ms })),
         2 => owner().prop_map(Op::Repeat),
         2 => (name(), owner(), token(), proptest::option::of(ttl()))
             .prop_map(|(name, owner, token, ttl_ms)| Op::Renew { name, owner, token, ttl_ms }),
         3 => (name(), owner(), token()).prop_map(|(name, owner, token)| Op::Release { name, owner, token }),
-        1 => (name(), owner(), ttl()).prop_map(|(name, owner, ttl_ms)| Op::Steal(Asked { name, owner, ttl_ms, wait_ms: 0 })),
+        1 => (name(), owner(), ttl()).prop_map(|(name, owner, ttl_ms)| Op::Steal(Acquisition { name, owner, ttl_ms, wait_ms: 0 })),
         3 => (0..8_u64, proptest::option::of(name())).prop_map(|(token, lock)| Op::Write { token, lock }),
         1 => Just(Op::Expire),
         1 => Just(Op::Snapshot),
@@ -81,7 +81,7 @@ struct Holder {
 }
 
 #[derive(Debug, Clone)]
-struct Asker {
+struct ModelWaiter {
     name: &'static str,
     owner: &'static str,
     ttl_ms: u64,
@@ -94,10 +94,10 @@ struct Asker {
 struct Model {
     time_ms: u64,
     holders: Vec<Holder>,
-    askers: Vec<Asker>,
+    waiters: Vec<ModelWaiter>,
     tokens: u64,
     /// Each owner's last acquire, its number, and its present answer.
-    answers: Vec<(Asked, u64, Reply)>,
+    answers: Vec<(Acquisition, u64, Reply)>,
     notices: Vec<Notice>,
 }
 
@@ -113,7 +113,7 @@ impl Model {
         Standing::Held { token, expires_ms }
     }
 
-    fn settle(&mut self, at: Position, asker: &Asker, standing: Standing) {
+    fn settle(&mut self, at: Position, asker: &ModelWaiter, standing: Standing) {
         let told = self
             .answers
             .iter_mut()
@@ -127,8 +127,8 @@ impl Model {
 
     fn end(&mut self, at: Position, name: &str) {
         self.holders.retain(|holder| holder.name != name);
-        if let Some(next) = self.askers.iter().position(|asker| asker.name == name) {
-            let asker = self.askers.remove(next);
+        if let Some(next) = self.waiters.iter().position(|asker| asker.name == name) {
+            let asker = self.waiters.remove(next);
             let standing = self.grant(asker.name, asker.owner, asker.ttl_ms);
             self.settle(at, &asker, standing);
         }
@@ -137,8 +137,8 @@ impl Model {
     fn pass(&mut self, at: Position, later_ms: u64) {
         self.time_ms += later_ms;
         for time_ms in 0..=self.time_ms {
-            while let Some(place) = self.askers.iter().position(|asker| asker.until_ms == time_ms) {
-                let asker = self.askers.remove(place);
+            while let Some(place) = self.waiters.iter().position(|asker| asker.until_ms == time_ms) {
+                let asker = self.waiters.remove(place);
                 self.settle(at, &asker, Standing::Without);
             }
         }
@@ -152,8 +152,8 @@ impl Model {
         }
     }
 
-    fn acquire(&mut self, at: Position, asked: Asked, sequence: u64) -> Result<Standing, Refusal> {
-        let Asked { name, owner, ttl_ms, wait_ms } = asked;
+    fn acquire(&mut self, at: Position, asked: Acquisition, sequence: u64) -> Result<Standing, Refusal> {
+        let Acquisition { name, owner, ttl_ms, wait_ms } = asked;
         let limits = small();
         if ttl_ms == 0 || ttl_ms > limits.lock_ms {
             return Err(Refusal::BadTime { what: Resource::Ttl, ms: ttl_ms, least: 1, most: limits.lock_ms });
@@ -171,27 +171,27 @@ impl Model {
             }
             Some(_) => {}
         }
-        let place = self.askers.iter().position(|asker| asker.name == name && asker.owner == owner);
+        let place = self.waiters.iter().position(|asker| asker.name == name && asker.owner == owner);
         match (place, wait_ms) {
             (Some(place), 0) => {
-                let asker = self.askers.remove(place);
+                let asker = self.waiters.remove(place);
                 self.settle(at, &asker, Standing::Without);
                 return Ok(Standing::Without);
             }
             (None, 0) => return Ok(Standing::Without),
-            (Some(place), _) => self.askers[place] = Asker { name, owner, ttl_ms, until_ms, sequence },
-            (None, _) if self.askers.len() as u64 == limits.waiters => {
+            (Some(place), _) => self.waiters[place] = ModelWaiter { name, owner, ttl_ms, until_ms, sequence },
+            (None, _) if self.waiters.len() as u64 == limits.waiters => {
                 return Err(Refusal::Full { what: Resource::Waiters, most: limits.waiters });
             }
-            (None, _) => self.askers.push(Asker { name, owner, ttl_ms, until_ms, sequence }),
+            (None, _) => self.waiters.push(ModelWaiter { name, owner, ttl_ms, until_ms, sequence }),
         }
-        let queue: Vec<&Asker> = self.askers.iter().filter(|asker| asker.name == name).collect();
+        let queue: Vec<&ModelWaiter> = self.waiters.iter().filter(|asker| asker.name == name).collect();
         let position = queue.iter().position(|asker| asker.owner == owner).unwrap() as u64 + 1;
         Ok(Standing::Queued { position })
     }
 
-    fn steal(&mut self, asked: Asked) -> Result<Standing, Refusal> {
-        let Asked { name, owner, ttl_ms, .. } = asked;
+    fn steal(&mut self, asked: Acquisition) -> Result<Standing, Refusal> {
+        let Acquisition { name, owner, ttl_ms, .. } = asked;
         let limits = small();
         if ttl_ms == 0 || ttl_ms > limits.lock_ms {
             return Err(Refusal::BadTime { what: Resource::Ttl, ms: ttl_ms, least: 1, most: limits.lock_ms });
@@ -228,10 +228,10 @@ impl Model {
     }
 
     fn release(&mut self, at: Position, name: &str, owner: &str, token: Option<u64>) -> Reply {
-        let place = self.askers.iter().position(|asker| asker.name == name && asker.owner == owner);
+        let place = self.waiters.iter().position(|asker| asker.name == name && asker.owner == owner);
         match (place, self.not_holder(name, owner, token)) {
             (Some(place), Some(_)) if token.is_none() => {
-                let asker = self.askers.remove(place);
+                let asker = self.waiters.remove(place);
                 self.settle(at, &asker, Standing::Without);
                 Reply::Released { at }
             }
@@ -266,7 +266,7 @@ fn check_equal(node: &Node, model: &Model) {
         .iter()
         .map(|holder| {
             let queue: Vec<&str> =
-                model.askers.iter().filter(|asker| asker.name == holder.name).map(|asker| asker.owner).collect();
+                model.waiters.iter().filter(|asker| asker.name == holder.name).map(|asker| asker.owner).collect();
             (holder.name, holder.owner, holder.token, holder.expires_ms, queue)
         })
         .collect();
@@ -280,10 +280,10 @@ fn check_equal(node: &Node, model: &Model) {
         .collect();
     assert_eq!(got, expected);
     let deadlines = model.holders.iter().map(|holder| holder.expires_ms);
-    let deadline = deadlines.chain(model.askers.iter().map(|asker| asker.until_ms)).min();
+    let deadline = deadlines.chain(model.waiters.iter().map(|asker| asker.until_ms)).min();
     assert_eq!(node.services.next_deadline(), deadline);
     assert!(deadline.is_none_or(|deadline| deadline > node.services.time_ms()));
-    for (Asked { owner, .. }, sequence, reply) in &model.answers {
+    for (Acquisition { owner, .. }, sequence, reply) in &model.answers {
         match node.services.outcome(&RequestKey { client: owner, sequence: *sequence }) {
             Outcome::Applied { reply: kept, .. } => assert_eq!(&kept, reply),
             other => panic!("{owner}/{sequence}: {other:?}"),
@@ -329,7 +329,7 @@ proptest! {
                     (got, model.release(node.at(), name, owner, token))
                 }
                 Op::Steal(asked) => {
-                    let Asked { name, owner, ttl_ms, .. } = asked;
+                    let Acquisition { name, owner, ttl_ms, .. } = asked;
                     let got = node.command(None, time_ms, Action::LockSteal { name, owner, ttl_ms });
                     model.pass(node.at(), later_ms);
                     (got, answer(node.at(), model.steal(asked)))

@@ -1,17 +1,11 @@
 //! Scenarios, one script each in `tests/scripts/service`, which describes what it shows.
 //!
-//! `UPDATE_GOLDENFILES=1 cargo test --lib service::tests::scripts` writes the outputs again; review the diff.
-//!
 //! Two nodes apply every entry, and one of them restores itself from a snapshot after each: both must reach the same
 //! state.
 
-use std::collections::BTreeSet;
-use std::error::Error;
 use std::fmt::Write as _;
-use std::path::Path;
-use std::str::FromStr;
 
-use goldenscript::{ArgumentConsumer, Command as Line, Context};
+use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, word};
 
 use super::Node;
 use crate::protocol::service::board::BoardChange;
@@ -21,22 +15,7 @@ use crate::protocol::service::kv::limits::KvLimitsChange;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::{Notice, Outcome, Refusal, Reply, Standing};
 
-type Fallible<T = ()> = Result<T, Box<dyn Error>>;
-
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scripts/service");
-
-macro_rules! scripts {
-    ($($name:ident)*) => {
-        $(#[test]
-        fn $name() {
-            goldenscript::run(&mut World::default(), Path::new(FOLDER).join(stringify!($name))).unwrap();
-        })*
-
-        const NAMES: &[&str] = &[$(stringify!($name)),*];
-    };
-}
-
-scripts! {
+synod_testkit::scripts! { Replicas::default(), "service":
     board_keeps_the_leaders_order
     clients_are_bounded
     compare_and_set
@@ -51,40 +30,28 @@ scripts! {
     watches
 }
 
-#[test]
-fn every_script_is_run() {
-    let files: BTreeSet<String> =
-        Path::new(FOLDER).read_dir().unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-    let names: BTreeSet<String> = NAMES.iter().map(|&name| name.to_owned()).collect();
-    assert_eq!(files, names);
-}
-
 #[derive(Default)]
-struct World {
+struct Replicas {
     node: Node,
     twin: Node,
     time_ms: u64,
     author: u32,
     /// The output of the running command.
-    text: String,
+    output: String,
 }
 
-impl goldenscript::Runner for World {
-    type Command = Line;
-
-    fn run(&mut self, line: &Line, _: &Context) -> Fallible<String> {
-        let mut args = line.consume_args();
-        if !self.world(&line.name, &mut args)? && !self.read(&line.name, &mut args)? {
-            self.write(&line.name, &mut args)?;
+impl Interpreter for Replicas {
+    fn command(&mut self, name: &str, args: &mut Args<'_>) -> Fallible<String> {
+        if !self.configure(name, args)? && !self.read(name, args)? {
+            self.write(name, args)?;
         }
-        args.reject_next()?;
-        Ok(std::mem::take(&mut self.text))
+        Ok(std::mem::take(&mut self.output))
     }
 }
 
-impl World {
+impl Replicas {
     /// Runs a command about the test's environment; `false` if it is none.
-    fn world(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Fallible<bool> {
+    fn configure(&mut self, name: &str, args: &mut Args<'_>) -> Fallible<bool> {
         match name {
             // limits [clients=N] [events=N]: starts again with these limits
             "limits" => {
@@ -106,12 +73,12 @@ impl World {
     }
 
     /// Runs a command that needs no entry; `false` if it is none.
-    fn read(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Fallible<bool> {
+    fn read(&mut self, name: &str, args: &mut Args<'_>) -> Fallible<bool> {
         match name {
             // get KEY
-            "get" => match self.node.services.kv_get(text(args)?) {
-                Some(entry) => writeln!(self.text, "{} version {} of {}", entry.value, entry.version, entry.at)?,
-                None => writeln!(self.text, "not found")?,
+            "get" => match self.node.services.kv_get(word(args)?) {
+                Some(entry) => writeln!(self.output, "{} version {} of {}", entry.value, entry.version, entry.at)?,
+                None => writeln!(self.output, "not found")?,
             },
             // list [PREFIX] [after=KEY] [limit=N]
             "list" => {
@@ -119,13 +86,13 @@ impl World {
                 let (after, limit) = (args.take_key("after"), limit(args)?);
                 let page = self.node.services.kv_list(prefix, after, limit);
                 for (key, entry) in page.entries {
-                    writeln!(self.text, "{key} = {} version {}", entry.value, entry.version)?;
+                    writeln!(self.output, "{key} = {} version {}", entry.value, entry.version)?;
                 }
                 self.more(page.more)?;
             }
             // watch PREFIX SINCE [limit=N]
             "watch" => {
-                let watched = self.node.services.kv_watch(text(args)?, pos(args)?, limit(args)?);
+                let watched = self.node.services.kv_watch(word(args)?, pos(args)?, limit(args)?);
                 self.watched(watched, |event| match &event.change {
                     KvChange::Put(value) => format!("{} = {value} version {}", event.key, event.version),
                     KvChange::Deleted => format!("{} deleted, version {}", event.key, event.version),
@@ -135,7 +102,7 @@ impl World {
             "board" => {
                 let page = self.node.services.board_list(key(args, "after")?.unwrap_or(0), limit(args)?);
                 for (id, post) in page.entries {
-                    writeln!(self.text, "{id}: '{}' by {} at {}", post.text, post.author, post.at)?;
+                    writeln!(self.output, "{id}: '{}' by {} at {}", post.text, post.author, post.at)?;
                 }
                 self.more(page.more)?;
             }
@@ -149,14 +116,14 @@ impl World {
                 })?;
             }
             // read FILE
-            "read" => match self.node.services.file_read(text(args)?) {
-                Ok(file) => writeln!(self.text, "{:?}", file.text())?,
-                Err(refusal) => writeln!(self.text, "refused: {refusal}")?,
+            "read" => match self.node.services.file_read(word(args)?) {
+                Ok(file) => writeln!(self.output, "{:?}", file.text())?,
+                Err(refusal) => writeln!(self.output, "refused: {refusal}")?,
             },
             "files" => {
                 for (name, info) in self.node.services.files_list() {
                     let (lines, bytes) = (info.lines, info.bytes);
-                    writeln!(self.text, "{name}: {lines} lines, {bytes} bytes, {}, {}", info.created, info.changed)?;
+                    writeln!(self.output, "{name}: {lines} lines, {bytes} bytes, {}, {}", info.created, info.changed)?;
                 }
             }
             // history [SINCE] [limit=N]
@@ -165,10 +132,10 @@ impl World {
                 match self.node.services.files_history(since, limit(args)?) {
                     Ok(history) => {
                         for (at, event) in history.events {
-                            writeln!(self.text, "{} {at}", escaped(&event.command()))?;
+                            writeln!(self.output, "{} {at}", escaped(&event.command()))?;
                         }
                     }
-                    Err(refusal) => writeln!(self.text, "refused: {refusal}")?,
+                    Err(refusal) => writeln!(self.output, "refused: {refusal}")?,
                 }
             }
             "locks" => {
@@ -176,16 +143,16 @@ impl World {
                     let queue =
                         if info.queue.is_empty() { String::new() } else { format!(", then {}", info.queue.join(", ")) };
                     let (name, owner, token, until) = (info.name, info.owner, info.token, info.expires_ms);
-                    writeln!(self.text, "{name}: {owner} with token {token} until {until}{queue}")?;
+                    writeln!(self.output, "{name}: {owner} with token {token} until {until}{queue}")?;
                 }
             }
             "deadline" => match self.node.services.next_deadline() {
-                Some(time_ms) => writeln!(self.text, "{time_ms}")?,
-                None => writeln!(self.text, "none")?,
+                Some(time_ms) => writeln!(self.output, "{time_ms}")?,
+                None => writeln!(self.output, "none")?,
             },
             // outcome CLIENT/SEQUENCE
             "outcome" => {
-                let (client, sequence) = request(text(args)?)?;
+                let (client, sequence) = request(word(args)?)?;
                 let told = match self.node.services.outcome(&RequestKey { client, sequence }) {
                     Outcome::Applied { at, reply } => format!("applied at {at}: {}", shown(&reply)),
                     Outcome::Superseded { last } => format!("superseded by {last}"),
@@ -194,7 +161,7 @@ impl World {
                     Outcome::AppliedEarlier { last } => format!("applied before {last}"),
                     Outcome::Evicted | Outcome::Untracked => "unknown".to_owned(),
                 };
-                writeln!(self.text, "{told}")?;
+                writeln!(self.output, "{told}")?;
             }
             _ => return Ok(false),
         }
@@ -202,21 +169,21 @@ impl World {
     }
 
     /// An entry: COMMAND [request=CLIENT/SEQUENCE] [token=N [lock=NAME]]
-    fn write(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Fallible {
+    fn write(&mut self, name: &str, args: &mut Args<'_>) -> Fallible {
         let request = args.take_key("request").map(request).transpose()?;
         let request = request.map(|(client, sequence)| RequestKey { client, sequence });
         let action = action(name, args)?;
         let bytes = Command { request, time_ms: self.time_ms, author: self.author, action }.encode();
         let reply = self.node.apply(&bytes);
-        writeln!(self.text, "{}", shown(&reply))?;
+        writeln!(self.output, "{}", shown(&reply))?;
         for notice in &self.node.notices {
             match notice {
-                Notice::Kv { key } => writeln!(self.text, "→ kv {key}")?,
-                Notice::Board => writeln!(self.text, "→ board")?,
+                Notice::Kv { key } => writeln!(self.output, "→ kv {key}")?,
+                Notice::Board => writeln!(self.output, "→ board")?,
                 // Each answer tells this, too.
                 Notice::Holders { .. } => {}
                 Notice::Lock { name, owner, standing } => {
-                    writeln!(self.text, "→ lock {name}, {owner}: {}", standing_shown(*standing))?;
+                    writeln!(self.output, "→ lock {name}, {owner}: {}", standing_shown(*standing))?;
                 }
             }
         }
@@ -232,7 +199,7 @@ impl World {
 
     fn more(&mut self, more: bool) -> Fallible {
         if more {
-            writeln!(self.text, "…")?;
+            writeln!(self.output, "…")?;
         }
         Ok(())
     }
@@ -245,29 +212,29 @@ impl World {
         match watched {
             Ok(watched) => {
                 for (at, event) in &watched.events {
-                    writeln!(self.text, "{at}: {}", told(event))?;
+                    writeln!(self.output, "{at}: {}", told(event))?;
                 }
-                writeln!(self.text, "next {}", watched.next)?;
+                writeln!(self.output, "next {}", watched.next)?;
             }
-            Err(refusal) => writeln!(self.text, "refused: {refusal}")?,
+            Err(refusal) => writeln!(self.output, "refused: {refusal}")?,
         }
         Ok(())
     }
 }
 
-fn action<'a>(name: &str, args: &mut ArgumentConsumer<'a>) -> Fallible<Action<'a>> {
+fn action<'a>(name: &str, args: &mut Args<'a>) -> Fallible<Action<'a>> {
     let lock = args.take_key("lock");
     let token = key(args, "token")?;
     let fence = token.map(|token| Fence { token, lock });
     Ok(match name {
         // put KEY VALUE
-        "put" => Action::KvPut { key: text(args)?, value: text(args)?, fence },
+        "put" => Action::KvPut { key: word(args)?, value: word(args)?, fence },
         // cas KEY VERSION VALUE
-        "cas" => Action::KvCas { key: text(args)?, version: pos(args)?, value: text(args)?, fence },
+        "cas" => Action::KvCas { key: word(args)?, version: pos(args)?, value: word(args)?, fence },
         // incr KEY BY
-        "incr" => Action::KvIncr { key: text(args)?, by: pos(args)?, fence },
+        "incr" => Action::KvIncr { key: word(args)?, by: pos(args)?, fence },
         // del KEY
-        "del" => Action::KvDelete { key: text(args)?, fence },
+        "del" => Action::KvDelete { key: word(args)?, fence },
         // limit [keys=N] [bytes=N] [value=N]
         "limit" => {
             let change = KvLimitsChange {
@@ -278,25 +245,25 @@ fn action<'a>(name: &str, args: &mut ArgumentConsumer<'a>) -> Fallible<Action<'a
             Action::KvLimit { change }
         }
         // post TEXT
-        "post" => Action::BoardPost { text: text(args)? },
+        "post" => Action::BoardPost { text: word(args)? },
         // modify ID TEXT
-        "modify" => Action::BoardModify { id: pos(args)?, text: text(args)? },
+        "modify" => Action::BoardModify { id: pos(args)?, text: word(args)? },
         // unpost ID
         "unpost" => Action::BoardDelete { id: pos(args)? },
         // create | delete FILE
-        "create" => Action::FileCreate { name: text(args)?, fence },
-        "delete" => Action::FileDelete { name: text(args)?, fence },
+        "create" => Action::FileCreate { name: word(args)?, fence },
+        "delete" => Action::FileDelete { name: word(args)?, fence },
         // append FILE TEXT
-        "append" => Action::FileAppend { name: text(args)?, text: text(args)?, fence },
+        "append" => Action::FileAppend { name: word(args)?, text: word(args)?, fence },
         // acquire LOCK OWNER TTL WAIT
         "acquire" => {
-            let (name, owner) = (text(args)?, text(args)?);
+            let (name, owner) = (word(args)?, word(args)?);
             Action::LockAcquire { name, owner, ttl_ms: pos(args)?, wait_ms: pos(args)? }
         }
         // renew LOCK OWNER [token=N] [ttl=MS]
-        "renew" => Action::LockRenew { name: text(args)?, owner: text(args)?, token, ttl_ms: key(args, "ttl")? },
+        "renew" => Action::LockRenew { name: word(args)?, owner: word(args)?, token, ttl_ms: key(args, "ttl")? },
         // release LOCK OWNER [token=N]
-        "release" => Action::LockRelease { name: text(args)?, owner: text(args)?, token },
+        "release" => Action::LockRelease { name: word(args)?, owner: word(args)?, token },
         "expire" => Action::Expire,
         _ => return Err(format!("there is no command '{name}'").into()),
     })
@@ -344,18 +311,6 @@ fn request(text: &str) -> Fallible<(&str, u64)> {
     Ok((client, sequence.parse()?))
 }
 
-fn limit(args: &mut ArgumentConsumer<'_>) -> Fallible<usize> {
+fn limit(args: &mut Args<'_>) -> Fallible<usize> {
     Ok(key(args, "limit")?.unwrap_or(usize::MAX))
-}
-
-fn text<'a>(args: &mut ArgumentConsumer<'a>) -> Fallible<&'a str> {
-    Ok(args.next_pos().ok_or("something is missing")?)
-}
-
-fn pos<T: FromStr<Err: Error + 'static>>(args: &mut ArgumentConsumer<'_>) -> Fallible<T> {
-    Ok(text(args)?.parse()?)
-}
-
-fn key<T: FromStr<Err: Error + 'static>>(args: &mut ArgumentConsumer<'_>, name: &str) -> Fallible<Option<T>> {
-    Ok(args.take_key(name).map(str::parse).transpose()?)
 }

@@ -3,7 +3,7 @@
 use crate::protocol::Out;
 use crate::protocol::overlay::Message as Any;
 use crate::protocol::overlay::chord::{Chord, Message};
-use crate::protocol::overlay::script::{Scripted, listed, scripts};
+use crate::protocol::overlay::script::{Scripted, empty, listed};
 use crate::protocol::types::RequestId;
 
 impl Scripted for Chord {
@@ -57,7 +57,7 @@ impl Scripted for Chord {
     }
 }
 
-scripts! { Chord, "dht":
+synod_testkit::scripts! { empty::<Chord>(), "dht":
     a_key_has_three_owners
     an_owner_is_down_and_the_next_one_takes_its_place
     owners_that_missed_a_set_are_repaired

@@ -3,7 +3,7 @@
 use crate::protocol::Out;
 use crate::protocol::overlay::Message as Any;
 use crate::protocol::overlay::flood::{Flood, Message};
-use crate::protocol::overlay::script::{Scripted, listed, scripts};
+use crate::protocol::overlay::script::{Scripted, empty, listed};
 use crate::protocol::types::RequestId;
 
 impl Scripted for Flood {
@@ -32,7 +32,7 @@ impl Scripted for Flood {
     }
 }
 
-scripts! { Flood, "flood":
+synod_testkit::scripts! { empty::<Flood>(), "flood":
     a_query_spreads_and_dies
     beyond_the_time_to_live
     newest_of_two_holders

@@ -3,7 +3,7 @@
 use crate::protocol::Out;
 use crate::protocol::overlay::Message as Any;
 use crate::protocol::overlay::index::{Index, Message};
-use crate::protocol::overlay::script::{Scripted, listed, scripts};
+use crate::protocol::overlay::script::{Scripted, empty, listed};
 use crate::protocol::types::RequestId;
 
 impl Scripted for Index {
@@ -46,7 +46,7 @@ impl Scripted for Index {
     }
 }
 
-scripts! { Index, "index":
+synod_testkit::scripts! { empty::<Index>(), "index":
     a_key_moves_to_who_sets_it
     all_start_again
     the_holder_is_down

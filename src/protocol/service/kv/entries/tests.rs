@@ -10,12 +10,12 @@ use crate::protocol::service::table::Table;
 use crate::protocol::types::Value;
 
 #[derive(Clone, Default)]
-struct Both {
+struct Differential {
     entries: Entries,
     table: Table<String, KvEntry>,
 }
 
-impl Both {
+impl Differential {
     fn set(&mut self, key: &str, entry: Option<KvEntry>) {
         match entry {
             Some(entry) => {
@@ -63,7 +63,7 @@ proptest! {
         changes in prop::collection::vec((key(), prop::option::weighted(0.7, entry())), 0..400),
         every in 20..200_usize, back: usize, from in key(), most in 0..2000_usize,
     ) {
-        let (mut both, mut copies) = (Both::default(), Vec::new());
+        let (mut both, mut copies) = (Differential::default(), Vec::new());
         for (number, (key, entry)) in changes.into_iter().enumerate() {
             if number.is_multiple_of(every) {
                 copies.push(both.clone());
@@ -76,11 +76,11 @@ proptest! {
             both.set(&key, entry);
         }
         copies.push(both);
-        for Both { entries, table } in &copies {
+        for Differential { entries, table } in &copies {
             prop_assert_eq!((entries.len(), entries.sum()), (table.len(), table.sum()));
             let bytes = postcard::to_stdvec(table).unwrap();
             prop_assert_eq!(&postcard::to_stdvec(entries).unwrap(), &bytes);
-            let read = Both { entries: postcard::from_bytes(&bytes).unwrap(), table: table.clone() };
+            let read = Differential { entries: postcard::from_bytes(&bytes).unwrap(), table: table.clone() };
             for begin in [Bound::Included(from.as_str()), Bound::Excluded(&from)] {
                 let keys = table.range::<str>((begin, Bound::Unbounded)).map(|(key, _)| key.as_str().into());
                 prop_assert!(entries.rows_from(begin).map(|row| row.key()).eq(keys.collect::<Vec<smol_str::SmolStr>>()));

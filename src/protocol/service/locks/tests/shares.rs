@@ -14,7 +14,7 @@ const SHARES: [Share; 6] =
     [Share::Alone, Share::Shared, Share::Holders(2), Share::Holders(3), Share::Together(3), Share::Items];
 
 #[derive(Debug, Clone, Copy)]
-struct Wish {
+struct Acquisition {
     name: &'static str,
     owner: &'static str,
     ttl_ms: u64,
@@ -24,12 +24,12 @@ struct Wish {
 
 #[derive(Debug, Clone)]
 enum Step {
-    Take(Wish),
+    Take(Acquisition),
     /// By the token that stands at this place among the present ones.
     Release(usize),
     Renew(usize),
     Leave(&'static str, &'static str),
-    Steal(Wish),
+    Steal(Acquisition),
     Put(&'static str),
     Acknowledge(usize),
     Pass,
@@ -46,9 +46,9 @@ fn step(usual: Share) -> impl Strategy<Value = Step> {
     let name = || proptest::sample::select(&NAMES[..]);
     // Mostly one way to use a lock, so that many hold it.
     let share = || (0..3_u8, proptest::sample::select(&SHARES[..]));
-    let wish = || {
+    let acquisition = || {
         (name(), proptest::sample::select(&OWNERS[..]), 1..100_u64, 0..80_u64, share()).prop_map(
-            move |(name, owner, ttl_ms, wait_ms, (odd, share))| Wish {
+            move |(name, owner, ttl_ms, wait_ms, (odd, share))| Acquisition {
                 name,
                 owner,
                 ttl_ms,
@@ -58,11 +58,11 @@ fn step(usual: Share) -> impl Strategy<Value = Step> {
         )
     };
     prop_oneof![
-        8 => wish().prop_map(Step::Take),
+        8 => acquisition().prop_map(Step::Take),
         2 => (0..9_usize).prop_map(Step::Release),
         1 => (0..9_usize).prop_map(Step::Renew),
         1 => (name(), proptest::sample::select(&OWNERS[..])).prop_map(|(name, owner)| Step::Leave(name, owner)),
-        1 => wish().prop_map(Step::Steal),
+        1 => acquisition().prop_map(Step::Steal),
         4 => name().prop_map(Step::Put),
         2 => (0..9_usize).prop_map(Step::Acknowledge),
         1 => Just(Step::Pass),
@@ -72,21 +72,21 @@ fn step(usual: Share) -> impl Strategy<Value = Step> {
 
 #[derive(Debug, Clone, Copy)]
 struct Held {
-    wish: Wish,
+    acquisition: Acquisition,
     token: u64,
     ends_ms: u64,
 }
 
 #[derive(Debug, Clone)]
-struct Waits {
-    wish: Wish,
+struct ModelWaiter {
+    acquisition: Acquisition,
     until_ms: u64,
     /// The number of the request that waits.
     sequence: u64,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-struct Lies {
+struct ModelItem {
     name: &'static str,
     id: u64,
     deliveries: u64,
@@ -95,40 +95,41 @@ struct Lies {
 
 /// Each owner is a client of its own.
 #[derive(Debug, Default)]
-struct Lists {
+struct ListModel {
     time_ms: u64,
     tokens: u64,
     held: Vec<Held>,
-    waits: Vec<Waits>,
-    items: Vec<Lies>,
+    waits: Vec<ModelWaiter>,
+    items: Vec<ModelItem>,
     /// Each client's last request, and its present answer.
     told: BTreeMap<&'static str, (u64, Result<Standing, Refusal>)>,
 }
 
-impl Lists {
+impl ListModel {
     fn holders(&self, name: &str) -> Vec<&Held> {
-        self.held.iter().filter(|held| held.wish.name == name).collect()
+        self.held.iter().filter(|held| held.acquisition.name == name).collect()
     }
 
-    fn queue(&self, name: &str) -> Vec<&Waits> {
-        self.waits.iter().filter(|waits| waits.wish.name == name).collect()
+    fn queue(&self, name: &str) -> Vec<&ModelWaiter> {
+        self.waits.iter().filter(|waits| waits.acquisition.name == name).collect()
     }
 
-    fn grant(&mut self, wish: Wish) -> Standing {
+    fn grant(&mut self, acquisition: Acquisition) -> Standing {
         self.tokens += 1;
-        let (token, ends_ms) = (self.tokens, self.time_ms + wish.ttl_ms);
-        self.held.push(Held { wish, token, ends_ms });
-        if wish.share == Share::Items {
-            let item = self.items.iter_mut().find(|item| item.name == wish.name && item.token.is_none()).unwrap();
+        let (token, ends_ms) = (self.tokens, self.time_ms + acquisition.ttl_ms);
+        self.held.push(Held { acquisition, token, ends_ms });
+        if acquisition.share == Share::Items {
+            let item =
+                self.items.iter_mut().find(|item| item.name == acquisition.name && item.token.is_none()).unwrap();
             (item.token, item.deliveries) = (Some(token), item.deliveries + 1);
         }
         Standing::Held { token, expires_ms: ends_ms }
     }
 
     /// Whether one more may hold the lock.
-    fn has_room(&self, Wish { name, share, .. }: Wish) -> bool {
+    fn has_room(&self, Acquisition { name, share, .. }: Acquisition) -> bool {
         let holders = self.holders(name);
-        holders.iter().all(|held| held.wish.share == share)
+        holders.iter().all(|held| held.acquisition.share == share)
             && match share {
                 Share::Alone | Share::Together(_) => holders.is_empty(),
                 Share::Shared => true,
@@ -138,41 +139,41 @@ impl Lists {
     }
 
     fn admit(&mut self, name: &str) {
-        while let Some(first) = self.queue(name).first().map(|waits| waits.wish) {
+        while let Some(first) = self.queue(name).first().map(|waits| waits.acquisition) {
             let count = if let Share::Together(count) = first.share { usize::try_from(count).unwrap() } else { 1 };
-            let next: Vec<Waits> = self.queue(name).into_iter().take(count).cloned().collect();
-            let is_alike = next.iter().all(|waits| waits.wish.share == first.share);
+            let next: Vec<ModelWaiter> = self.queue(name).into_iter().take(count).cloned().collect();
+            let is_alike = next.iter().all(|waits| waits.acquisition.share == first.share);
             if !self.has_room(first) || next.len() < count || !is_alike {
                 return;
             }
             for waits in next {
                 self.waits.retain(|other| other.sequence != waits.sequence);
-                let standing = self.grant(waits.wish);
+                let standing = self.grant(waits.acquisition);
                 self.settle(&waits, standing);
             }
         }
     }
 
     /// The answer to a request changes when its wait ends, if it is still the client's last one.
-    fn settle(&mut self, waits: &Waits, standing: Standing) {
-        if let Some((sequence, told)) = self.told.get_mut(waits.wish.owner)
+    fn settle(&mut self, waits: &ModelWaiter, standing: Standing) {
+        if let Some((sequence, told)) = self.told.get_mut(waits.acquisition.owner)
             && *sequence == waits.sequence
         {
             *told = Ok(standing);
         }
     }
 
-    fn give_up(&mut self, is_over: impl Fn(&Waits) -> bool) {
+    fn give_up(&mut self, is_over: impl Fn(&ModelWaiter) -> bool) {
         let (mut over, stay): (Vec<_>, Vec<_>) = self.waits.drain(..).partition(is_over);
         self.waits = stay;
         over.sort_by_key(|waits| waits.until_ms);
         over.iter().for_each(|waits| self.settle(waits, Standing::Without));
-        over.iter().for_each(|waits| self.admit(waits.wish.name));
+        over.iter().for_each(|waits| self.admit(waits.acquisition.name));
     }
 
     fn end(&mut self, token: u64) {
         let place = self.held.iter().position(|held| held.token == token).unwrap();
-        let name = self.held.remove(place).wish.name;
+        let name = self.held.remove(place).acquisition.name;
         self.items.iter_mut().filter(|item| item.token == Some(token)).for_each(|item| item.token = None);
         self.admit(name);
     }
@@ -187,35 +188,36 @@ impl Lists {
         }
     }
 
-    fn take(&mut self, wish: Wish, sequence: u64) -> Result<Standing, Refusal> {
-        let Wish { name, owner, ttl_ms, wait_ms, share } = wish;
+    fn take(&mut self, acquisition: Acquisition, sequence: u64) -> Result<Standing, Refusal> {
+        let Acquisition { name, owner, ttl_ms, wait_ms, share } = acquisition;
         let refuse = |has| Err(Refusal::OtherShare { name: name.into(), has, wanted: share });
         let knows = match self.told.get(owner) {
             Some((_, Ok(Standing::Held { token, .. }))) => Some(*token),
             _ => None,
         };
         let expires_ms = self.time_ms + ttl_ms;
-        if let Some(held) = self.held.iter_mut().find(|held| held.wish.name == name && Some(held.token) == knows) {
-            if held.wish.share != share {
-                return refuse(held.wish.share);
+        if let Some(held) = self.held.iter_mut().find(|held| held.acquisition.name == name && Some(held.token) == knows)
+        {
+            if held.acquisition.share != share {
+                return refuse(held.acquisition.share);
             }
-            (held.ends_ms, held.wish.ttl_ms) = (expires_ms, ttl_ms);
+            (held.ends_ms, held.acquisition.ttl_ms) = (expires_ms, ttl_ms);
             return Ok(Standing::Held { token: held.token, expires_ms });
         }
-        if self.queue(name).is_empty() && !matches!(share, Share::Together(_)) && self.has_room(wish) {
-            return Ok(self.grant(wish));
+        if self.queue(name).is_empty() && !matches!(share, Share::Together(_)) && self.has_room(acquisition) {
+            return Ok(self.grant(acquisition));
         }
-        let held = self.holders(name).into_iter().map(|held| held.wish.share);
-        let mut others = held.chain(self.queue(name).into_iter().map(|waits| waits.wish.share));
+        let held = self.holders(name).into_iter().map(|held| held.acquisition.share);
+        let mut others = held.chain(self.queue(name).into_iter().map(|waits| waits.acquisition.share));
         if let Some(has) = others.find(|other| discriminant(other) == discriminant(&share) && *other != share) {
             return refuse(has);
         }
-        let is_own = |waits: &Waits| (waits.wish.name, waits.wish.owner) == (name, owner);
+        let is_own = |waits: &ModelWaiter| (waits.acquisition.name, waits.acquisition.owner) == (name, owner);
         if wait_ms == 0 {
             self.give_up(is_own);
             return Ok(Standing::Without);
         }
-        let waits = Waits { wish, until_ms: self.time_ms + wait_ms, sequence };
+        let waits = ModelWaiter { acquisition, until_ms: self.time_ms + wait_ms, sequence };
         match self.waits.iter_mut().find(|waits| is_own(waits)) {
             Some(place) => *place = waits,
             None => self.waits.push(waits),
@@ -239,14 +241,15 @@ impl Lists {
                 queue: Vec::new(),
             };
             let held = self.holders(name).into_iter();
-            let mut rows: Vec<_> =
-                held.map(|held| row(held.wish.share, held.wish.owner, held.token, held.ends_ms)).collect();
+            let mut rows: Vec<_> = held
+                .map(|held| row(held.acquisition.share, held.acquisition.owner, held.token, held.ends_ms))
+                .collect();
             let queue = self.queue(name);
             if let (true, Some(first)) = (rows.is_empty(), queue.first()) {
-                rows.push(row(first.wish.share, "", 0, 0));
+                rows.push(row(first.acquisition.share, "", 0, 0));
             }
             if let Some(first) = rows.first_mut() {
-                first.queue = queue.into_iter().map(|waits| waits.wish.owner.into()).collect();
+                first.queue = queue.into_iter().map(|waits| waits.acquisition.owner.into()).collect();
             }
             rows
         });
@@ -259,8 +262,8 @@ impl Lists {
         assert_eq!(node.services.locks_list().into_iter().map(timeless).collect::<Vec<_>>(), self.rows());
         for name in NAMES {
             let items = node.services.queue_list(name, 0, 99).entries.into_iter();
-            let items: Vec<Lies> =
-                items.map(|(id, Item { deliveries, token, .. })| Lies { name, id, deliveries, token }).collect();
+            let items: Vec<ModelItem> =
+                items.map(|(id, Item { deliveries, token, .. })| ModelItem { name, id, deliveries, token }).collect();
             assert_eq!(items, self.items.iter().filter(|item| item.name == name).cloned().collect::<Vec<_>>());
         }
         for (client, (sequence, told)) in &self.told {
@@ -296,7 +299,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 1024, ..ProptestConfig::default() })]
     #[test]
     fn shared_locks_and_queues_do_what_the_lists_do(steps in steps()) {
-        let (mut node, mut lists) = (Node::default(), Lists::default());
+        let (mut node, mut lists) = (Node::default(), ListModel::default());
         for (step, later_ms) in steps {
             lists.pass(later_ms);
             let time_ms = lists.time_ms;
@@ -305,12 +308,12 @@ proptest! {
                 step => step,
             };
             match step {
-                Step::Take(wish) => {
-                    let Wish { name, owner, ttl_ms, wait_ms, share } = wish;
+                Step::Take(acquisition) => {
+                    let Acquisition { name, owner, ttl_ms, wait_ms, share } = acquisition;
                     let sequence = node.at().counter + 1;
                     let action = Action::LockShare { name, owner, wait_ms, lease: Lease::Time(ttl_ms), share };
                     let reply = node.command(Some((owner, sequence)), time_ms, action);
-                    let told = lists.take(wish, sequence);
+                    let told = lists.take(acquisition, sequence);
                     let expected =
                         told.clone().map_or_else(Reply::Refused, |standing| Reply::Lock { at: node.at(), standing });
                     prop_assert_eq!(reply, expected);
@@ -318,43 +321,43 @@ proptest! {
                     lists.admit(name);
                 }
                 Step::Release(at) => {
-                    let Held { wish: Wish { name, owner, .. }, token, .. } = lists.held[at];
+                    let Held { acquisition: Acquisition { name, owner, .. }, token, .. } = lists.held[at];
                     let release = Action::LockRelease { name, owner, token: Some(token) };
                     prop_assert_eq!(refused(&mut node, time_ms, release), None);
                     lists.end(token);
                 }
                 Step::Renew(at) => {
-                    let Held { wish: Wish { name, owner, .. }, token, .. } = lists.held[at];
+                    let Held { acquisition: Acquisition { name, owner, .. }, token, .. } = lists.held[at];
                     let renew = Action::LockRenew { name, owner, token: Some(token), ttl_ms: None };
                     prop_assert_eq!(refused(&mut node, time_ms, renew), None);
-                    lists.held[at].ends_ms = time_ms + lists.held[at].wish.ttl_ms;
+                    lists.held[at].ends_ms = time_ms + lists.held[at].acquisition.ttl_ms;
                 }
                 Step::Leave(name, owner) => {
                     let is_refused = refused(&mut node, time_ms, Action::LockRelease { name, owner, token: None }).is_some();
-                    let is_own = |wish: &Wish| (wish.name, wish.owner) == (name, owner);
-                    let own = lists.held.iter().find(|held| is_own(&held.wish)).map(|held| held.token);
-                    prop_assert_eq!(is_refused, own.is_none() && !lists.waits.iter().any(|waits| is_own(&waits.wish)));
+                    let is_own = |acquisition: &Acquisition| (acquisition.name, acquisition.owner) == (name, owner);
+                    let own = lists.held.iter().find(|held| is_own(&held.acquisition)).map(|held| held.token);
+                    prop_assert_eq!(is_refused, own.is_none() && !lists.waits.iter().any(|waits| is_own(&waits.acquisition)));
                     match own {
                         Some(token) => lists.end(token),
-                        None => lists.give_up(|waits| is_own(&waits.wish)),
+                        None => lists.give_up(|waits| is_own(&waits.acquisition)),
                     }
                 }
-                Step::Steal(Wish { name, owner, ttl_ms, .. }) => {
+                Step::Steal(Acquisition { name, owner, ttl_ms, .. }) => {
                     prop_assert_eq!(refused(&mut node, time_ms, Action::LockSteal { name, owner, ttl_ms }), None);
                     let gone: Vec<u64> = lists.holders(name).into_iter().map(|held| held.token).collect();
-                    lists.held.retain(|held| held.wish.name != name);
+                    lists.held.retain(|held| held.acquisition.name != name);
                     let taken = lists.items.iter_mut().filter(|item| item.token.is_some_and(|token| gone.contains(&token)));
                     taken.for_each(|item| item.token = None);
-                    lists.grant(Wish { name, owner, ttl_ms, wait_ms: 0, share: Share::Alone });
+                    lists.grant(Acquisition { name, owner, ttl_ms, wait_ms: 0, share: Share::Alone });
                 }
                 Step::Put(name) => {
                     let put = Action::QueuePut { name, value: "<int>1</int>", fence: None };
                     prop_assert_eq!(refused(&mut node, time_ms, put), None);
-                    lists.items.push(Lies { name, id: node.at().counter, deliveries: 0, token: None });
+                    lists.items.push(ModelItem { name, id: node.at().counter, deliveries: 0, token: None });
                     lists.admit(name);
                 }
                 Step::Acknowledge(at) => {
-                    let Held { wish: Wish { name, share, .. }, token, .. } = lists.held[at];
+                    let Held { acquisition: Acquisition { name, share, .. }, token, .. } = lists.held[at];
                     let refusal = refused(&mut node, time_ms, Action::QueueAck { name, token });
                     if share == Share::Items {
                         prop_assert_eq!(refusal, None);

@@ -1,32 +1,12 @@
 //! Formats the events for the scripts' output.
 
 use super::super::{Announcement, Answer, Bully, Election, Heartbeat, Message, Phase, Rank, State};
-use super::world::{LogMessage, Said};
 use crate::protocol::types::NodeId;
 
-pub(super) const KINDS: [&str; 9] =
-    ["election", "answer", "coordinator", "heartbeat", "resign", "prepare", "promise", "reject", "entry"];
-
-pub(super) fn kind(said: &Said) -> &'static str {
-    match said {
-        Said::Bully(Message::Election(_)) => "election",
-        Said::Bully(Message::Answer(_)) => "answer",
-        Said::Bully(Message::Coordinator(_)) => "coordinator",
-        Said::Bully(Message::Heartbeat(_)) => "heartbeat",
-        Said::Bully(Message::Resign(_)) => "resign",
-        Said::Log(LogMessage::Prepare(_)) => "prepare",
-        Said::Log(LogMessage::Promise(_)) => "promise",
-        Said::Log(LogMessage::Reject { .. }) => "reject",
-        Said::Log(LogMessage::Entry(_)) => "entry",
-    }
-}
-
-/// A message of the election; the log's messages are visible only in their results.
-pub(super) fn said(said: &Said) -> Option<String> {
-    let Said::Bully(message) = said else { return None };
-    Some(match message {
+pub(super) fn message(message: &Message) -> String {
+    match message {
         Message::Election(Election { rank, forced, .. }) => {
-            format!("Election {}{}", shown_rank(rank), if *forced { ", forced" } else { "" })
+            format!("Election {}{}", log_end(rank), if *forced { ", forced" } else { "" })
         }
         Message::Answer(Answer { coordinator: Some(epoch), .. }) => format!("Answer: {epoch} coordinates"),
         Message::Answer(Answer { ok: Some(node), .. }) => format!("Answer: ok, {node} takes over"),
@@ -34,7 +14,7 @@ pub(super) fn said(said: &Said) -> Option<String> {
         Message::Coordinator(Announcement { epoch }) => format!("Coordinator {epoch}"),
         Message::Resign(Announcement { epoch }) => format!("Resign {epoch}"),
         Message::Heartbeat(beat) => heartbeat(beat),
-    })
+    }
 }
 
 fn heartbeat(beat: &Heartbeat) -> String {
@@ -48,7 +28,7 @@ fn heartbeat(beat: &Heartbeat) -> String {
     text
 }
 
-fn shown_rank(rank: &Rank) -> String {
+fn log_end(rank: &Rank) -> String {
     match rank.epoch {
         Some(epoch) => format!("({epoch}, {})", rank.counter),
         None => format!("(empty, {})", rank.counter),

@@ -1,13 +1,15 @@
 //! Which clients get a definite answer.
 
-use super::world::World;
+use synod_testkit::scripts::generate;
+
+use super::Options;
+use super::adapter::PaxosCluster;
 
 /// A client that joins between two ballots must not be told that its value was definitely not written, if an earlier
 /// Accept already carried the same value.
 #[test]
 fn a_value_that_has_left_is_unknown_to_whoever_joins_later() {
     let script = "
-cluster nodes=3
 propose 8000 A
 (deliver prepare)
 (deliver promise)
@@ -19,6 +21,6 @@ propose 8000 A deadline=2
 tick 2
 ---
 ";
-    let told = goldenscript::generate(&mut World::default(), script).unwrap();
-    assert!(told.contains("8000 answers #2: unknown since 1.8000"), "{told}");
+    let output = generate(&mut PaxosCluster::of(3, Options::default(), 1), script).unwrap();
+    assert!(output.contains("8000 answers #2: unknown since 1.8000"), "{output}");
 }

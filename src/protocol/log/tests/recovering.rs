@@ -1,4 +1,4 @@
-//! A node that has forgotten its promises and acceptances gets messages from its leader before its log is complete.
+//! A node that has lost its promises and acceptances gets messages from its leader before its log is complete.
 
 use super::*;
 use crate::protocol::log::memory::Gap;

@@ -1,4 +1,4 @@
-//! What a node answers, and which votes it counts, when another one has lost its memory.
+//! A node's responses, and the votes that it counts, when another node has lost its state.
 
 use std::collections::{BTreeMap, BTreeSet};
 

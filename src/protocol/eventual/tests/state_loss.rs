@@ -1,23 +1,23 @@
-//! Boards of nodes that have lost their memory; the simulation found these cases.
+//! Boards of nodes that have lost their state; the simulation found these cases.
 
-use super::world::World;
+use super::adapter::BoardCluster;
 use crate::protocol::eventual::Options;
 use crate::protocol::eventual::losses::RENEWED_LEAP;
 use crate::protocol::registry::Losses;
 use crate::protocol::types::NodeId;
 
-fn world() -> (World, [NodeId; 3]) {
-    let world = World::new(3, Options::default());
+fn three_nodes() -> (BoardCluster, [NodeId; 3]) {
+    let world = BoardCluster::of(3, Options::default());
     let ids = world.ids().try_into().unwrap();
     (world, ids)
 }
 
 /// Long enough for each node to ask every other one several times.
-fn wait(world: &mut World) {
-    (0..3000).for_each(|_| world.tick());
+fn wait(world: &mut BoardCluster) {
+    world.run(3000);
 }
 
-fn boards(world: &World) -> Vec<Vec<String>> {
+fn boards(world: &BoardCluster) -> Vec<Vec<String>> {
     let texts =
         |id| world.board(id).board().entries(None).filter_map(|(_, entry)| Some(entry.text.as_ref()?.to_string()));
     world.ids().into_iter().map(|id| texts(id).collect()).collect()
@@ -27,13 +27,13 @@ fn boards(world: &World) -> Vec<Vec<String>> {
 /// operation received, and never asked for it.
 #[test]
 fn what_a_node_took_before_it_knew_that_it_had_forgotten_reaches_all() {
-    let (mut world, [one, two, three]) = world();
-    [two, three].into_iter().for_each(|other| world.cut(one, other));
+    let (mut world, [one, two, three]) = three_nodes();
+    world.partition(&[one], &[two, three]);
     world.act(one, |board, out| board.post("before", out)).unwrap();
     world.act(one, |board, out| board.set_back(1, out));
     world.heal();
     while world.board(one).is_newcomer() {
-        world.tick();
+        world.run(1);
     }
     world.act(one, |board, out| board.post("after", out)).unwrap();
     wait(&mut world);
@@ -43,10 +43,10 @@ fn what_a_node_took_before_it_knew_that_it_had_forgotten_reaches_all() {
 /// The node lost the advance of its clock in the crash, and reused its stamps.
 #[test]
 fn a_node_that_crashes_after_it_was_told_uses_no_lost_stamp() {
-    let (mut world, [one, ..]) = world();
+    let (mut world, [one, ..]) = three_nodes();
     world.act(one, |board, out| board.set_back(1, out));
     while world.board(one).is_newcomer() {
-        world.tick();
+        world.run(1);
     }
     world.crash(one);
     world.start(one);
@@ -57,7 +57,7 @@ fn a_node_that_crashes_after_it_was_told_uses_no_lost_stamp() {
 /// A node covers an operation that it does not know, because it lost it after it had reported that it covers it.
 #[test]
 fn boards_that_cover_the_same_and_differ_become_the_same() {
-    let (mut world, [one, two, _]) = world();
+    let (mut world, [one, two, _]) = three_nodes();
     let id = world.act(one, |board, out| board.post("lost", out)).unwrap();
     wait(&mut world);
     world.act(two, |board, out| {

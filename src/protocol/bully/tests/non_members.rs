@@ -1,0 +1,143 @@
+//! Nodes whose logs contain different members: which of them hear each other.
+
+use rand::SeedableRng;
+
+use super::super::*;
+use super::node;
+use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope};
+
+/// Each node has the members of its own log. As on a real network, it can send to those whose address is in its log, and
+/// respond to any message.
+#[derive(Default)]
+struct DivergentLogs {
+    /// For each node: its members, and how many entries of epoch 1.1 it has.
+    logs: BTreeMap<NodeId, (Members, u64)>,
+    /// How many messages each node has sent.
+    sent: BTreeMap<NodeId, usize>,
+}
+
+impl Adapter for DivergentLogs {
+    type Node = Bully;
+
+    fn start(cluster: &mut Cluster<Self>, id: NodeId) {
+        let (members, length) = cluster.adapter.logs[&id].clone();
+        let mut bully =
+            Bully::new(id, members.clone(), Options::default(), Pcg64Mcg::seed_from_u64(id.number().into()));
+        bully.set_rank((length > 0).then_some(epoch(1, 1)), length);
+        bully.set_may_lead(members.contains(id));
+        cluster.nodes.insert(id, bully);
+    }
+
+    /// The newest message arrives first.
+    fn send(cluster: &mut Cluster<Self>, envelope: Envelope) {
+        let from = envelope.sender.from;
+        if cluster.take_caller(envelope.to) || cluster.nodes[&from].members.contains(envelope.to) {
+            *cluster.adapter.sent.entry(from).or_default() += 1;
+            cluster.in_flight.push_front(envelope);
+        }
+    }
+
+    fn tick(cluster: &mut Cluster<Self>) {
+        cluster.tick_nodes();
+        cluster.deliver_due();
+    }
+}
+
+impl Cluster<DivergentLogs> {
+    fn eligible(&self, id: u32) -> bool {
+        self.nodes[&node(id)].status().eligible
+    }
+
+    /// The nodes that have won so far.
+    fn winners(&mut self) -> Vec<u32> {
+        self.nodes.iter_mut().filter_map(|(id, bully)| bully.take_victory().then_some(id.number())).collect()
+    }
+}
+
+/// Starts nodes, each with its members and the length of its log.
+fn with_logs(logs: &[(u32, &[u32], u64)]) -> Cluster<DivergentLogs> {
+    let mut cluster = Cluster::new(DivergentLogs::default(), logs.iter().map(|(id, ..)| node(*id)), 0);
+    for &(id, members, length) in logs {
+        cluster.adapter.logs.insert(node(id), (Members::new(members.iter().copied().map(node)).unwrap(), length));
+    }
+    cluster.start_all();
+    cluster
+}
+
+fn epoch(round: u64, id: u32) -> Ballot {
+    Ballot { round, node: node(id) }
+}
+
+/// Node 1 added node 3, and crashed before node 3 had the entry.
+#[test]
+pub(crate) fn a_newcomer_that_does_not_know_yet_makes_a_majority() {
+    let mut cluster = with_logs(&[(2, &[1, 2, 3], 2), (3, &[1, 2], 1)]);
+    cluster.run(60);
+    assert!(cluster.eligible(2) && !cluster.eligible(3), "only who is a member by its own log may stand");
+    assert_eq!(cluster.winners(), [2]);
+}
+
+/// The same, with a new node that knows no other member than the crashed one.
+#[test]
+pub(crate) fn a_newcomer_answers_a_member_of_whom_it_has_not_heard() {
+    let mut cluster = with_logs(&[(2, &[1, 2, 3], 2), (3, &[1], 0)]);
+    cluster.run(60);
+    assert_eq!(cluster.winners(), [2]);
+}
+
+/// Node 1 added node 3 as a member, and crashed before node 2 had the entry.
+#[test]
+pub(crate) fn a_member_hears_a_newer_one_of_which_it_does_not_know() {
+    let mut cluster = with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
+    cluster.run(60);
+    assert!(cluster.eligible(3) && !cluster.eligible(2), "by its own log node 2 has one of two");
+    assert_eq!(cluster.winners(), [3]);
+    // Node 3 has its epoch, and node 2 follows it. Once node 2 has the log, node 3 is its peer and no caller.
+    let mut out = Out::default();
+    let leader = cluster.nodes.get_mut(&node(3)).unwrap();
+    leader.established(epoch(2, 3), &mut out);
+    cluster.run(6);
+    assert_eq!(cluster.nodes[&node(2)].coordinator(), Some((node(3), epoch(2, 3))));
+    let follower = cluster.nodes.get_mut(&node(2)).unwrap();
+    assert_eq!(follower.callers.len(), 1);
+    follower.set_members(&Members::new([1, 2, 3].map(node)).unwrap(), None, &mut out);
+    assert!(follower.callers.is_empty());
+    assert_eq!(follower.coordinator(), Some((node(3), epoch(2, 3))));
+}
+
+/// Node 3 was removed and does not know it: its log is older, and no node with a newer log hears it.
+#[test]
+pub(crate) fn a_removed_node_is_not_heard() {
+    let mut cluster = with_logs(&[(1, &[1, 2], 2), (2, &[1, 2], 2), (3, &[1, 2, 3], 1)]);
+    cluster.run(60);
+    assert!(!cluster.eligible(3));
+    assert!(cluster.nodes.values().all(|bully| bully.callers.is_empty()));
+    let winners = cluster.winners();
+    assert!(winners.contains(&2) && !winners.contains(&3), "{winners:?}");
+}
+
+/// Two nodes, each of which considers only the other one a member, do not answer each other's answers.
+#[test]
+pub(crate) fn nobody_answers_answers() {
+    let mut cluster = with_logs(&[(1, &[2, 3], 2), (2, &[1, 3], 1), (3, &[1, 2, 3], 3)]);
+    cluster.run(100);
+    let sent = &cluster.adapter.sent;
+    assert!(sent.values().all(|&count| count < 100), "{sent:?}");
+}
+
+/// A caller that falls silent, or whose log is no longer newer, is removed.
+#[test]
+pub(crate) fn callers_are_forgotten() {
+    let mut cluster = with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
+    cluster.run(10);
+    assert_eq!(cluster.nodes[&node(2)].callers.len(), 1);
+    let bully = cluster.nodes.remove(&node(3)).unwrap();
+    cluster.run(MIN_SILENCE_TICKS + 1);
+    assert!(cluster.nodes[&node(2)].callers.is_empty(), "silent");
+    cluster.nodes.insert(node(3), bully);
+    cluster.run(10);
+    assert_eq!(cluster.nodes[&node(2)].callers.len(), 1);
+    cluster.nodes.get_mut(&node(2)).unwrap().set_rank(Some(epoch(2, 2)), 1);
+    cluster.run(10);
+    assert!(cluster.nodes[&node(2)].callers.is_empty(), "overtaken");
+}

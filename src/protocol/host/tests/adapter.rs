@@ -1,0 +1,158 @@
+//! A cluster of complete hosts with contact lists, on a network on which a node reaches only the addresses that it knows.
+
+use super::*;
+use crate::protocol::log::members::Change;
+use crate::protocol::recovery::Beginning;
+use crate::protocol::service::command::{Action, Command};
+use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope};
+
+pub(super) type HostCluster = Cluster<HostAdapter>;
+
+#[derive(Default)]
+pub(super) struct HostAdapter {
+    /// The arguments of each node: whether it has `--new`, and its contacts.
+    arguments: BTreeMap<NodeId, (bool, Members)>,
+    /// The results of calls.
+    pub(super) results: BTreeMap<RequestId, Done>,
+    /// The one-way delay in ticks, and a random addition.
+    pub(super) delay: (u64, u64),
+    /// The share of messages that are lost, and of those that are duplicated much later.
+    pub(super) faults: f64,
+    /// Selects messages that are all lost.
+    pub(super) is_lost: Option<fn(&Message) -> bool>,
+}
+
+impl Adapter for HostAdapter {
+    type Node = Host;
+
+    fn start(cluster: &mut HostCluster, id: NodeId) {
+        let (is_new, contacts) = cluster.adapter.arguments[&id].clone();
+        let disk = cluster.disks.entry(id).or_insert_with(Durable::empty);
+        let how = Beginning { is_new, joins: !contacts.contains(id), random: cluster.rng.random(), progress: 0 };
+        disk.begin(how).iter().for_each(|record| disk.apply(record));
+        let registry = registry::Options { register: Some(Default::default()), ..Default::default() };
+        let (paxos, strong) = (paxos::Options::default().for_service(), Some(strong::Options::default().for_service()));
+        let options = Options { lab: false, paxos, strong, registry };
+        cluster.nodes.insert(id, Host::new(id, contacts, options, disk.clone(), cluster.rng.random()));
+    }
+
+    fn send(cluster: &mut HostCluster, mut envelope: Envelope) {
+        let (from, to) = (envelope.sender.from, envelope.to);
+        let Self { delay, faults, is_lost, .. } = cluster.adapter;
+        if is_lost.is_some_and(|is_lost| is_lost(&envelope.message)) {
+            return;
+        }
+        envelope.sender.generation = Some(cluster.nodes[&from].generation());
+        if to == from {
+            return cluster.in_flight.push_front(Envelope { due: 0, ..envelope });
+        }
+        envelope.sender.identity = Some(cluster.nodes[&from].identity().clone());
+        let is_reachable = cluster.take_caller(to) || cluster.nodes[&from].addresses().unwrap().contains_key(&to);
+        let is_sent_once = matches!(&envelope.message, Message::Strong(call) if call.is_sent_once());
+        let due = cluster.now + delay.0 + cluster.rng.random_range(0..=delay.1);
+        for (due, chance) in [(due, 1.0 - faults), (due + 200, if is_sent_once { 0.0 } else { faults })] {
+            if is_reachable && cluster.rng.random_bool(chance) {
+                cluster.send(Envelope { due, ..envelope.clone() });
+            }
+        }
+    }
+
+    fn notify(cluster: &mut HostCluster, _: NodeId, event: Event) {
+        if let Event::Done { request, done } = event {
+            cluster.adapter.results.insert(request, done);
+        }
+    }
+
+    fn tick(cluster: &mut HostCluster) {
+        cluster.deliver_due();
+        cluster.now += 1;
+        cluster.tick_nodes();
+        cluster.deliver_due();
+    }
+}
+
+impl HostCluster {
+    /// Bootstraps these members.
+    pub(super) fn of(members: &[u32], seed: u64) -> Self {
+        let mut cluster = Self::empty(seed);
+        members.iter().for_each(|id| cluster.boot(*id, members));
+        cluster.until("bootstrap", |cluster| members.iter().all(|id| cluster.host(*id).cluster().id.is_some()));
+        cluster
+    }
+
+    pub(super) fn empty(seed: u64) -> Self {
+        Self::new(HostAdapter::default(), [], seed)
+    }
+
+    pub(super) fn host(&self, id: u32) -> &Host {
+        &self.nodes[&node(id)]
+    }
+
+    /// Starts a node; it joins unless it is among its contacts.
+    pub(super) fn boot(&mut self, id: u32, contacts: &[u32]) {
+        self.boot_as(false, id, contacts);
+    }
+
+    /// The same, with or without `--new`.
+    pub(super) fn boot_as(&mut self, is_new: bool, id: u32, contacts: &[u32]) {
+        self.adapter.arguments.insert(node(id), (is_new, Members::new(contacts.iter().copied().map(node)).unwrap()));
+        self.start(node(id));
+    }
+
+    pub(super) fn stop(&mut self, ids: &[u32]) {
+        ids.iter().for_each(|id| self.crash(node(*id)));
+    }
+
+    pub(super) fn wipe(&mut self, id: u32) {
+        self.replace_disk(node(id), Durable::empty());
+    }
+
+    pub(super) fn until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
+        for _ in 0..6000 {
+            if is_done(self) {
+                return;
+            }
+            self.run(1);
+        }
+        let states: Vec<_> =
+            self.nodes.iter().map(|(id, host)| (id, host.cluster().to_string(), host.memory_status())).collect();
+        panic!("no {what}: {states:?}");
+    }
+
+    /// Whether a node votes in all protocols.
+    pub(super) fn votes(&self, id: u32) -> bool {
+        self.nodes
+            .get(&node(id))
+            .is_some_and(|host| host.strong().unwrap().log().votes() && host.memory_status().waits.is_empty())
+    }
+
+    /// Starts a call, and returns its number.
+    pub(super) fn ask(&mut self, id: u32, ask: impl Into<Ask>) -> RequestId {
+        let request = self.next_request();
+        self.step(node(id), |host, out| _ = host.ask(request, ask.into(), 1000, out));
+        request
+    }
+
+    pub(super) fn call(&mut self, id: u32, ask: impl Into<Ask>) -> Done {
+        let request = self.ask(id, ask);
+        self.until("result", |cluster| cluster.adapter.results.contains_key(&request));
+        self.adapter.results[&request].clone()
+    }
+
+    /// Whether a write through this node is acknowledged.
+    pub(super) fn put(&mut self, id: u32, value: &str) -> bool {
+        let action = Action::KvPut { key: "k", value, fence: None };
+        let command = Command { request: None, time_ms: 0, author: id, action }.encode();
+        self.call(id, Ask::Command { command, keyed: false }).applied().is_ok()
+    }
+
+    /// Starts an empty node with one contact, and adds it.
+    pub(super) fn add(&mut self, id: u32, contact: u32) {
+        self.boot(id, &[contact]);
+        self.call(contact, Ask::Change(Change::Add { node: node(id), address: "".into() })).applied().unwrap();
+    }
+
+    pub(super) fn remove(&mut self, id: u32, by: u32) {
+        self.call(by, Ask::Change(Change::Remove { node: node(id) })).applied().unwrap();
+    }
+}
