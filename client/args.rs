@@ -1,56 +1,45 @@
-//! The command line of `synod`.
+//! The command line of `synod`: the list of subcommands. The arguments of each are defined beside its code.
 
-mod backup;
-mod bench;
-mod connect;
-mod doctor;
-mod explore;
-mod secrets;
-mod serve;
-mod settings;
-mod sim;
 #[cfg(test)]
 mod tests;
-mod variables;
+pub(crate) mod variables;
 
-use std::collections::BTreeSet;
 use std::env;
 use std::ffi::OsString;
 use std::io::{self, Write as _};
-use std::path::PathBuf;
 use std::process;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-
-use synod::history::Options as CheckOptions;
-
-use crate::command::Port;
-use crate::command::find;
-use crate::command::shell::help;
-use crate::grade::{GradeArgs, LabAction};
-use crate::place::{DataDir, default_data};
-use crate::shell::Status;
-
-pub(crate) use backup::{BackupAction, BackupArgs, ExportArgs, ImportArgs, RestoreArgs};
-pub(crate) use bench::{At, BenchAction, BenchArgs, FailoverArgs, FloodArgs, How, LoadArgs, OwnArgs, Workload};
-pub(crate) use connect::{ConnectArgs, to_called_address};
-pub(crate) use doctor::{DoctorArgs, ReportArgs};
-pub(crate) use explore::{ExploreArgs, MuseumArgs};
-pub(crate) use secrets::{
-    AuthorityArgs, CertsAction, ClientCertArgs, CredentialsAction, NodeCertArgs, RoleArg, SignedArgs, WriteArgs,
-};
-pub(crate) use serve::ServeArgs;
-pub(crate) use settings::{ConfigAction, ConfigArgs, NodeConfigArgs, Setting};
-pub(crate) use sim::SimArgs;
-#[cfg(test)]
-pub(crate) use variables::each_option;
-pub(crate) use variables::variables;
-
-use serve::to_listen_address;
 use synod::formats::Versions;
+
+use crate::admin::backup::{self, BackupArgs, RestoreArgs};
+use crate::admin::certs::{self, CertsAction};
+use crate::admin::check::{self, CheckArgs};
+use crate::admin::config::{self, ConfigArgs};
+use crate::admin::credentials::{self, CredentialsAction};
+use crate::admin::doctor::{self, DoctorArgs};
+use crate::admin::export::{ExportArgs, ImportArgs};
+use crate::admin::manual::{self, ManArgs};
+use crate::admin::recover::RecoverArgs;
+use crate::admin::report::{self, ReportArgs};
+use crate::admin::status::{self, StatusArgs};
+use crate::admin::verify::{self, VerifyArgs};
+use crate::bench;
+use crate::bench::args::BenchArgs;
+use crate::cluster::args::LocalArgs;
+use crate::grade::{GradeArgs, LabAction};
+use crate::repl::ShellArgs;
+use crate::repl::command::shell::help;
+use crate::repl::command::table::find;
+use crate::serve;
+use crate::serve::args::ServeArgs;
+use crate::simulate;
+use crate::simulate::args::SimArgs;
+use crate::simulate::explore::{self, ExploreArgs, MuseumArgs};
+use crate::status::Status;
 
 /// What `--version` prints after the program's name: one line, because scripts take its second word.
 fn version() -> String {
@@ -88,25 +77,25 @@ pub(crate) struct Args {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {
     /// Run one node in the foreground, until Ctrl-C or SIGTERM.
-    #[command(after_help = SERVE_EXAMPLES)]
+    #[command(after_help = serve::args::EXAMPLES)]
     Serve(ServeArgs),
     /// Show how a running cluster is, once or again and again.
-    #[command(after_help = STATUS_EXAMPLES)]
+    #[command(after_help = status::EXAMPLES)]
     Status(StatusArgs),
     /// Look at a running cluster, and say what is wrong and what to do.
     #[command(after_help = doctor::EXAMPLES)]
     Doctor(DoctorArgs),
     /// Pack what is known of a running cluster into a file for people who help, without values and secrets.
-    #[command(after_help = doctor::REPORT_EXAMPLES)]
+    #[command(after_help = report::EXAMPLES)]
     Report(ReportArgs),
     /// Show which running cluster options, environment and context file name, and where each setting comes from.
-    #[command(after_help = connect::EXAMPLES)]
+    #[command(after_help = config::EXAMPLES)]
     Config(Box<ConfigArgs>),
     /// Run a local cluster without a shell, for other programs to call, until Ctrl-C or SIGTERM.
-    #[command(after_help = UP_EXAMPLES)]
+    #[command(after_help = serve::args::UP_EXAMPLES)]
     Up(LocalArgs),
     /// Run simulated clusters in which everything fails, and check what must hold all the same.
-    #[command(after_help = sim::EXAMPLES)]
+    #[command(after_help = simulate::args::EXAMPLES)]
     Sim(SimArgs),
     /// Drive a simulated cluster by hand in a browser: deliver or drop each message, crash nodes, undo, and search.
     #[command(after_help = explore::EXAMPLES)]
@@ -115,22 +104,22 @@ pub(crate) enum Action {
     #[command(after_help = explore::MUSEUM_EXAMPLES)]
     Museum(MuseumArgs),
     /// Check whether a recorded history is linearizable: whether some order explains all that clients saw.
-    #[command(after_help = CHECK_EXAMPLES)]
+    #[command(after_help = check::EXAMPLES)]
     Check(CheckArgs),
     /// Give up what a stopped node cannot recover: the last resort. Says first what will be lost.
     Recover(RecoverArgs),
     /// Check what a stopped node keeps on disk, and change nothing.
-    #[command(after_help = VERIFY_EXAMPLES)]
+    #[command(after_help = verify::EXAMPLES)]
     Verify(VerifyArgs),
     /// Make and remove the credentials by which callers and nodes are known.
-    #[command(after_help = secrets::CREDENTIALS_EXAMPLES)]
+    #[command(after_help = credentials::EXAMPLES)]
     Credentials {
         /// What to do.
         #[command(subcommand)]
         action: CredentialsAction,
     },
     /// Make the certificates with which nodes speak TLS.
-    #[command(after_help = secrets::CERTS_EXAMPLES)]
+    #[command(after_help = certs::EXAMPLES)]
     Certs {
         /// What to make.
         #[command(subcommand)]
@@ -148,7 +137,7 @@ pub(crate) enum Action {
     /// Write what 'export' wrote into a running cluster. What is there already stays; done again, it changes nothing.
     Import(ImportArgs),
     /// Measure operations a second and latency under load, or how long writes stand still when the leader dies.
-    #[command(after_help = bench::EXAMPLES)]
+    #[command(after_help = bench::args::EXAMPLES)]
     Bench(BenchArgs),
     /// Grade students' servers, in any language, by holding and losing their messages.
     Grade(Box<GradeArgs>),
@@ -159,10 +148,10 @@ pub(crate) enum Action {
         action: LabAction,
     },
     /// Write the manual pages, for 'man'.
-    #[command(after_help = MAN_EXAMPLES)]
+    #[command(after_help = manual::MAN_EXAMPLES)]
     Man(ManArgs),
     /// Write to stdout what a shell of the system needs to complete the arguments of this program.
-    #[command(after_help = COMPLETIONS_EXAMPLES)]
+    #[command(after_help = manual::COMPLETIONS_EXAMPLES)]
     Completions {
         /// The shell that is to complete them.
         #[arg(value_enum)]
@@ -174,148 +163,6 @@ pub(crate) enum Action {
         #[arg(value_name = "TOPIC")]
         topic: Vec<String>,
     },
-}
-
-/// Where manual pages go.
-#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
-pub(crate) struct ManArgs {
-    /// Write a page for each subcommand into this directory; without it, the page of the program goes to stdout.
-    #[arg(long, value_name = "DIR")]
-    pub(crate) dir: Option<PathBuf>,
-}
-
-/// A history to check.
-#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
-pub(crate) struct CheckArgs {
-    /// The recording, as JSON lines; `-` is stdin.
-    #[arg(value_name = "HISTORY.jsonl")]
-    pub(crate) file: PathBuf,
-
-    /// How many steps to search for each object before it counts as undecided.
-    #[arg(long, value_name = "STEPS", default_value_t = CheckOptions::BUDGET, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) budget: u64,
-}
-
-/// A directory to check.
-#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
-pub(crate) struct VerifyArgs {
-    /// Where the node keeps its state.
-    #[arg(value_name = "DIR")]
-    pub(crate) dir: PathBuf,
-
-    /// The directory where its seal is kept, if that is another one.
-    #[arg(long, value_name = "DIR")]
-    pub(crate) seal: Option<PathBuf>,
-}
-
-/// A cluster on this machine, whose nodes are named by their ports.
-#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
-pub(crate) struct LocalArgs {
-    /// How many nodes the cluster has; a majority of them must be up to agree.
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=9))]
-    pub(crate) nodes: u32,
-
-    /// The port of the first node; the others take the ports behind it.
-    #[arg(long, value_name = "PORT", default_value_t = 8000, value_parser = clap::value_parser!(u32).range(1..=65535))]
-    pub(crate) base_port: u32,
-
-    /// Where the nodes keep their state, each in a directory named after its port [default: `data` in a checkout of
-    /// this project or if only `data` has their state, and else `synod` in $XDG_STATE_HOME or ~/.local/state].
-    #[arg(long, value_name = "DIR", default_value_os_t = default_data(), hide_default_value = true)]
-    pub(crate) data: PathBuf,
-
-    /// Which of these the user has set.
-    #[arg(skip)]
-    pub(crate) given: Vec<&'static str>,
-}
-
-impl LocalArgs {
-    /// The ids of the options.
-    const OPTIONS: [&str; 3] = ["nodes", "base_port", "data"];
-
-    /// The ports of the nodes.
-    pub(crate) fn ports(&self) -> Vec<Port> {
-        (self.base_port..self.base_port + self.nodes).filter_map(Port::new).collect()
-    }
-
-    /// The parent of the nodes' directories.
-    pub(crate) fn data_dir(&self) -> DataDir {
-        if self.given.contains(&"data") { DataDir::named(&self.data) } else { DataDir::of_nodes(&self.ports()) }
-    }
-
-    fn record_given(&mut self, matches: &ArgMatches) {
-        let is_given = |id: &&str| matches.value_source(id) != Some(ValueSource::DefaultValue);
-        self.given = Self::OPTIONS.into_iter().filter(is_given).collect();
-    }
-}
-
-/// Whose status to show, and how often.
-#[derive(Clone, Debug, PartialEq, clap::Args)]
-pub(crate) struct StatusArgs {
-    /// The cluster; without any address that of the shell on this machine.
-    #[command(flatten)]
-    pub(crate) connection: ConnectArgs,
-
-    /// Show it again every so many seconds, until Ctrl-C.
-    #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "1", value_parser = to_pause)]
-    pub(crate) watch: Option<f64>,
-
-    /// How it is written to stdout.
-    #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
-    pub(crate) output: Output,
-}
-
-/// How the shell runs.
-#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
-pub(crate) struct ShellArgs {
-    /// The cluster that the shell uses if no running one is named.
-    #[command(flatten)]
-    pub(crate) local: LocalArgs,
-
-    /// The running cluster that it uses.
-    #[command(flatten)]
-    pub(crate) connection: ConnectArgs,
-
-    /// Run this command and leave; may be given several times.
-    #[arg(short, long, value_name = "CMD", conflicts_with = "file")]
-    pub(crate) command: Vec<String>,
-
-    /// Run the commands of this file, one on a line, and leave; `-` is stdin.
-    #[arg(short, long, value_name = "FILE")]
-    pub(crate) file: Option<PathBuf>,
-
-    /// Go on after a command that failed; the exit code is still that of the first failure.
-    #[arg(long)]
-    pub(crate) keep_going: bool,
-
-    /// How results are written to stdout.
-    #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
-    pub(crate) output: Output,
-}
-
-/// How results are written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Output {
-    /// For people.
-    Text,
-    /// One JSON object on a line for each result.
-    Json,
-}
-
-/// A stopped node whose memory cannot be recovered.
-#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
-pub(crate) struct RecoverArgs {
-    /// The node's directory.
-    #[arg(value_name = "DIR")]
-    pub(crate) dir: PathBuf,
-
-    /// Where its seal is, if it is kept elsewhere.
-    #[arg(long, value_name = "DIR")]
-    pub(crate) seal: Option<PathBuf>,
-
-    /// Do it. Without this nothing is changed.
-    #[arg(long)]
-    pub(crate) yes: bool,
 }
 
 impl Args {
@@ -343,7 +190,7 @@ impl Args {
         let mut args = Self::from_arg_matches(&matches)?;
         match &mut args.action {
             None => {
-                args.shell.connection.unless_local(&matches)?;
+                args.shell.connection.unless_local(&matches).map_err(mistake)?;
                 args.shell.local.record_given(&matches);
             }
             Some(Action::Up(local)) => {
@@ -351,19 +198,22 @@ impl Args {
                     local.record_given(matches);
                 }
             }
-            Some(Action::Config(config)) if config.action.is_none() => {
-                matches.subcommand_matches("config").map_or(Ok(()), |matches| config.look_at(matches))?;
+            Some(Action::Config(config)) => {
+                if let Some(matches) = matches.subcommand_matches("config") {
+                    config.record_settings(&Self::command(), matches).map_err(mistake)?;
+                }
             }
             Some(Action::Bench(bench)) if bench.action.is_none() => {
                 matches
                     .subcommand_matches("bench")
-                    .map_or(Ok(()), |matches| bench.load.connection.unless_local(matches))?;
+                    .map_or(Ok(()), |matches| bench.load.connection.unless_local(matches))
+                    .map_err(mistake)?;
             }
             Some(_) => {}
         }
         match &args.action {
             None => check_ports(args.shell.local.base_port, args.shell.local.nodes)?,
-            Some(Action::Sim(sim)) => sim::check(sim)?,
+            Some(Action::Sim(sim)) => simulate::args::check(sim).map_err(mistake)?,
             Some(
                 Action::Credentials { .. }
                 | Action::Certs { .. }
@@ -388,7 +238,7 @@ impl Args {
             ) => {}
             Some(Action::Up(local)) => check_ports(local.base_port, local.nodes)?,
             Some(Action::Bench(bench)) => check_ports(bench.own().base_port, bench.own().nodes)?,
-            Some(Action::Serve(serve)) => check_members(serve)?,
+            Some(Action::Serve(serve)) => serve.check_members().map_err(mistake)?,
         }
         if args.action.is_some() {
             check_no_shell_arguments(&matches)?;
@@ -441,32 +291,8 @@ fn check_ports(base_port: u32, nodes: u32) -> Result<(), clap::Error> {
     )))
 }
 
-fn check_members(serve: &ServeArgs) -> Result<(), clap::Error> {
-    let mut ids = BTreeSet::new();
-    match serve.members.iter().find(|member| !ids.insert(member.id)) {
-        Some(member) => Err(mistake(format!("the member {} is given twice", member.id))),
-        None => Ok(()),
-    }
-}
-
 fn mistake(message: String) -> clap::Error {
     Args::command().error(ErrorKind::ValueValidation, message)
-}
-
-/// Seconds between two looks.
-fn to_pause(text: &str) -> Result<f64, String> {
-    match text.parse() {
-        Ok(seconds) if (0.1..=3600.0).contains(&seconds) => Ok(seconds),
-        _ => Err("a number of seconds from 0.1 to 3600 is wanted".to_owned()),
-    }
-}
-
-/// An address that a node can be called at.
-pub(crate) fn to_address(text: &str) -> Result<String, String> {
-    match to_listen_address(text)? {
-        address if address.ends_with(":0") => Err("port 0 is only good for listening".to_owned()),
-        address => Ok(address),
-    }
 }
 
 const EXAMPLES: &str = "\
@@ -485,47 +311,3 @@ fn exit_codes() -> String {
     let rows = Status::MEANINGS.map(|(status, meaning)| format!("  {}  {meaning}\n", status.code()));
     format!("Exit codes:\n{}", rows.concat())
 }
-
-const SERVE_EXAMPLES: &str = "\
-Examples:
-  synod serve --id 8000 --listen 127.0.0.1:8000 \\
-      --member 8000=127.0.0.1:8000 --member 8001=127.0.0.1:8001 --member 8002=127.0.0.1:8002
-  synod serve --id 8001 --cluster cluster.toml --data /var/lib/synod
-  synod serve --id 8005 --listen 127.0.0.1:8005 --join --member 8000=127.0.0.1:8000
-      (then, at a member: cluster.add(8005, '127.0.0.1:8005'), or in its shell: members add 8005)";
-
-const CHECK_EXAMPLES: &str = "\
-Exit codes: 0 valid, 1 invalid, 2 undecided, or there was nothing to check; the last line says which.
-
-Examples:
-  synod check history.jsonl
-  synod check --budget 20000000 history.jsonl";
-
-const VERIFY_EXAMPLES: &str = "\
-Exit codes: 0 whole, 1 damaged, 2 not a node's directory, or one that cannot be read or is in use.
-
-Examples:
-  synod verify data/8000
-  synod verify --seal /mnt/other/seals /var/lib/synod";
-
-const STATUS_EXAMPLES: &str = "\
-Examples:
-  synod status                                       the cluster of the shell on this machine
-  synod status --watch                               every second, until Ctrl-C
-  synod status --connect 10.0.0.1:7001 --user alice --output json";
-
-const UP_EXAMPLES: &str = "\
-Examples:
-  synod up
-  synod up --nodes 3 --base-port 9000 --data /tmp/synod";
-
-const MAN_EXAMPLES: &str = "\
-Examples:
-  synod man | man -l -
-  synod man --dir /usr/local/share/man/man1";
-
-const COMPLETIONS_EXAMPLES: &str = "\
-Examples:
-  synod completions bash > ~/.local/share/bash-completion/completions/synod
-  synod completions fish > ~/.config/fish/completions/synod.fish
-  synod completions zsh > /usr/local/share/zsh/site-functions/_synod";

@@ -1,20 +1,39 @@
 //! What the shell says: lines for people, or one JSON object a command for programs.
 
+use std::fmt;
 use std::io::{self, Write};
 
 use anstyle::{AnsiColor, Color, Style};
 use comfy_table::{CellAlignment, Table, presets};
 use serde_json::{Map, Value as Json, json};
 
-use crate::args::Output;
-use crate::command::usage::Place;
-use crate::output;
+use crate::output::{self, Output, has_colours};
 use crate::screen;
-use crate::shell::{Status, has_colours};
+use crate::status::Status;
 
 const GOOD: Style = Style::new().fg_color(Some(Color::Ansi(AnsiColor::Green)));
+
 const BAD: Style = Style::new().fg_color(Some(Color::Ansi(AnsiColor::Red)));
+
 const FAINT: Style = Style::new().dimmed();
+
+/// Where in a script a line stood.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SourceLocation {
+    /// The script: a file name, `-c` or `stdin`.
+    pub(crate) source: String,
+    /// Its line, from 1.
+    pub(crate) line: usize,
+}
+
+impl fmt::Display for SourceLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.source, self.line)
+    }
+}
+
+/// Prints a line above the prompt.
+pub(crate) type Printer = Box<dyn FnMut(&str) + Send>;
 
 /// Writes results to stdout and, as text, errors to stderr.
 pub(crate) struct Console {
@@ -27,7 +46,7 @@ pub(crate) struct Console {
     /// The line that was said last.
     last: String,
     /// Where the present command stands, if that is a file.
-    place: Option<Place>,
+    location: Option<SourceLocation>,
     /// Whether the reader of stdout has gone.
     reader_gone: bool,
     /// Whether something that this command said could not be written, for another reason.
@@ -43,7 +62,7 @@ impl Console {
             object: Map::new(),
             said: Vec::new(),
             last: String::new(),
-            place: None,
+            location: None,
             reader_gone: false,
             unwritten: false,
         }
@@ -100,7 +119,7 @@ impl Console {
     /// Ends a command: as JSON, its object is written now.
     pub(crate) fn end(&mut self, command: &str, status: Status) -> Status {
         self.last.clear();
-        self.place = None;
+        self.location = None;
         let (object, said) = (std::mem::take(&mut self.object), std::mem::take(&mut self.said));
         if self.output == Output::Json {
             let mut all = Map::new();
@@ -115,14 +134,14 @@ impl Console {
         if unwritten && status == Status::Done { Status::Unwritten } else { status }
     }
 
-    /// Errors name this place until the command ends.
-    pub(crate) fn set_place(&mut self, place: Place) {
-        self.place = Some(place);
+    /// Errors name this location until the command ends.
+    pub(crate) fn set_location(&mut self, location: SourceLocation) {
+        self.location = Some(location);
     }
 
     /// Something went wrong.
     pub(crate) fn error(&mut self, text: &str) {
-        let text = self.place.as_ref().map_or_else(|| text.to_owned(), |place| format!("{place}: {text}"));
+        let text = self.location.as_ref().map_or_else(|| text.to_owned(), |location| format!("{location}: {text}"));
         match self.output {
             Output::Json => self.put("error", json!(text)),
             Output::Text => {

@@ -7,12 +7,25 @@
 //! cannot move the cursor or reorder a line. Pipes and files get the bytes unchanged.
 
 use std::borrow::Cow;
+use std::env;
+use std::ffi::OsStr;
 use std::io::{self, ErrorKind, IsTerminal, StderrLock, StdoutLock, Write};
+use std::path::Path;
 
+use clap::ValueEnum;
 use log::error;
-use synod::protocol::text::escape_controls;
+use synod::protocol::text::{escape_controls, shell_word};
 
-use crate::shell::Status;
+use crate::status::Status;
+
+/// How results are written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Output {
+    /// For people.
+    Text,
+    /// One JSON object on a line for each result.
+    Json,
+}
 
 /// A stream that escapes control characters if it is a terminal. Each write must hold whole characters.
 pub(crate) struct Escaping<W> {
@@ -111,4 +124,38 @@ pub(crate) fn print_styled(text: &str) -> Status {
 pub(crate) fn failed(error: &io::Error, what: &str) -> Status {
     error!("cannot write to stdout: {error}{what}");
     Status::Unwritten
+}
+
+/// Whether output to stdout may be coloured: it is a terminal that can, and `NO_COLOR` does not forbid it.
+pub(crate) fn has_colours() -> bool {
+    has_colours_on(&io::stdout())
+}
+
+/// The same for another output.
+pub(crate) fn has_colours_on(output: &impl IsTerminal) -> bool {
+    may_colour(output.is_terminal(), env::var_os("NO_COLOR").as_deref(), env::var_os("TERM").as_deref())
+}
+
+fn may_colour(is_terminal: bool, no_color: Option<&OsStr>, term: Option<&OsStr>) -> bool {
+    is_terminal && no_color.is_none_or(OsStr::is_empty) && term.is_none_or(|term| term != "dumb")
+}
+
+/// A path as a shell takes it for one word.
+pub(crate) fn quoted(path: &Path) -> String {
+    shell_word(&path.to_string_lossy()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn colours_are_for_terminals_and_obey_no_color() {
+        let os = |text: &'static str| Some(OsStr::new(text));
+        assert!(may_colour(true, None, None));
+        assert!(may_colour(true, os(""), os("xterm")));
+        assert!(!may_colour(true, os("0"), os("xterm")));
+        assert!(!may_colour(true, None, os("dumb")));
+        assert!(!may_colour(false, None, os("xterm")));
+    }
 }

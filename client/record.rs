@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 
 use clap::{Command, CommandFactory};
 
-use crate::args::{Args, each_option};
-use crate::command::shell::help::{details, everything, overview};
-use crate::command::{COMMANDS, Definition, find};
-use crate::doctor::rules::RULES;
-use crate::shell::Status;
+use crate::admin::doctor::rules::RULES;
+use crate::args::Args;
+use crate::args::variables::each_option;
+use crate::repl::command::Definition;
+use crate::repl::command::shell::help::{details, everything, overview};
+use crate::repl::command::table::{COMMANDS, find};
+use crate::status::Status;
 
 /// The width of the terminal: by itself the help would be as wide as the one in which the test runs.
 const COLUMNS: usize = 100;
@@ -43,10 +45,10 @@ fn help_says_what_it_said() {
 fn tables_say_what_the_definitions_say() {
     synod_testkit::golden_tables("client/", |path, wanted| match path {
         "client/args/variables.rs" => variables(),
-        "client/command/mod.rs" => commands(wanted),
-        "client/command/races/" => races(),
-        "client/doctor/rules.rs" => findings(),
-        "client/shell.rs" => exit_codes(),
+        "client/repl/command/table.rs" => commands(wanted),
+        "client/repl/command/races/" => races(),
+        "client/admin/doctor/rules.rs" => findings(),
+        "client/status.rs" => exit_codes(),
         _ => panic!("there are no definitions for a table in {path}"),
     });
 }

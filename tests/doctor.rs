@@ -49,7 +49,7 @@ fn the_doctor_finds_what_was_broken() {
     assert_eq!(said["nodes"].as_array().unwrap().len(), 3, "{said}");
     // What the rules look for is there.
     let metrics = get(nodes.ports.at(0), "/metrics", &[]).body;
-    let rules = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("client/doctor/rules.rs")).unwrap();
+    let rules = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("client/admin/doctor/rules.rs")).unwrap();
     let slow = rules.split("const SLOW_SYNC: &str = \"").nth(1).unwrap().split('"').next().unwrap();
     assert!(metrics.contains(&format!("fsync_duration_seconds_bucket{{le=\"{slow}\"}} ")), "{metrics}");
 

@@ -299,6 +299,7 @@ fn a_signal_that_the_shell_was_told_to_ignore_is_ignored() {
 }
 
 #[test]
+#[cfg(target_os = "linux")] // needs a subreaper and the `setsid` program
 fn the_lock_is_given_back_when_all_that_the_program_started_is_gone() {
     let site = Site::new();
     let (main, child, daemon) = (site.path("main"), site.path("child"), site.path("daemon"));
@@ -322,6 +323,7 @@ fn the_lock_is_given_back_when_all_that_the_program_started_is_gone() {
 }
 
 #[test]
+#[cfg(target_os = "linux")] // needs a subreaper and the `setsid` program
 fn what_a_program_leaves_behind_holds_the_lock_unless_it_is_a_daemon() {
     let site = Site::new();
     let (left, daemon) = (site.path("left"), site.path("daemon"));

@@ -2,8 +2,9 @@
 
 use synod::guide::CHAPTERS;
 
-use super::serve::MemberArg;
 use super::*;
+use crate::output::Output;
+use crate::serve::args::MemberArg;
 
 /// Parses `synod` with the words of `line`.
 fn parse(line: &str) -> Result<Args, clap::Error> {

@@ -7,15 +7,15 @@
 use std::env;
 
 use clap::builder::BoolishValueParser;
-use clap::{Arg, ArgAction, Command, CommandFactory};
-
-use super::Args;
+use clap::{Arg, ArgAction, Command};
 
 /// What begins the name of each variable.
 const PREFIX: &str = "SYNOD_";
+
 /// The subcommands whose variables do not name them: they are about the cluster of a shell, as the program itself, or
 /// about a node, which has an environment of its own.
 const PLAIN: [&str; 4] = ["", "serve", "up", "config"];
+
 /// The options that mean the same in every command.
 const SHARED: [&str; 6] = ["connect", "user", "tls-ca", "client-cert", "context", "output"];
 
@@ -83,17 +83,8 @@ fn or_variable(arg: Arg, subcommand: &str) -> Arg {
     }
 }
 
-/// All variables that the program reads in place of options. Nodes that it starts are told all by options, and must not
-/// see those that are meant for itself or for another node.
-pub(crate) fn variables() -> Vec<String> {
-    let mut names = Vec::new();
-    each_option(&Args::command(), "", &mut |arg, _| {
-        names.extend(arg.get_env().map(|name| name.to_string_lossy().into_owned()));
-    });
-    names
-}
-
 /// Visits the options of a command and of all below it, with the words that call the command.
+#[cfg(test)]
 pub(crate) fn each_option(command: &Command, words: &str, visit: &mut impl FnMut(&Arg, &str)) {
     command.get_arguments().filter(|arg| arg.get_long().is_some()).for_each(|arg| visit(arg, words));
     for below in command.get_subcommands() {
@@ -107,7 +98,10 @@ pub(crate) fn each_option(command: &Command, words: &str, visit: &mut impl FnMut
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
+    use clap::CommandFactory;
+
     use super::*;
+    use crate::args::Args;
 
     #[test]
     fn each_option_has_a_variable_but_those_of_one_run() {

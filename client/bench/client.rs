@@ -4,11 +4,11 @@ use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::Failure;
-use super::measured::{Measured, Window};
-use super::site::{Caller, Nodes};
+use super::failure::Failure;
+use super::measured::{Measurements, Window};
 use super::template::Template;
-use super::workload::{Plan, Verdict, Wanted, Work};
+use super::testbed::{Caller, Nodes};
+use super::workload::{Expected, Plan, Verdict, Work};
 
 /// Longer than a node lets a call wait.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,9 +21,9 @@ pub(super) struct Client<'a> {
     nodes: &'a Nodes,
     caller: Caller<'a>,
     work: Work,
-    pub(super) measured: Measured,
+    pub(super) measured: Measurements,
     /// The call that is under way: what its reply should be, and since when it is due.
-    asked: Option<(Wanted, Instant)>,
+    asked: Option<(Expected, Instant)>,
     /// Of every kind of reply, the first is read as a whole.
     seen: [bool; 2],
 }
@@ -35,7 +35,7 @@ impl<'a> Client<'a> {
             nodes,
             caller: Caller::new(nodes, plan.args.at, number, TIMEOUT),
             work: plan.work(number)?,
-            measured: Measured::new()?,
+            measured: Measurements::new()?,
             asked: None,
             seen: [false; 2],
         })
@@ -65,7 +65,7 @@ impl<'a> Client<'a> {
         // Here, as the next call begins when the last one has ended.
         let now = Instant::now();
         if let Some(chore) = self.work.chore()? {
-            match call(&mut self.caller, &mut [chore], Wanted::Wrote) {
+            match call(&mut self.caller, &mut [chore], Expected::Wrote) {
                 Ok(verdict) => {
                     self.measured.count(Verdict { done: 0, ..verdict }, None);
                     self.work.chore_done()?;
@@ -77,9 +77,9 @@ impl<'a> Client<'a> {
             return Ok(());
         }
         if self.connect() {
-            let (request, wanted) = self.work.next();
+            let (request, expected) = self.work.next();
             match self.caller.send(request) {
-                Ok(()) => self.asked = Some((wanted, now)),
+                Ok(()) => self.asked = Some((expected, now)),
                 Err(error) => self.no_answer(&error),
             }
         }
@@ -88,9 +88,9 @@ impl<'a> Client<'a> {
 
     /// Waits for the reply to its call, if one is under way, and counts it.
     pub(super) fn receive(&mut self, window: Window) {
-        let Some((wanted, since)) = self.asked.take() else { return };
-        let seen = &mut self.seen[usize::from(wanted == Wanted::Got)];
-        let answer = self.caller.receive().map(|body| wanted.judge(body, !*seen));
+        let Some((expected, since)) = self.asked.take() else { return };
+        let seen = &mut self.seen[usize::from(expected == Expected::Got)];
+        let answer = self.caller.receive().map(|body| expected.judge(body, !*seen));
         let now = Instant::now();
         match answer {
             Ok(verdict) => {
@@ -111,9 +111,9 @@ impl<'a> Client<'a> {
 }
 
 /// Makes one call outside the measurement.
-pub(super) fn call(caller: &mut Caller<'_>, requests: &mut [Template; 1], wanted: Wanted) -> io::Result<Verdict> {
+pub(super) fn call(caller: &mut Caller<'_>, requests: &mut [Template; 1], expected: Expected) -> io::Result<Verdict> {
     caller.connect(requests)?;
     // There may have been a connection already, to which this request is new.
     caller.readdress(requests);
-    caller.exchange(&requests[0]).map(|body| wanted.judge(body, true))
+    caller.exchange(&requests[0]).map(|body| expected.judge(body, true))
 }

@@ -19,13 +19,14 @@ use synod::protocol::types::Ballot;
 use synod::rpc::client::CallError;
 use synod::xmlrpc::{Fault, Limits, from_response};
 
-use super::site::{Caller, Nodes, Site};
+use super::args::{Disruption, FailoverArgs, Target};
+use super::failure::{Failure, Interrupted};
+use super::report;
 use super::template::{BLANK, Template};
+use super::testbed::{Caller, Nodes, POLL, Testbed};
 use super::workload::letters;
-use super::{Failure, Interrupted, POLL, report};
-use crate::args::{At, FailoverArgs, How};
-use crate::command::Port;
-use crate::shell::Status;
+use crate::port::Port;
+use crate::status::Status;
 
 /// How long the load runs before the leader is lost, and after there is a new one.
 const SETTLED: Duration = Duration::from_secs(1);
@@ -56,7 +57,7 @@ pub(super) struct Outcome {
     pub(super) rounds: Vec<Round>,
     pub(super) acknowledged: u64,
     pub(super) lost: u64,
-    pub(super) doubled: u64,
+    pub(super) duplicated: u64,
     /// Keys whose last value is not the last that was written.
     pub(super) wrong: u64,
     /// Calls that had no answer, or a fault, and were repeated.
@@ -66,7 +67,7 @@ pub(super) struct Outcome {
 
 impl Outcome {
     const fn has_kept_writes(&self) -> bool {
-        self.lost == 0 && self.doubled == 0 && self.wrong == 0
+        self.lost == 0 && self.duplicated == 0 && self.wrong == 0
     }
 
     const fn is_correct(&self) -> bool {
@@ -93,44 +94,44 @@ pub(super) fn run(args: &FailoverArgs, interrupted: &AtomicBool) -> Result<Statu
 
 /// Runs all rounds on a new cluster with this round trip.
 fn measure(args: &FailoverArgs, round_trip_ms: u32, interrupted: &AtomicBool) -> Result<Outcome, Failure> {
-    let mut site = Site::with_round_trip(&args.own, Duration::from_millis(round_trip_ms.into()))?;
-    site.nodes.wait_for_leader(None, None, interrupted)?;
+    let mut testbed = Testbed::with_round_trip(&args.own, Duration::from_millis(round_trip_ms.into()))?;
+    testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let mut writers: Vec<Writer> =
         (0..args.clients).map(|client| Writer::new(args, client)).collect::<Result<_, _>>()?;
     let mut outcome = Outcome { round_trip_ms, ..Outcome::default() };
     for number in 1..=args.rounds {
-        (0..site.nodes.count()).try_for_each(|node| site.delay_links(node))?;
-        let round = one_round(args, &mut site, &mut writers, interrupted)?;
+        (0..testbed.nodes.count()).try_for_each(|node| testbed.delay_links(node))?;
+        let round = one_round(args, &mut testbed, &mut writers, interrupted)?;
         report::round(args, number as usize, &round);
         outcome.rounds.push(round);
-        check(&site.nodes, &writers, &mut outcome, interrupted)?;
+        check(&testbed.nodes, &writers, &mut outcome, interrupted)?;
         if !outcome.has_kept_writes() {
             // What is kept is the proof: nothing is to be gained by going on.
             break;
         }
     }
-    outcome.states_equal = states_become_equal(&site.nodes, interrupted)?;
+    outcome.states_equal = states_become_equal(&testbed.nodes, interrupted)?;
     Ok(outcome)
 }
 
 /// Loses the leader once, under load, and has it come back, still under load.
 fn one_round(
     args: &FailoverArgs,
-    site: &mut Site,
+    testbed: &mut Testbed,
     writers: &mut [Writer],
     interrupted: &AtomicBool,
 ) -> Result<Round, Failure> {
     let (meter, over) = (Meter::new(), AtomicBool::new(false));
     // The clients look at addresses only; what kills and starts nodes is the main thread's.
-    let nodes = Arc::clone(&site.nodes);
-    let timeout = Duration::from_millis(args.timeout_ms.into()) + WRITE_ROUND_TRIPS * site.round_trip;
+    let nodes = Arc::clone(&testbed.nodes);
+    let timeout = Duration::from_millis(args.timeout_ms.into()) + WRITE_ROUND_TRIPS * testbed.round_trip;
     thread::scope(|scope| {
         let mut threads = Vec::new();
         for writer in writers {
             let (nodes, meter, over) = (&*nodes, &meter, &over);
             threads.push(scope.spawn(move || writer.write(nodes, args.at, timeout, meter, over)));
         }
-        let ended = lose_leader(args, site, &meter, interrupted);
+        let ended = lose_leader(args, testbed, &meter, interrupted);
         over.store(true, Ordering::Relaxed);
         let joined: Vec<_> = threads.into_iter().map(ScopedJoinHandle::join).collect();
         // What a client met says more than that no write was acknowledged.
@@ -143,40 +144,40 @@ fn one_round(
 
 fn lose_leader(
     args: &FailoverArgs,
-    site: &mut Site,
+    testbed: &mut Testbed,
     meter: &Meter,
     interrupted: &AtomicBool,
 ) -> Result<Round, Failure> {
-    meter.run_for(SETTLED + WRITE_ROUND_TRIPS * site.round_trip, interrupted)?;
-    let leader = site.nodes.wait_for_leader(None, None, interrupted)?;
-    let epoch = site.nodes.epoch();
+    meter.run_for(SETTLED + WRITE_ROUND_TRIPS * testbed.round_trip, interrupted)?;
+    let leader = testbed.nodes.wait_for_leader(None, None, interrupted)?;
+    let epoch = testbed.nodes.epoch();
     meter.restart();
     match args.how {
-        How::Kill => site.kill(leader)?,
-        How::Stop => site.signal(leader, Signal::STOP)?,
-        How::Transfer => transfer(&site.nodes, leader)?,
-        How::Term => site.signal(leader, Signal::TERM)?,
+        Disruption::Kill => testbed.kill(leader)?,
+        Disruption::Stop => testbed.signal(leader, Signal::STOP)?,
+        Disruption::Transfer => transfer(&testbed.nodes, leader)?,
+        Disruption::Term => testbed.signal(leader, Signal::TERM)?,
     }
-    let gone = gap_after_loss(site, leader, epoch, meter, interrupted);
+    let gone = gap_after_loss(testbed, leader, epoch, meter, interrupted);
     // In any case, or it could not be told to end.
-    if args.how == How::Stop {
-        site.signal(leader, Signal::CONT)?;
+    if args.how == Disruption::Stop {
+        testbed.signal(leader, Signal::CONT)?;
     }
     let (successor, gap) = gone?;
     meter.restart();
     let started = Instant::now();
-    if args.how == How::Term {
+    if args.how == Disruption::Term {
         // It has ended by now, and its process is still to be collected.
-        site.kill(leader)?;
+        testbed.kill(leader)?;
     }
-    if matches!(args.how, How::Kill | How::Term) {
-        site.start_again(leader)?;
+    if matches!(args.how, Disruption::Kill | Disruption::Term) {
+        testbed.start_again(leader)?;
     }
-    wait_until_caught_up(&site.nodes, leader, interrupted)?;
+    wait_until_caught_up(&testbed.nodes, leader, interrupted)?;
     let back = started.elapsed();
     Ok(Round {
-        leader: site.nodes.port(leader),
-        successor: site.nodes.port(successor),
+        leader: testbed.nodes.port(leader),
+        successor: testbed.nodes.port(successor),
         gap_ms: ms(gap),
         back_ms: ms(back),
         back_gap_ms: ms(meter.longest()),
@@ -196,14 +197,14 @@ fn transfer(nodes: &Nodes, leader: usize) -> Result<(), Failure> {
 
 /// Waits until there is another leader and the load has run for a while again.
 fn gap_after_loss(
-    site: &Site,
+    testbed: &Testbed,
     lost: usize,
     epoch: Option<Ballot>,
     meter: &Meter,
     interrupted: &AtomicBool,
 ) -> Result<(usize, Duration), Failure> {
-    let successor = site.nodes.wait_for_leader(epoch, Some(lost), interrupted)?;
-    meter.run_for(SETTLED + WRITE_ROUND_TRIPS * site.round_trip, interrupted)?;
+    let successor = testbed.nodes.wait_for_leader(epoch, Some(lost), interrupted)?;
+    meter.run_for(SETTLED + WRITE_ROUND_TRIPS * testbed.round_trip, interrupted)?;
     Ok((successor, meter.longest()))
 }
 
@@ -234,14 +235,14 @@ fn wait_until_caught_up(nodes: &Nodes, late: usize, interrupted: &AtomicBool) ->
 /// Compares every client's key with what was acknowledged to it.
 fn check(nodes: &Nodes, writers: &[Writer], outcome: &mut Outcome, interrupted: &AtomicBool) -> Result<(), Failure> {
     (outcome.acknowledged, outcome.errors) = (0, 0);
-    (outcome.lost, outcome.doubled, outcome.wrong) = (0, 0, 0);
+    (outcome.lost, outcome.duplicated, outcome.wrong) = (0, 0, 0);
     for (at, writer) in writers.iter().enumerate() {
         let got = read_key(nodes, at, &writer.key, interrupted)?;
         let version = got.version.unwrap_or(0);
         outcome.acknowledged += writer.acknowledged;
         outcome.errors += writer.errors;
         outcome.lost += writer.acknowledged.saturating_sub(version);
-        outcome.doubled += version.saturating_sub(writer.acknowledged);
+        outcome.duplicated += version.saturating_sub(writer.acknowledged);
         let text = got.value.as_ref().map(|value| value.as_str().to_owned()).unwrap_or_default();
         outcome.wrong += u64::from(writer.acknowledged > 0 && !text.contains(&writer.value()));
     }
@@ -312,7 +313,7 @@ impl Writer {
     fn write(
         &mut self,
         nodes: &Nodes,
-        at: At,
+        at: Target,
         timeout: Duration,
         meter: &Meter,
         over: &AtomicBool,

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 
+use super::args::Target;
 use super::client::{Client, TIMEOUT, call};
-use super::measured::{Measured, Window};
-use super::site::{Caller, Nodes};
+use super::failure::{Failure, Interrupted};
+use super::measured::{Measurements, Window};
 use super::template::Template;
-use super::workload::{Plan, Verdict, Wanted};
-use super::{Failure, Interrupted, POLL};
-use crate::args::At;
+use super::testbed::{Caller, Nodes, POLL};
+use super::workload::{Expected, Plan, Verdict};
 
 /// What the clients spend is taken from the nodes: of more threads than these, each is several clients.
 const MAX_THREADS: usize = 16;
@@ -48,7 +48,7 @@ pub(super) fn fill(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> 
     let Some((request, count)) = plan.fill()? else { return Ok(()) };
     let keys = plan.args.keys as usize;
     let mut requests = [request];
-    let mut caller = Caller::new(nodes, At::Leader, 0, TIMEOUT);
+    let mut caller = Caller::new(nodes, Target::Leader, 0, TIMEOUT);
     let bar = progress_bar(keys as u64);
     bar.set_message("writing the keys");
     for first in (0..keys).step_by(count) {
@@ -68,7 +68,7 @@ pub(super) fn fill(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> 
 }
 
 fn fill_some(caller: &mut Caller<'_>, requests: &mut [Template; 1], count: usize) -> Result<(), Failure> {
-    match call(caller, requests, Wanted::Many(count)) {
+    match call(caller, requests, Expected::Many(count)) {
         Ok(Verdict { why: None, .. }) => Ok(()),
         Ok(Verdict { why: Some(why), .. }) => Err(Failure::Refused(format!("writing the keys: {why}"))),
         Err(error) => {
@@ -79,7 +79,7 @@ fn fill_some(caller: &mut Caller<'_>, requests: &mut [Template; 1], count: usize
 }
 
 /// Runs the load and gives what all clients measured together.
-pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> Result<Measured, Failure> {
+pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> Result<Measurements, Failure> {
     let clients = plan.args.clients as usize;
     let run = Run {
         nodes,
@@ -106,7 +106,7 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
             Failure::Unavailable(format!("cannot start the clients' threads: {error}"))
         })?;
         run.watch(&threads);
-        let mut all = Measured::new()?;
+        let mut all = Measurements::new()?;
         for thread in threads {
             let measured = thread.join().map_err(|_| Failure::Refused("a client's thread panicked".to_owned()))?;
             measured?.into_iter().try_for_each(|measured| all.add(measured))?;
@@ -119,7 +119,7 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
 impl Run<'_> {
     /// Some clients, from their connections to the end of their last calls: one after the other each takes its reply and
     /// calls again, so that all their calls are under way at once.
-    fn serve(&self, mut clients: Vec<Client<'_>>) -> Result<Vec<Measured>, Failure> {
+    fn serve(&self, mut clients: Vec<Client<'_>>) -> Result<Vec<Measurements>, Failure> {
         for client in &mut clients {
             client.connect();
             self.ready.fetch_add(1, Ordering::Relaxed);
@@ -150,7 +150,7 @@ impl Run<'_> {
     }
 
     /// Starts the clock when all clients are there; then shows how far it is, and keeps an eye on the leader.
-    fn watch(&self, threads: &[ScopedJoinHandle<'_, Result<Vec<Measured>, Failure>>]) {
+    fn watch(&self, threads: &[ScopedJoinHandle<'_, Result<Vec<Measurements>, Failure>>]) {
         while self.ready.load(Ordering::Relaxed) < self.done.len()
             && !self.interrupted.load(Ordering::Relaxed)
             && !threads.iter().any(ScopedJoinHandle::is_finished)
@@ -166,7 +166,7 @@ impl Run<'_> {
             if now >= window.end || self.interrupted.load(Ordering::Relaxed) {
                 break;
             }
-            if self.plan.args.at == At::Leader && now >= next_look {
+            if self.plan.args.at == Target::Leader && now >= next_look {
                 self.nodes.ask_for_leader(turn % self.nodes.count());
                 (turn, next_look) = (turn + 1, now + LEADER_EVERY);
             }

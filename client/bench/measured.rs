@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
-use super::Failure;
+use super::args::LoadArgs;
+use super::failure::Failure;
 use super::workload::Verdict;
-use crate::args::LoadArgs;
 
 /// Latencies in microseconds, up to a minute, in steps of a thousandth.
 const HIGHEST_US: u64 = 60_000_000;
@@ -14,7 +14,7 @@ const DIGITS: u8 = 3;
 
 /// What one client, or all, measured.
 #[derive(Debug)]
-pub(super) struct Measured {
+pub(super) struct Measurements {
     /// Operations that were answered while it was measured.
     pub(super) operations: u64,
     /// Those that were answered before and after that, too.
@@ -34,7 +34,7 @@ pub(super) struct Window {
     pub(super) end: Instant,
 }
 
-impl Measured {
+impl Measurements {
     pub(super) fn new() -> Result<Self, Failure> {
         let latencies_us = Histogram::new_with_bounds(1, HIGHEST_US, DIGITS);
         let latencies_us = latencies_us.map_err(|error| Failure::Refused(format!("histogram: {error}")))?;

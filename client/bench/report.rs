@@ -6,15 +6,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::ValueEnum;
 use serde_json::json;
 
+use super::args::{Disruption, FailoverArgs, LoadArgs, Target, Workload};
 use super::failover::{Outcome, Round};
-use super::measured::Measured;
+use super::measured::Measurements;
 use super::trace::Cost;
-use crate::args::{At, FailoverArgs, How, LoadArgs, Workload};
 use crate::output;
-use crate::shell::Status;
+use crate::status::Status;
 
 /// What a load measured.
-pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measured) {
+pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measurements) {
     #[allow(clippy::cast_precision_loss, reason = "so many operations nobody waits for")]
     let per_second = measured.operations as f64 / args.seconds;
     let [p50, p90, p99, p999] = [50.0, 90.0, 99.0, 99.9].map(|percentile| measured.percentile_ms(percentile));
@@ -47,7 +47,7 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measured
         described(args),
         args.clients,
         args.value_bytes,
-        if args.at == At::Leader { "at the leader" } else { "at all nodes" },
+        if args.at == Target::Leader { "at the leader" } else { "at all nodes" },
         args.seconds
     ));
     line(format_args!(
@@ -130,10 +130,10 @@ pub(super) fn round(args: &FailoverArgs, number: usize, round: &Round) {
         return;
     }
     let how = match args.how {
-        How::Kill => "killed",
-        How::Stop => "stopped",
-        How::Term => "told to end",
-        How::Transfer => {
+        Disruption::Kill => "killed",
+        Disruption::Stop => "stopped",
+        Disruption::Term => "told to end",
+        Disruption::Transfer => {
             let Round { leader, successor, gap_ms, .. } = round;
             return line(format_args!(
                 "round {number}: {leader} handed over, {successor} leads; longest gap {gap_ms:.0} ms"
@@ -153,7 +153,7 @@ pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
     let total = |count: fn(&Outcome) -> u64| outcomes.iter().map(count).sum::<u64>();
     let acknowledged = total(|outcome| outcome.acknowledged);
     let lost = total(|outcome| outcome.lost);
-    let doubled = total(|outcome| outcome.doubled);
+    let duplicated = total(|outcome| outcome.duplicated);
     let wrong = total(|outcome| outcome.wrong);
     let states_equal = outcomes.iter().all(|outcome| outcome.states_equal);
     if args.json {
@@ -177,7 +177,7 @@ pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
             "back_gaps_ms": of(|round| round.back_gap_ms),
             "acknowledged": acknowledged,
             "lost": lost,
-            "doubled": doubled,
+            "doubled": duplicated,
             "wrong": wrong,
             "states_equal": states_equal,
             "errors": total(|outcome| outcome.errors),
@@ -199,7 +199,7 @@ pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
         ));
     }
     line(format_args!(
-        "{acknowledged} writes acknowledged: {lost} lost, {doubled} doubled, {wrong} with a wrong value; the nodes' states \
+        "{acknowledged} writes acknowledged: {lost} lost, {duplicated} doubled, {wrong} with a wrong value; the nodes' states \
          are {}",
         if states_equal { "equal" } else { "NOT EQUAL" }
     ));

@@ -8,9 +8,9 @@ use serde::Serialize;
 use synod::api::{Freshness, Got, KvLimits, Wrote};
 use synod::xmlrpc::{Call, Fault, Limits, to_fault, to_response};
 
+use super::args::LoadArgs;
 use super::template::Template;
-use super::workload::{Plan, Verdict, Wanted, Work, letters};
-use crate::args::LoadArgs;
+use super::workload::{Expected, Plan, Verdict, Work, letters};
 
 #[derive(Parser)]
 struct Words {
@@ -45,12 +45,16 @@ fn done(operations: u64) -> Verdict {
 #[test]
 fn a_fault_is_noticed_whether_or_not_the_reply_is_read_as_a_whole() {
     for whole in [true, false] {
-        for wanted in [Wanted::Wrote, Wanted::Got, Wanted::Proposed, Wanted::Many(3)] {
-            let failed = if wanted == Wanted::Many(3) { 3 } else { 1 };
-            assert_eq!(wanted.judge(&fault_reply(), whole), Verdict::failed(failed, fault().to_string()), "{wanted:?}");
+        for expected in [Expected::Wrote, Expected::Got, Expected::Proposed, Expected::Many(3)] {
+            let failed = if expected == Expected::Many(3) { 3 } else { 1 };
+            assert_eq!(
+                expected.judge(&fault_reply(), whole),
+                Verdict::failed(failed, fault().to_string()),
+                "{expected:?}"
+            );
         }
         let wrote = response(&Wrote { epoch: 1, counter: 7, ..Wrote::default() });
-        assert_eq!(Wanted::Wrote.judge(&wrote, whole), done(1));
+        assert_eq!(Expected::Wrote.judge(&wrote, whole), done(1));
     }
 }
 
@@ -59,9 +63,9 @@ fn the_first_reply_must_be_what_was_asked_for() {
     let freshness = Freshness::default();
     let (found, value, version, epoch, counter) = (false, None, None, None, None);
     let none = Got { found, value, version, epoch, counter, session: None, expires_in_ms: None, freshness };
-    assert_eq!(Wanted::Got.judge(&response(&none), true).failed, 1);
-    assert_eq!(Wanted::Got.judge(&response(&Got { found: true, ..none }), true), done(1));
-    assert_eq!(Wanted::Wrote.judge(b"<html>", true).failed, 1);
+    assert_eq!(Expected::Got.judge(&response(&none), true).failed, 1);
+    assert_eq!(Expected::Got.judge(&response(&Got { found: true, ..none }), true), done(1));
+    assert_eq!(Expected::Wrote.judge(b"<html>", true).failed, 1);
 }
 
 #[test]
@@ -77,11 +81,11 @@ fn the_results_of_a_multicall_count_one_by_one() {
     let Fault { code, string } = fault();
     let mixed = response(&([1], Failed { code, string }, [3]));
     for whole in [true, false] {
-        assert_eq!(Wanted::Many(3).judge(&good, whole), done(3));
+        assert_eq!(Expected::Many(3).judge(&good, whole), done(3));
         let verdict = Verdict { done: 2, failed: 1, why: Some(fault().to_string()) };
-        assert_eq!(Wanted::Many(3).judge(&mixed, whole), verdict);
+        assert_eq!(Expected::Many(3).judge(&mixed, whole), verdict);
     }
-    assert_eq!(Wanted::Many(4).judge(&good, true).failed, 1);
+    assert_eq!(Expected::Many(4).judge(&good, true).failed, 1);
 }
 
 /// The method and the texts of a request's arguments.
@@ -105,8 +109,8 @@ fn keys_are_within_their_space_and_all_come_up() {
     addressed(&mut work);
     let mut keys = BTreeSet::new();
     for _ in 0..200 {
-        let (request, wanted) = work.next();
-        assert_eq!(wanted, Wanted::Wrote);
+        let (request, expected) = work.next();
+        assert_eq!(expected, Expected::Wrote);
         let (method, params) = said(request);
         assert_eq!((method.as_str(), params.len(), params[1].as_str()), ("kv.put", 2, "abcdefghij"));
         keys.insert(params[0].clone());
@@ -119,7 +123,7 @@ fn a_mixed_load_is_half_of_each() {
     let args = args("--workload mixed");
     let plan = Plan { args: &args, run: "r".to_owned() };
     let mut work = plan.work(3).unwrap();
-    let gets = (0..1000).filter(|_| work.next().1 == Wanted::Got).count();
+    let gets = (0..1000).filter(|_| work.next().1 == Expected::Got).count();
     assert!((400..600).contains(&gets), "{gets}");
 }
 

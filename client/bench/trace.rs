@@ -4,22 +4,26 @@
 //! short, and compared only with their neighbours; and what the nodes' processes take of the CPU for each operation is
 //! measured beside it, which others on the machine disturb less.
 
-use std::fs;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use synod::api::Version;
 use synod::xmlrpc::Value;
 
-use super::site::Site;
-use super::workload::Plan;
-use super::{Failure, load, report, run_name};
-use crate::args::LoadArgs;
-use crate::shell::Status;
+use super::args::LoadArgs;
+use super::failure::Failure;
+use super::testbed::Testbed;
+use super::workload::{Plan, run_name};
+use super::{load, report};
+use crate::process::Source;
+use crate::status::Status;
 
 /// Of four neighbours the first and the last are alike, so that what only gets slower with time favours neither.
 const TURNS: [bool; 4] = [true, false, false, true];
+
 /// How often four neighbours are measured.
 const ROUNDS: usize = 12;
+
 /// How many slices of one kind last `--seconds` together, at the least.
 const SLICES: f64 = 10.0;
 
@@ -66,20 +70,20 @@ impl Sum {
 }
 
 /// Measures, and prints.
-pub(super) fn run(site: &Site, args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
+pub(super) fn run(testbed: &Testbed, args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     let slice = LoadArgs { seconds: args.seconds / SLICES, warm_up: args.warm_up / SLICES, ..args.clone() };
-    let processes = processes(site);
-    load::fill(&site.nodes, &Plan { args, run: run_name() }, interrupted)?;
+    let processes = processes(testbed);
+    load::fill(&testbed.nodes, &Plan { args, run: run_name() }, interrupted)?;
     // Not measured: the first one finds everything cold.
     let cold = LoadArgs { seconds: args.warm_up.max(slice.seconds), ..slice.clone() };
-    measure(site, &cold, &processes, interrupted)?;
+    measure(testbed, &cold, &processes, interrupted)?;
     let (mut cost, mut all) = (Cost::default(), [Sum::default(); 2]);
     let mut cpu_ratios = Vec::new();
     for _ in 0..ROUNDS {
         let mut round = [Sum::default(); 2];
         for on in TURNS {
-            switch(site, on)?;
-            let measured = measure(site, &slice, &processes, interrupted)?;
+            switch(testbed, on)?;
+            let measured = measure(testbed, &slice, &processes, interrupted)?;
             if measured.per_second <= 0.0 {
                 return Ok(Status::Unavailable);
             }
@@ -91,67 +95,47 @@ pub(super) fn run(site: &Site, args: &LoadArgs, interrupted: &AtomicBool) -> Res
         cpu_ratios.push(with.cpu_per_operation() / without.cpu_per_operation());
         all.iter_mut().zip(round).for_each(|(all, round)| all.add(round));
     }
-    switch(site, true)?;
+    switch(testbed, true)?;
     let [without_us, with_us] = all.map(Sum::cpu_per_operation);
     cost.cpu = (without_us > 0.0).then_some(Cpu { with_us, without_us, ratios: cpu_ratios });
     report::trace(args, &slice, &cost);
     Ok(Status::Done)
 }
 
-fn switch(site: &Site, on: bool) -> Result<(), Failure> {
-    for node in 0..site.nodes.count() {
-        let answer: Result<Value, _> = site.nodes.client(node).call("lab.trace.switch", &(on,));
-        answer.map_err(|error| Failure::Refused(format!("{}: {error}", site.nodes.port(node))))?;
+fn switch(testbed: &Testbed, on: bool) -> Result<(), Failure> {
+    for node in 0..testbed.nodes.count() {
+        let answer: Result<Value, _> = testbed.nodes.client(node).call("lab.trace.switch", &(on,));
+        answer.map_err(|error| Failure::Refused(format!("{}: {error}", testbed.nodes.port(node))))?;
     }
     Ok(())
 }
 
 #[allow(clippy::cast_precision_loss, reason = "so many operations nobody waits for")]
-fn measure(site: &Site, args: &LoadArgs, processes: &[u32], interrupted: &AtomicBool) -> Result<Sum, Failure> {
+fn measure(testbed: &Testbed, args: &LoadArgs, processes: &[u32], interrupted: &AtomicBool) -> Result<Sum, Failure> {
     let before = cpu_us(processes);
-    let measured = load::run(&site.nodes, &Plan { args, run: run_name() }, interrupted)?;
+    let measured = load::run(&testbed.nodes, &Plan { args, run: run_name() }, interrupted)?;
     let per_second = measured.operations as f64 / args.seconds;
     Ok(Sum { per_second, operations: measured.acknowledged as f64, cpu_us: cpu_us(processes) - before })
 }
 
 /// The nodes' processes, as far as they are on this machine.
-fn processes(site: &Site) -> Vec<u32> {
+fn processes(testbed: &Testbed) -> Vec<u32> {
     let process = |node| -> Option<u32> {
-        let is_here = site.nodes.address(node).ip().is_loopback();
-        let version: Version = site.nodes.client(node).call("synod.version", &()).ok().filter(|_| is_here)?;
+        let is_here = testbed.nodes.address(node).ip().is_loopback();
+        let version: Version = testbed.nodes.client(node).call("synod.version", &()).ok().filter(|_| is_here)?;
         Some(version.process)
     };
-    (0..site.nodes.count()).filter_map(process).collect()
+    (0..testbed.nodes.count()).filter_map(process).collect()
 }
 
 /// What these processes have taken of the CPU so far, all threads together; 0 where the system does not tell.
 fn cpu_us(processes: &[u32]) -> f64 {
-    let ticks_a_second = rustix::param::clock_ticks_per_second();
-    let of = |process: &u32| ticks(&fs::read_to_string(format!("/proc/{process}/stat")).ok()?);
-    #[allow(clippy::cast_precision_loss, reason = "hundreds of years fit")]
-    let in_us = |ticks: u64| ticks as f64 * 1e6 / ticks_a_second.max(1) as f64;
-    in_us(processes.iter().filter_map(of).sum())
-}
-
-/// The time in user mode and in the kernel, which are the 14th and the 15th field. The second one is a name in parentheses,
-/// in which anything may stand.
-fn ticks(stat: &str) -> Option<u64> {
-    let (_, rest) = stat.rsplit_once(')')?;
-    let mut fields = rest.split_whitespace().skip(11).map(str::parse::<u64>);
-    Some(fields.next()?.ok()? + fields.next()?.ok()?)
+    processes.iter().filter_map(|&id| Source::NATIVE.cpu_time(id)).sum::<Duration>().as_secs_f64() * 1e6
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_time_is_found_behind_a_name_with_anything_in_it() {
-        let stat = "4711 (a b) 1 (c)) S 1 4711 4711 0 -1 4194560 977 0 0 0 123 45 0 0 20 0 1 0 300 1 2";
-        assert_eq!(ticks(stat), Some(168));
-        assert_eq!(ticks("4711 (x) S 1"), None);
-        assert_eq!(ticks(""), None);
-    }
 
     #[test]
     fn a_process_that_works_is_seen_to() {

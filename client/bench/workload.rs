@@ -1,21 +1,21 @@
 //! What the clients call: requests that were encoded beforehand, and what must be in the replies.
 
 use std::collections::VecDeque;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use memchr::memmem;
-use rand::{RngExt, SeedableRng};
+use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod::api::Proposed;
-use synod::api::{CompareRow, Got, KvLimits, OperationRow, Wrote};
+use synod::api::{CompareRow, Got, KvLimits, OperationRow, Proposed, Wrote};
 use synod::protocol::service::limits::Limits as ServiceLimits;
 use synod::protocol::types;
 use synod::xmlrpc::{EncodeError, Fault, Limits, Value, from_response, to_fragment};
 
-use super::Failure;
+use super::args::{LoadArgs, Workload};
+use super::failure::Failure;
 use super::template::{BLANK, NUMBERS, Template};
-use crate::args::{LoadArgs, Workload};
 
 /// How much of the files' room the benchmark takes, so that a cluster in use keeps some.
 const SHARE_OF_FILES: u64 = 2;
@@ -59,7 +59,7 @@ struct Files {
 
 /// What a reply should be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum Expected {
     /// That something was written.
     Wrote,
     /// A value.
@@ -125,15 +125,15 @@ impl Plan<'_> {
         }
         let (keys, value) = (u64::from(self.args.keys), to_fragment(&Value::String(self.value()))?.len() as u64);
         let bytes = keys * (key().len() as u64 + value);
-        for (name, what, wanted, most) in [
+        for (name, what, expected, most) in [
             ("value", "bytes in a value (--value-bytes)", value, limits.value_bytes),
             ("keys", "keys (--keys)", keys, limits.keys),
             ("bytes", "bytes of keys and values (--keys, --value-bytes)", bytes, limits.bytes),
         ] {
-            if wanted > most {
+            if expected > most {
                 return Err(Failure::Usage(format!(
-                    "{wanted} {what} are more than the cluster's limit of {most}; choose less, or raise it: 'limits {name} \
-                     {wanted}' in its shell"
+                    "{expected} {what} are more than the cluster's limit of {most}; choose less, or raise it: 'limits {name} \
+                     {expected}' in its shell"
                 )));
             }
         }
@@ -228,7 +228,7 @@ impl Work {
     }
 
     /// Makes the next request ready.
-    pub(super) fn next(&mut self) -> (&Template, Wanted) {
+    pub(super) fn next(&mut self) -> (&Template, Expected) {
         self.sequence += 1;
         let at = match self.workload {
             Workload::Mixed => usize::from(self.random.random::<bool>()),
@@ -245,13 +245,13 @@ impl Work {
             }
             _ => (0..request.blanks()).for_each(|blank| request.set(blank, self.random.random_range(0..self.keys))),
         }
-        let wanted = match (self.workload, at) {
-            (Workload::Get, _) | (Workload::Mixed, 1) => Wanted::Got,
-            (Workload::Propose, _) => Wanted::Proposed,
-            (Workload::Multicall, _) => Wanted::Many(request.blanks()),
-            _ => Wanted::Wrote,
+        let expected = match (self.workload, at) {
+            (Workload::Get, _) | (Workload::Mixed, 1) => Expected::Got,
+            (Workload::Propose, _) => Expected::Proposed,
+            (Workload::Multicall, _) => Expected::Many(request.blanks()),
+            _ => Expected::Wrote,
         };
-        (request, wanted)
+        (request, expected)
     }
 
     /// Whether this client has no number left for another name.
@@ -260,7 +260,7 @@ impl Work {
     }
 }
 
-impl Wanted {
+impl Expected {
     /// What a reply says. Read as a whole if it says that something failed, or if `whole` is wanted.
     pub(super) fn judge(self, body: &[u8], whole: bool) -> Verdict {
         let suspicious = match self {
@@ -321,4 +321,10 @@ impl Verdict {
     pub(super) const fn failed(failed: u64, why: String) -> Self {
         Self { done: 0, failed, why: Some(why) }
     }
+}
+
+/// A name that no earlier run on the same cluster had.
+pub(super) fn run_name() -> String {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    format!("{:x}", since.as_micros())
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::fd::OwnedFd;
@@ -23,11 +23,11 @@ use synod::api::Version;
 use synod::lab::parent::{self, Request};
 use synod::rpc::client::Client;
 
-use super::{ClusterError, this_program};
-use crate::args::variables;
-use crate::command::Port;
+use super::error::ClusterError;
+use crate::data_dir;
 use crate::logging::{self, message_of};
-use crate::place;
+use crate::port::Port;
+use crate::process::this_program;
 
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -104,14 +104,14 @@ impl Process {
             return Err(ClusterError::NotOurs(format!("node {port} is stopped for good")));
         };
         let io = |doing: String| move |source| ClusterError::Io { doing, source };
-        place::make(&self.dir, "--data").map_err(ClusterError::NotOurs)?;
+        data_dir::make(&self.dir, "--data").map_err(ClusterError::NotOurs)?;
         let log_file = self.dir.join("node.log");
         let log = File::options().create(true).append(true).mode(0o600).open(&log_file);
         let log = log.map_err(io(format!("opening {}", log_file.display())))?;
         let mut command = Command::new(this_program().map_err(io("finding this program".to_owned()))?);
         command.args(["serve", "--until-stdin-closes"]).args(options).args(is_new.then_some("--new"));
         command.arg("--data").arg(&self.dir);
-        variables().iter().for_each(|variable| _ = command.env_remove(variable));
+        env::vars_os().filter(|(name, _)| is_client_setting(name)).for_each(|(name, _)| _ = command.env_remove(name));
         if env::var_os("RUST_LOG").is_none() {
             command.env("RUST_LOG", logging::QUIET);
         }
@@ -203,6 +203,12 @@ impl State {
         (self.child, self.paused) = (None, false);
         Some(status)
     }
+}
+
+/// Whether a variable configures this process or another node. A child gets its settings as options and must not inherit
+/// it. `SYNOD_MUTANT` has no option.
+fn is_client_setting(name: &OsStr) -> bool {
+    name.as_encoded_bytes().starts_with(b"SYNOD_") && name != "SYNOD_MUTANT"
 }
 
 /// Asks all at once to stop for good, then waits for each.

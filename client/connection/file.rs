@@ -7,52 +7,51 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use serde::Deserialize;
-
 use synod::rpc::client::UNIX;
 
-use crate::args::to_called_address;
-use crate::text::{self, Kind};
+use crate::address::to_called_address;
+use crate::encoding::{self, Kind};
 
 /// What the file says; nothing if there is none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ContextFile {
+pub(crate) struct ContextFile {
     /// Where it is, or would be; `None` if this user has no home.
-    pub(super) path: Option<PathBuf>,
-    pub(super) settings: Settings,
+    pub(crate) path: Option<PathBuf>,
+    pub(crate) settings: Settings,
 }
 
 /// The file itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     /// The context that counts where no address is given.
     context: Option<String>,
     #[serde(default)]
-    pub(super) contexts: BTreeMap<String, Context>,
+    pub(crate) contexts: BTreeMap<String, Context>,
 }
 
 /// A cluster, with settings that are called as the options are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Context {
+pub(crate) struct Context {
     /// The path of a socket may be relative, as those below.
-    pub(super) connect: Vec<String>,
-    pub(super) user: Option<String>,
+    pub(crate) connect: Vec<String>,
+    pub(crate) user: Option<String>,
     /// A relative path begins at the file's directory.
-    pub(super) tls_ca: Option<PathBuf>,
+    pub(crate) tls_ca: Option<PathBuf>,
     /// The same.
-    pub(super) client_cert: Option<PathBuf>,
+    pub(crate) client_cert: Option<PathBuf>,
 }
 
 impl ContextFile {
     /// Reads the file of this user.
-    pub(super) fn read() -> Result<Self, String> {
+    pub(crate) fn read() -> Result<Self, String> {
         let Some(path) = path() else { return Ok(Self::default()) };
         let text = match fs::read_to_string(&path) {
             // Many have none, and then nothing is said of contexts.
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => String::new(),
             text => {
-                let fault = text::fault_of(&path, Kind::Toml).map(str::to_owned);
+                let fault = encoding::fault_of(&path, Kind::Toml).map(str::to_owned);
                 let text = text.map_err(|error| fault.unwrap_or_else(|| error.to_string()));
                 text.map_err(|error| format!("{}: {error}", path.display()))?
             }
@@ -60,7 +59,7 @@ impl ContextFile {
         Self::parse(path, &text)
     }
 
-    pub(super) fn parse(path: PathBuf, text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(path: PathBuf, text: &str) -> Result<Self, String> {
         // The error's own text would quote the line, and the user may have written a secret there.
         let mut settings: Settings = toml::from_str(text).map_err(|error: toml::de::Error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
@@ -88,12 +87,12 @@ impl ContextFile {
     }
 
     /// The default context.
-    pub(super) fn default_context(&self) -> Option<String> {
+    pub(crate) fn default_context(&self) -> Option<String> {
         self.settings.context.clone()
     }
 
     /// The context of this name.
-    pub(super) fn context(&self, name: &str) -> Result<Context, String> {
+    pub(crate) fn context(&self, name: &str) -> Result<Context, String> {
         let contexts = &self.settings.contexts;
         contexts.get(name).cloned().ok_or_else(|| {
             let known: Vec<&str> = contexts.keys().map(String::as_str).collect();

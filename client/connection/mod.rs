@@ -4,30 +4,29 @@
 //! beats the environment. The file's default context is for those who name no address at all: its name and its
 //! authorities are for its own nodes.
 
-mod file;
-mod show;
+pub(crate) mod file;
 #[cfg(test)]
 mod tests;
-mod why;
 
 use std::env;
 use std::path::PathBuf;
 
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command, FromArgMatches};
 use synod::rpc::access::basic;
 use synod::rpc::client::{Calling, Identity};
 
-use crate::args::ConnectArgs;
-use crate::cluster::{ClusterError, TIMEOUT};
-use crate::serve;
+use crate::address::to_called_address;
+use crate::cluster::args::LocalArgs;
+use crate::cluster::{Cluster, ClusterError, TIMEOUT};
+use crate::tls;
 use file::ContextFile;
-
-pub(crate) use show::{absolute, print as print_settings, run as show};
-pub(crate) use why::{is_absent, is_closed, state_of, why};
 
 /// Where a node of the shell on this machine listens, unless it was told another port.
 const LOCAL: &str = "127.0.0.1:8000";
+
 /// The variable with the secret of the user.
-const SECRET: &str = "SYNOD_SECRET";
+pub(crate) const SECRET: &str = "SYNOD_SECRET";
 
 /// A value, and who gave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +51,7 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
-    const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Option => "option",
             Self::Environment => "environment",
@@ -63,16 +62,116 @@ impl Origin {
     }
 }
 
+/// Which running cluster is meant, and how it is called, as far as options and environment say it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ConnectArgs {
+    pub(crate) connect: Option<Given<Vec<String>>>,
+    pub(crate) user: Option<Given<String>>,
+    pub(crate) tls_ca: Option<Given<PathBuf>>,
+    pub(crate) client_cert: Option<Given<PathBuf>>,
+    pub(crate) context: Option<Given<String>>,
+    /// Whether a cluster on this machine was asked for instead.
+    pub(crate) is_local: bool,
+}
+
+/// The same, as clap reads it.
+#[derive(clap::Args)]
+struct ConnectOptions {
+    /// Use a running cluster: addresses of some of its nodes, with commas between. The first that answers names the
+    /// others. unix:PATH is the Unix socket of a node on this machine, which needs no credentials.
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = to_called_address)]
+    connect: Vec<String>,
+
+    /// The name to call the nodes by; its secret is read from the environment variable SYNOD_SECRET.
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+
+    /// Call the nodes with TLS, and trust certificates from these authorities, in PEM form.
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+
+    /// Name yourself by this certificate, in PEM form, instead of --user: with TLS only. Its private key stands in the
+    /// same file, or beside it in one that ends in .key.
+    #[arg(long, value_name = "FILE")]
+    client_cert: Option<PathBuf>,
+
+    /// Take what is not said here from this context of the file config.toml: 'synod config' shows it.
+    #[arg(long, value_name = "NAME")]
+    context: Option<String>,
+}
+
+impl clap::Args for ConnectArgs {
+    fn augment_args(command: Command) -> Command {
+        ConnectOptions::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        ConnectOptions::augment_args_for_update(command)
+    }
+}
+
+impl FromArgMatches for ConnectArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let ConnectOptions { connect, user, tls_ca, client_cert, context } = ConnectOptions::from_arg_matches(matches)?;
+        let connect = Some(connect).filter(|addresses| !addresses.is_empty());
+        Ok(Self {
+            connect: given(matches, "connect", connect),
+            user: given(matches, "user", user),
+            tls_ca: given(matches, "tls_ca", tls_ca),
+            client_cert: given(matches, "client_cert", client_cert),
+            context: given(matches, "context", context),
+            is_local: false,
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+/// The ids of the options.
+const OPTIONS: [&str; 5] = ["connect", "user", "tls_ca", "client_cert", "context"];
+
+fn given<T>(matches: &ArgMatches, id: &str, value: Option<T>) -> Option<Given<T>> {
+    let is_variable = matches.value_source(id) == Some(ValueSource::EnvVariable);
+    let origin = if is_variable { Origin::Environment } else { Origin::Option };
+    value.map(|value| Given { value, origin })
+}
+
+impl ConnectArgs {
+    /// Whether an option names the cluster, and not only the environment.
+    pub(crate) fn is_named_by_option(&self) -> bool {
+        let connect = self.connect.as_ref().map(|connect| connect.origin);
+        [connect, self.context.as_ref().map(|context| context.origin)].contains(&Some(Origin::Option))
+    }
+
+    /// An option that describes a cluster on this machine beats variables that name a running one. Clap's own conflicts
+    /// would not tell options from variables.
+    pub(crate) fn unless_local(&mut self, matches: &ArgMatches) -> Result<(), String> {
+        let is_option = |id: &&str| matches.value_source(id) == Some(ValueSource::CommandLine);
+        let Some(local) = LocalArgs::OPTIONS.iter().find(|id| is_option(id)) else { return Ok(()) };
+        if let Some(running) = OPTIONS.iter().find(|id| is_option(id)) {
+            let [local, running] = [local, running].map(|id| id.replace('_', "-"));
+            return Err(format!(
+                "--{running} is for a cluster that runs, and cannot be used with --{local}, which is for one on this machine"
+            ));
+        }
+        *self = Self { is_local: true, ..Self::default() };
+        Ok(())
+    }
+}
+
 /// A running cluster, and how it is called.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Connection {
     /// The context that it was taken from.
     pub(crate) context: Option<Given<String>>,
     /// Addresses of some of its nodes; `None` if no running cluster is meant.
-    connect: Option<Given<Vec<String>>>,
-    user: Option<Given<String>>,
-    tls_ca: Option<Given<PathBuf>>,
-    client_cert: Option<Given<PathBuf>>,
+    pub(crate) connect: Option<Given<Vec<String>>>,
+    pub(crate) user: Option<Given<String>>,
+    pub(crate) tls_ca: Option<Given<PathBuf>>,
+    pub(crate) client_cert: Option<Given<PathBuf>>,
 }
 
 impl Connection {
@@ -93,6 +192,12 @@ impl Connection {
         let found = Self::find(args, true)?;
         let local = || Given { value: vec![LOCAL.to_owned()], origin: Origin::Default };
         Ok(Self { connect: found.connect.or_else(|| Some(local())), ..found })
+    }
+
+    /// Connects to the cluster that [`Self::find_or_local`] finds.
+    pub(crate) fn open(args: &ConnectArgs) -> Result<Cluster, ClusterError> {
+        let connection = Self::find_or_local(args)?;
+        Cluster::connect(connection.addresses()?.unwrap_or_default(), &connection.calling()?)
     }
 
     fn choose(args: &ConnectArgs, file: &ContextFile, takes_default: bool) -> Result<Self, String> {
@@ -138,7 +243,7 @@ impl Connection {
         let user = self.user.as_ref().map(|user| &user.value);
         let authorization = user.map(|user| secret().map(|secret| basic(user, &secret.unwrap_or_default())));
         let authorization = authorization.transpose().map_err(ClusterError::NotOurs)?;
-        let authorities = self.tls_ca.as_ref().map(|file| serve::authorities(&file.value));
+        let authorities = self.tls_ca.as_ref().map(|file| tls::authorities(&file.value));
         let authorities = authorities.transpose().map_err(ClusterError::NotOurs)?;
         let identity =
             self.client_cert.as_ref().filter(|_| authorization.is_none()).map(|Given { value: file, .. }| {
@@ -165,7 +270,7 @@ fn strongest<T: Clone>(given: &Option<Given<T>>, in_context: Option<T>, context_
 }
 
 /// The secret of the user, if there is one.
-fn secret() -> Result<Option<String>, String> {
+pub(crate) fn secret() -> Result<Option<String>, String> {
     match env::var(SECRET) {
         Ok(secret) => Ok(Some(secret)),
         Err(env::VarError::NotPresent) => Ok(None),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueEnum, value_parser};
 use serde::Deserialize;
 
-use crate::args::Output;
+use crate::output::Output;
 
 /// What to grade, and which reports to write.
 #[derive(Debug, clap::Args)]

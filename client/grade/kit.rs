@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::args::Language;
 use super::paxos::CASES;
-use crate::recover::quoted;
+use crate::output::quoted;
 
 struct Starter {
     /// Names and texts; the first file is the one that students complete.

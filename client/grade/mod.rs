@@ -31,9 +31,10 @@ mod shrink;
 
 use std::io::Write;
 
-use crate::args::Output;
 use crate::output;
-use crate::shell::{Status, has_colours};
+use crate::output::Output;
+use crate::output::has_colours;
+use crate::status::Status;
 use args::GradeAction;
 pub(crate) use args::{GradeArgs, LabAction};
 use report::Report;

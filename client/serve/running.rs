@@ -11,25 +11,13 @@ use synod::node::{NodeError, Room};
 use synod::rpc::http::{Certified, TlsError};
 use synod::server::Node;
 
-use super::{LOOK, Request, check_file};
-use crate::args::ServeArgs;
+use super::args::ServeArgs;
+use super::{POLL_INTERVAL, Request, notify};
+use crate::encoding::{Kind, check_file};
 use crate::logging;
-use crate::notify;
-use crate::text::Kind;
+use crate::tls::{DAY_SECONDS, expiry};
 
-const DAY_SECONDS: i64 = 24 * 60 * 60;
 const DAY: Duration = Duration::from_secs(DAY_SECONDS.unsigned_abs());
-/// How many days before its certificate expires the node begins to warn, once a day.
-const WARNING_DAYS: i64 = 30;
-
-/// What to say of a certificate that expires after so many seconds, if that is soon.
-pub(crate) fn expiry(seconds: i64) -> Option<String> {
-    match seconds.div_euclid(DAY_SECONDS) {
-        ..0 => Some("has expired".to_owned()),
-        days @ ..WARNING_DAYS => Some(format!("expires in {days} days")),
-        _ => None,
-    }
-}
 
 /// Says that the disk is nearly full: when it becomes so, and then once a day.
 struct DiskWatch {
@@ -85,7 +73,7 @@ pub(super) fn run(
         if let Some(text) = disk.look(Instant::now(), || Room::on_disk_of(&data).ok()) {
             warn!("{text}");
         }
-        match requests.recv_timeout(LOOK) {
+        match requests.recv_timeout(POLL_INTERVAL) {
             Err(RecvTimeoutError::Timeout) => {}
             Ok(Request::Reload) => reload(args, node, certified.as_ref()),
             Ok(Request::ReopenLog) => logging::reopen(),
@@ -177,12 +165,5 @@ mod tests {
         assert!(look(1441, room(8)).is_some(), "a day later");
         assert_eq!(look(1442, room(50)), None);
         assert!(look(1443, room(9)).is_some(), "it had room meanwhile");
-    }
-
-    #[test]
-    fn certificates_are_told_for_thirty_days() {
-        let days = |days: i64| expiry(days * DAY_SECONDS);
-        assert_eq!((days(30), days(29).as_deref()), (None, Some("expires in 29 days")));
-        assert_eq!(expiry(-1).as_deref(), Some("has expired"));
     }
 }

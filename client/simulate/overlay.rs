@@ -1,6 +1,5 @@
 //! `synod sim --protocol overlay --nodes 10000`: what overlays cost and bear, from ten nodes on.
 
-use std::fs;
 use std::io::{self, Write};
 use std::time::Instant;
 
@@ -10,7 +9,8 @@ use rayon::prelude::*;
 use synod::sim::overlay::measure::{Figures, measure, work};
 use synod::sim::overlay::{churn, sizes};
 
-use crate::shell::Status;
+use crate::process::Source;
+use crate::status::Status;
 
 /// Measures overlays of ten times more nodes each, up to as many as were asked for, and says whether the goals are met.
 pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Status> {
@@ -50,7 +50,8 @@ pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Sta
         at_once(&figures)
     )?;
     let delivered: u64 = figures.iter().map(|figures| figures.delivered).sum();
-    let memory = peak_mebibytes().map_or_else(String::new, |mebibytes| format!(", {mebibytes} MiB at most"));
+    let memory =
+        Source::NATIVE.peak_resident_kib().map_or_else(String::new, |kib| format!(", {} MiB at most", kib / 1024));
     writeln!(out, "{delivered} messages, {seconds:.1} s{memory}")?;
     let missed: Vec<String> = figures.iter().flat_map(missed).collect();
     for line in &missed {
@@ -167,12 +168,4 @@ fn at_once(figures: &[Figures]) -> Table {
             cells
         }),
     )
-}
-
-/// The most memory that this process had, where the system tells.
-fn peak_mebibytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    let kibibytes: u64 = line.trim().trim_end_matches("kB").trim().parse().ok()?;
-    Some(kibibytes / 1024)
 }

@@ -1,4 +1,4 @@
-//! The clients that are measured beside the strangers.
+//! The clients that are measured during a flood.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,18 +6,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::bench::Failure;
 use crate::bench::client::TIMEOUT;
 use crate::bench::connection::Connection;
-use crate::bench::measured::Measured;
+use crate::bench::failure::Failure;
+use crate::bench::measured::Measurements;
 use crate::bench::template::Template;
-use crate::bench::workload::{Verdict, Wanted};
+use crate::bench::workload::{Expected, Verdict};
 
 const KEY: &str = "flood/honest";
 /// Before a client that got no answer calls again.
 const PAUSE: Duration = Duration::from_millis(5);
 /// How often a client that waits for its time looks whether the benchmark was interrupted.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What honest clients call, and where. They stay with this node, whatever it answers.
 pub(super) struct Honest {
@@ -29,7 +29,7 @@ pub(super) struct Honest {
 impl Honest {
     /// Makes the key that is read, and with it the secret known to the node.
     pub(super) fn introduced(address: SocketAddr, known: &str) -> Result<Self, Failure> {
-        let verdict = exchange(&mut None, address, &put(address, known)?, Wanted::Wrote);
+        let verdict = exchange(&mut None, address, &put(address, known)?, Expected::Wrote);
         match verdict.map(|verdict| verdict.why) {
             Ok(None) => {}
             Ok(Some(why)) => return Err(Failure::Refused(why)),
@@ -41,10 +41,10 @@ impl Honest {
     }
 
     /// Calls without pause on one connection, as long as that is kept.
-    pub(super) fn call_until(&self, end: Instant, interrupted: &AtomicBool) -> Result<Measured, Failure> {
-        let (mut measured, mut connection) = (Measured::new()?, None);
+    pub(super) fn call_until(&self, end: Instant, interrupted: &AtomicBool) -> Result<Measurements, Failure> {
+        let (mut measured, mut connection) = (Measurements::new()?, None);
         while Instant::now() < end && !interrupted.load(Ordering::Relaxed) {
-            if !count(&mut measured, || exchange(&mut connection, self.address, &self.get, Wanted::Got)) {
+            if !count(&mut measured, || exchange(&mut connection, self.address, &self.get, Expected::Got)) {
                 connection = None;
                 thread::sleep(PAUSE);
             }
@@ -58,12 +58,12 @@ impl Honest {
         authorization: &str,
         at: Instant,
         interrupted: &AtomicBool,
-    ) -> Result<Measured, Failure> {
-        let (mut measured, put) = (Measured::new()?, put(self.address, authorization)?);
+    ) -> Result<Measurements, Failure> {
+        let (mut measured, put) = (Measurements::new()?, put(self.address, authorization)?);
         while Instant::now() < at && !interrupted.load(Ordering::Relaxed) {
-            thread::sleep(LOOK.min(at.saturating_duration_since(Instant::now())));
+            thread::sleep(POLL_INTERVAL.min(at.saturating_duration_since(Instant::now())));
         }
-        count(&mut measured, || exchange(&mut None, self.address, &put, Wanted::Wrote));
+        count(&mut measured, || exchange(&mut None, self.address, &put, Expected::Wrote));
         Ok(measured)
     }
 }
@@ -75,7 +75,7 @@ fn put(address: SocketAddr, authorization: &str) -> Result<Template, Failure> {
 }
 
 /// Counts a call; whether it had an answer.
-fn count(measured: &mut Measured, call: impl FnOnce() -> io::Result<Verdict>) -> bool {
+fn count(measured: &mut Measurements, call: impl FnOnce() -> io::Result<Verdict>) -> bool {
     let since = Instant::now();
     let answer = call();
     let took = since.elapsed();
@@ -90,7 +90,7 @@ fn exchange(
     connection: &mut Option<Connection>,
     address: SocketAddr,
     request: &Template,
-    wanted: Wanted,
+    expected: Expected,
 ) -> io::Result<Verdict> {
     let open = match connection.take().filter(|open| !open.is_closing()) {
         Some(open) => open,
@@ -98,5 +98,5 @@ fn exchange(
     };
     let open = connection.insert(open);
     open.send(request.bytes())?;
-    open.receive().map(|body| wanted.judge(body, true))
+    open.receive().map(|body| expected.judge(body, true))
 }

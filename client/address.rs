@@ -1,0 +1,57 @@
+//! Parsers of node addresses, for options and the context file.
+
+use synod::rpc::client::UNIX;
+
+/// The most bytes that the system takes as the path of a socket.
+const MAX_SOCKET_PATH: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
+
+/// An address at which a client can call a node: `HOST:PORT` or `unix:PATH`.
+pub(crate) fn to_called_address(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    match text.strip_prefix(UNIX) {
+        None => to_address(text),
+        Some("") => Err("the path is missing, as in unix:/run/synod/synod.sock".to_owned()),
+        Some(path) if path.len() > MAX_SOCKET_PATH => {
+            Err(format!("the path of a socket has at most {MAX_SOCKET_PATH} bytes, and this one has {}", path.len()))
+        }
+        Some(_) => Ok(text.to_owned()),
+    }
+}
+
+/// An address that a node can be called at.
+pub(crate) fn to_address(text: &str) -> Result<String, String> {
+    match to_listen_address(text)? {
+        address if address.ends_with(":0") => Err("port 0 is only good for listening".to_owned()),
+        address => Ok(address),
+    }
+}
+
+/// An address to listen at, where port 0 stands for any free port. An IPv6 host stands in brackets. Spaces around it, as
+/// in a list, are left out.
+pub(crate) fn to_listen_address(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    if let Some((scheme, _)) = text.split_once("://") {
+        let tls = if scheme == "https" { "; --tls-ca has the nodes called with TLS" } else { "" };
+        return Err(format!("leave out '{scheme}://': an address looks like HOST:PORT, as in 127.0.0.1:8000{tls}"));
+    }
+    let (host, port) = text.rsplit_once(':').ok_or("an address looks like HOST:PORT, as in 127.0.0.1:8000")?;
+    if host.is_empty() {
+        return Err("the host is missing; an address looks like 127.0.0.1:8000".to_owned());
+    }
+    if host.contains(char::is_whitespace) {
+        return Err(format!("a host has no spaces, and this one is '{host}'; commas stand between addresses"));
+    }
+    if host.contains(':') && !(host.starts_with('[') && host.ends_with(']')) {
+        return Err("an IPv6 host needs brackets, as in [::1]:8000".to_owned());
+    }
+    match to_number(port) {
+        // Leading zeros would make two spellings of one address.
+        Some(number) if number <= 65535 && number.to_string() == port => Ok(text.to_owned()),
+        _ => Err(format!("the port must be a number up to 65535, not '{port}'")),
+    }
+}
+
+/// A number of digits only; `parse` alone would take `+5`.
+pub(crate) fn to_number(text: &str) -> Option<u32> {
+    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
+}

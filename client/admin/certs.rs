@@ -1,0 +1,332 @@
+//! `synod certs`: makes the certificates with which nodes speak TLS.
+
+use std::fs::{self, Permissions};
+use std::io::{self, Write as _};
+use std::net::IpAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use jiff::{Span, Timestamp};
+use log::error;
+use rcgen::{
+    BasicConstraints, Certificate, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, PublicKeyData as _, date_time_ymd,
+};
+use rustls::pki_types::ServerName;
+use synod::protocol::text::shell_word;
+use tempfile::NamedTempFile;
+use x509_parser::pem::parse_x509_pem;
+
+use crate::output::{self, quoted};
+use crate::status::Status;
+
+/// The certificates that can be made.
+#[derive(Debug, Subcommand)]
+pub(crate) enum CertsAction {
+    /// Make a certificate authority: programs that trust it trust the certificates that it signs.
+    Init(AuthorityArgs),
+    /// Make a certificate for a node, signed by the authority.
+    Node(NodeCertArgs),
+    /// Make a certificate for a caller, signed by the authority: nodes with --tls-clients take it in place of a secret.
+    Client(ClientCertArgs),
+}
+
+/// A certificate authority to make.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct AuthorityArgs {
+    /// How many days the authority is valid.
+    #[arg(long, value_name = "N", default_value_t = 3650, value_parser = clap::value_parser!(u32).range(1..=36500))]
+    pub(crate) days: u32,
+
+    /// Where its files are written.
+    #[command(flatten)]
+    pub(crate) write: WriteArgs,
+}
+
+/// A node's certificate to make.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct NodeCertArgs {
+    /// The name of the files, and in the certificate: letters, digits, '-', '_' and '.'.
+    #[arg(value_parser = to_file_name)]
+    pub(crate) name: String,
+
+    /// A host name or IP address by which the node is called, without port; may be given several times.
+    #[arg(long = "address", value_name = "HOST|IP", required = true, num_args = 1.., value_parser = to_host)]
+    pub(crate) addresses: Vec<String>,
+
+    /// For how long it is signed, and where its files are written.
+    #[command(flatten)]
+    pub(crate) signed: SignedArgs,
+}
+
+/// A caller's certificate to make.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct ClientCertArgs {
+    /// The caller's name, as in the credentials file, and the name of the files.
+    #[arg(value_parser = to_file_name)]
+    pub(crate) name: String,
+
+    /// For how long it is signed, and where its files are written.
+    #[command(flatten)]
+    pub(crate) signed: SignedArgs,
+}
+
+/// What all certificates have that the authority signs.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct SignedArgs {
+    /// How many days the certificate is valid, but no longer than the authority.
+    #[arg(long, value_name = "N", default_value_t = 397, value_parser = clap::value_parser!(u32).range(1..=36500))]
+    pub(crate) days: u32,
+
+    /// Where its files are written.
+    #[command(flatten)]
+    pub(crate) write: WriteArgs,
+}
+
+/// Where certificates and keys are written.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct WriteArgs {
+    /// The directory of the authority and of all that it signs.
+    #[arg(long, value_name = "DIR", default_value = "certs")]
+    pub(crate) dir: PathBuf,
+
+    /// Replace files that exist.
+    #[arg(long)]
+    pub(crate) replace: bool,
+}
+
+/// A name that is good for files beside those of the authority.
+fn to_file_name(text: &str) -> Result<String, String> {
+    let is_good = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    match text {
+        "ca" => Err("'ca' is the name of the authority's own files".to_owned()),
+        _ if text.is_empty() || text.starts_with(['.', '-']) || !text.bytes().all(is_good) => {
+            Err("use letters, digits, '-', '_' and '.', with a letter or digit first".to_owned())
+        }
+        _ => Ok(text.to_owned()),
+    }
+}
+
+/// A host as it stands in a certificate.
+fn to_host(text: &str) -> Result<String, String> {
+    if text.parse::<IpAddr>().is_ok() || ServerName::try_from(text).is_ok() {
+        return Ok(text.to_owned());
+    }
+    Err("a host name or an IP address is wanted, without port and brackets".to_owned())
+}
+
+/// The name of the authority's files.
+const AUTHORITY: &str = "ca";
+
+/// Why no certificate was made.
+#[derive(Debug, thiserror::Error)]
+enum CertsError {
+    #[error("{}: {source}", path.display())]
+    Io { path: PathBuf, source: io::Error },
+    #[error("{} exists; give --replace if you want a new one; nothing was changed", .0.display())]
+    Exists(PathBuf),
+    #[error("{} cannot be read: {source}; 'synod certs init' makes an authority", path.display())]
+    NoAuthority { path: PathBuf, source: io::Error },
+    #[error("{}: {what}; nothing was changed", path.display())]
+    Authority { path: PathBuf, what: String },
+    #[error("the certificate cannot be made: {0}")]
+    Unmade(#[from] rcgen::Error),
+}
+
+pub(crate) fn run(action: &CertsAction) -> Status {
+    let made = match action {
+        CertsAction::Init(args) => make_authority(args),
+        CertsAction::Node(args) => certify_node(args),
+        CertsAction::Client(args) => certify_client(args),
+    };
+    match made {
+        Ok(text) => output::print(&text, "; the files are written"),
+        Err(error) => {
+            error!("{error}");
+            Status::Refused
+        }
+    }
+}
+
+/// Makes an authority, and returns what to tell the operator.
+fn make_authority(args: &AuthorityArgs) -> Result<String, CertsError> {
+    let files = Files::new(&args.write, AUTHORITY)?;
+    let until = days_from_now(args.days);
+    let mut params = params(Vec::new(), "Synod certificate authority", until)?;
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    let key = KeyPair::generate()?;
+    files.write(&params.self_signed(&key)?, &key)?;
+    Ok(format!(
+        "{} is the certificate of a new authority, valid until {until}.\n{} is its key: who has it can make \
+         certificates that your nodes trust, so keep it off their machines.\n\nNext, for each node:\n  \
+         synod certs node NAME --address HOST --dir {}\n",
+        files.certificate.display(),
+        files.key.display(),
+        quoted(&args.write.dir)
+    ))
+}
+
+/// Makes a certificate for a node, and returns what to tell the operator.
+fn certify_node(args: &NodeCertArgs) -> Result<String, CertsError> {
+    let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    let (files, authority, until) = certify(&args.signed, &args.name, args.addresses.clone(), usages)?;
+    let (certificate, key) = (files.certificate.display(), files.key.display());
+    Ok(format!(
+        "{certificate} is a certificate for {}, valid until {until}.\n{key} is its key: only this node may have it.\n\n\
+         Next, with these files on the node's machine:\n  synod serve ... --tls-cert {} --tls-key {} --tls-ca {}\n",
+        args.addresses.join(" and "),
+        quoted(&files.certificate),
+        quoted(&files.key),
+        quoted(&authority.path)
+    ))
+}
+
+/// Makes a certificate for a caller, and returns what to tell the operator.
+fn certify_client(args: &ClientCertArgs) -> Result<String, CertsError> {
+    let ClientCertArgs { name, signed } = args;
+    let (files, authority, until) = certify(signed, name, Vec::new(), vec![ExtendedKeyUsagePurpose::ClientAuth])?;
+    let (certificate, key, authority) = (files.certificate.display(), files.key.display(), quoted(&authority.path));
+    Ok(format!(
+        "{certificate} is a certificate for the caller {name}, valid until {until}.\n{key} is its key: only {name} may \
+         have it.\n\nNext, where the nodes run with --tls-clients {authority}:\n  synod credentials add {}\nand \
+         where {name} is:\n  synod --connect HOST:PORT --tls-ca {authority} --client-cert {}\n",
+        shell_word(name),
+        quoted(&files.certificate)
+    ))
+}
+
+/// Makes a certificate that the authority signs. Returns its files, the authority and the last day.
+fn certify(
+    SignedArgs { days, write }: &SignedArgs,
+    name: &str,
+    addresses: Vec<String>,
+    usages: Vec<ExtendedKeyUsagePurpose>,
+) -> Result<(Files, Authority, Date), CertsError> {
+    let files = Files::new(write, name)?;
+    let authority = Authority::read(&write.dir)?;
+    let until = days_from_now(*days).min(authority.until);
+    let mut params = params(addresses, name, until)?;
+    params.use_authority_key_identifier_extension = true;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = usages;
+    let key = KeyPair::generate()?;
+    files.write(&params.signed_by(&key, &authority.issuer)?, &key)?;
+    Ok((files, authority, until))
+}
+
+/// What all certificates have in common. They begin a day ago, because the clocks of other machines may be late.
+fn params(addresses: Vec<String>, name: &str, until: Date) -> Result<CertificateParams, rcgen::Error> {
+    let mut params = CertificateParams::new(addresses)?;
+    params.distinguished_name.push(DnType::CommonName, name);
+    let midnight =
+        |date: Date| date_time_ymd(date.year().into(), date.month().unsigned_abs(), date.day().unsigned_abs());
+    params.not_before = midnight(today().yesterday().unwrap_or(Date::MIN));
+    params.not_after = midnight(until);
+    Ok(params)
+}
+
+fn today() -> Date {
+    Timestamp::now().to_zoned(TimeZone::UTC).date()
+}
+
+/// The day on which a certificate expires that is valid for this many days.
+fn days_from_now(days: u32) -> Date {
+    today().saturating_add(Span::new().days(i64::from(days) + 1))
+}
+
+/// An authority that signs certificates.
+struct Authority {
+    path: PathBuf,
+    issuer: Issuer<'static, KeyPair>,
+    until: Date,
+}
+
+impl Authority {
+    fn read(dir: &Path) -> Result<Self, CertsError> {
+        let [path, key_path] = ["pem", "key"].map(|ending| dir.join(format!("{AUTHORITY}.{ending}")));
+        let read = |path: &Path| {
+            fs::read_to_string(path).map_err(|source| CertsError::NoAuthority { path: path.to_owned(), source })
+        };
+        let (certificate, key) = (read(&path)?, read(&key_path)?);
+        let unusable = |path: &Path, what: String| CertsError::Authority { path: path.to_owned(), what };
+        let key = KeyPair::from_pem(&key).map_err(|error| unusable(&key_path, format!("not a usable key: {error}")))?;
+        let damaged = |what: String| unusable(&path, format!("not a usable certificate: {what}"));
+        let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(|error| damaged(error.to_string()))?;
+        let parsed = pem.parse_x509().map_err(|error| damaged(error.to_string()))?;
+        if !parsed.is_ca() {
+            return Err(unusable(&path, "this is the certificate of a node, and no authority".to_owned()));
+        }
+        if parsed.public_key().raw != key.subject_public_key_info() {
+            return Err(unusable(&key_path, format!("this key does not belong to {}", path.display())));
+        }
+        let until = Timestamp::from_second(parsed.validity().not_after.timestamp()).unwrap_or(Timestamp::MAX);
+        let until = until.to_zoned(TimeZone::UTC).date();
+        if until <= today() {
+            let what = format!("this authority expires on {until}; 'synod certs init --replace' makes a new one");
+            return Err(unusable(&path, what));
+        }
+        let issuer = Issuer::from_ca_cert_pem(&certificate, key).map_err(|error| damaged(error.to_string()))?;
+        Ok(Self { path, issuer, until })
+    }
+}
+
+/// A certificate and its key, which are written whole or not at all.
+struct Files {
+    certificate: PathBuf,
+    key: PathBuf,
+    replaces: bool,
+}
+
+impl Files {
+    /// The files of this name; fails if they exist and must not be replaced. Makes their directory.
+    fn new(WriteArgs { dir, replace }: &WriteArgs, name: &str) -> Result<Self, CertsError> {
+        let [certificate, key] = ["pem", "key"].map(|ending| dir.join(format!("{name}.{ending}")));
+        if !replace && let Some(found) = [&certificate, &key].into_iter().find(|path| path.exists()) {
+            return Err(CertsError::Exists(found.clone()));
+        }
+        fs::create_dir_all(dir).map_err(|source| CertsError::Io { path: dir.clone(), source })?;
+        Ok(Self { certificate, key, replaces: *replace })
+    }
+
+    fn write(&self, certificate: &Certificate, key: &KeyPair) -> Result<(), CertsError> {
+        // Both are complete before the first gets its name.
+        let key = Self::prepare(&self.key, &key.serialize_pem(), 0o600)?;
+        let certificate = Self::prepare(&self.certificate, &certificate.pem(), 0o644)?;
+        self.keep(key, &self.key)?;
+        self.keep(certificate, &self.certificate)
+    }
+
+    /// A complete file beside its place, without a name of its own yet.
+    fn prepare(path: &Path, text: &str, mode: u32) -> Result<NamedTempFile, CertsError> {
+        let dir = path.parent().unwrap_or_else(|| Path::new("."));
+        let write = || -> io::Result<NamedTempFile> {
+            let mut file = NamedTempFile::new_in(dir)?;
+            file.write_all(text.as_bytes())?;
+            file.as_file().set_permissions(Permissions::from_mode(mode))?;
+            file.as_file().sync_all()?;
+            Ok(file)
+        };
+        write().map_err(|source| CertsError::Io { path: path.to_owned(), source })
+    }
+
+    fn keep(&self, file: NamedTempFile, path: &Path) -> Result<(), CertsError> {
+        let kept = if self.replaces { file.persist(path) } else { file.persist_noclobber(path) };
+        kept.map(drop).map_err(|failed| match failed.error.kind() {
+            io::ErrorKind::AlreadyExists => CertsError::Exists(path.to_owned()),
+            _ => CertsError::Io { path: path.to_owned(), source: failed.error },
+        })
+    }
+}
+
+pub(crate) const EXAMPLES: &str = "\
+Example, a cluster of three machines, at one place:
+  synod certs init
+  synod certs node node1 --address 10.0.0.1
+  synod certs node node2 --address 10.0.0.2 node2.example.org
+  synod certs node node3 --address 10.0.0.3
+then copy ca.pem and the two files of each node to its machine, and give them to 'synod serve'.
+The authority's own key, ca.key, stays where it is.";

@@ -1,0 +1,479 @@
+//! What can be wrong with a cluster: each finding is one definition, and looks only at what was collected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::Serialize;
+use synod::api::StrongStatus;
+use synod::node::Room;
+use synod::protocol::recovery::memory::Part;
+
+use super::probe::{Clock, Metrics, Node, NodeReport, Observation};
+use crate::tls::expiry;
+
+/// How bad a finding is, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Severity {
+    /// Calls are refused, or data may be lost.
+    Error,
+    /// The cluster works, and may soon do so no more.
+    Warning,
+}
+
+/// What can be wrong.
+pub(crate) struct Rule {
+    pub(crate) name: &'static str,
+    pub(crate) severity: Severity,
+    /// When it is so, for the guide.
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test writes the guide's table with it"))]
+    pub(crate) meaning: &'static str,
+    /// A sentence for each case.
+    check: fn(&Observation) -> Vec<String>,
+    /// What to do.
+    advice: &'static str,
+}
+
+/// What is wrong.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Finding {
+    pub(crate) severity: Severity,
+    /// The name of its rule.
+    pub(crate) name: &'static str,
+    pub(crate) what: String,
+    pub(crate) advice: &'static str,
+}
+
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Error => "error",
+            Self::Warning => "warning",
+        })
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}: {}", self.severity, self.what, self.advice)
+    }
+}
+
+/// All that is wrong, the worst first.
+pub(crate) fn findings(observation: &Observation) -> Vec<Finding> {
+    let found = |rule: &Rule| {
+        let &Rule { name, severity, check, advice, .. } = rule;
+        check(observation).into_iter().map(move |what| Finding { severity, name, what, advice }).collect::<Vec<_>>()
+    };
+    let mut all: Vec<Finding> = RULES.iter().flat_map(found).collect();
+    all.sort_by_key(|finding| finding.severity);
+    all
+}
+
+/// Clocks may differ by so many seconds.
+const CLOCK_SECONDS: f64 = 1.0;
+/// A sync that takes longer than this bound of the histogram is slow, and more than this part of them may not be.
+const SLOW_SYNC: &str = "0.256";
+const SLOW_PART: f64 = 0.01;
+/// More refused calls a second than this, since the start of a node, are too many.
+const REFUSED_A_SECOND: f64 = 0.1;
+
+/// All that can be wrong.
+pub(crate) const RULES: [Rule; 22] = [
+    Rule {
+        name: "no_leader",
+        severity: Severity::Error,
+        meaning: "no node knows a leader",
+        check: no_leader,
+        advice: "no write is possible; start the members that are down, or repair the network, until a majority hears each \
+                 other",
+    },
+    Rule {
+        name: "entries_lost",
+        severity: Severity::Error,
+        meaning: "the leader lacks entries that are committed on another node",
+        check: |observation| {
+            each(observation, |report| {
+                report.status.memory.alarm.map(|epoch| format!("has entries that the leader of epoch {epoch} lacks"))
+            })
+        },
+        advice: "more disks were lost or set back than the cluster can survive; keep this node's directory, and run 'synod \
+                 verify' on those of all nodes",
+    },
+    Rule {
+        name: "states_differ",
+        severity: Severity::Error,
+        meaning: "nodes that have applied the same entries have different states",
+        check: states_differ,
+        advice: "keep the node that leads, and replace the others in turn: 'synod help operating', Limits of keys and values",
+    },
+    Rule {
+        name: "other_cluster",
+        severity: Severity::Error,
+        meaning: "the nodes at the members' addresses have different cluster IDs",
+        check: other_cluster,
+        advice: "stop the node that is in the wrong cluster, and start it without --new, with its own or an empty \
+                 directory, and with --member for another member",
+    },
+    Rule {
+        name: "disk_full",
+        severity: Severity::Error,
+        meaning: "a node refuses writes, because its disk is full",
+        check: |observation| {
+            each(observation, |report| {
+                report.status.disk.as_ref().map(|_| "refuses writes, because its disk is full".to_owned())
+            })
+        },
+        advice: "make room on that disk; the node goes on by itself",
+    },
+    Rule {
+        name: "left_behind",
+        severity: Severity::Error,
+        meaning: "a node with an empty memory is in an earlier generation than the others, which do not hear it",
+        check: left_behind,
+        advice: "the cluster was restored from a backup: start that node again with --generation, which is that of the \
+                 others",
+    },
+    Rule {
+        name: "memory_damaged",
+        severity: Severity::Error,
+        meaning: "a node has lost a part of its memory, and has not recovered it",
+        check: |observation| each(observation, memory_damaged),
+        advice: "start the members that are down, and wait for the repair; if too few are left that remember, see 'synod \
+                 recover --help'",
+    },
+    Rule {
+        name: "unreachable",
+        severity: Severity::Warning,
+        meaning: "a member does not answer",
+        check: unreachable,
+        advice: "start it, or repair the network; if it is lost for good, remove it and add another: 'synod help operating', \
+                 Members",
+    },
+    Rule {
+        name: "closed",
+        severity: Severity::Warning,
+        meaning: "a member runs, but was not examined, because it does not serve this caller",
+        check: closed,
+        advice: "call it as it wants to be called: with --tls-ca if it speaks TLS, and with --user if it asks who calls",
+    },
+    Rule {
+        name: "no_contacts",
+        severity: Severity::Warning,
+        meaning: "a member's start options name only itself, so it could start a second cluster after a disk loss",
+        check: no_contacts,
+        advice: "add --member ID=HOST:PORT for another member to its options, and restart it",
+    },
+    Rule {
+        name: "handoff",
+        severity: Severity::Warning,
+        meaning: "single values and registers have not moved to the present members yet",
+        check: handoff,
+        advice: "if this lasts, start a majority of the former members, with this release",
+    },
+    Rule {
+        name: "cut_off",
+        severity: Severity::Warning,
+        meaning: "a node knows no leader, while others do",
+        check: cut_off,
+        advice: "repair the network between it and the others",
+    },
+    Rule {
+        name: "lag",
+        severity: Severity::Warning,
+        meaning: "a node has not applied what another one had a second before",
+        check: lag,
+        advice: "compare its disk, its processors and its network with those of the other nodes",
+    },
+    Rule {
+        name: "disk_low",
+        severity: Severity::Warning,
+        meaning: "less than a tenth of a disk is free, or less than 1 GB",
+        check: |observation| each(observation, |report| disk_low(&report.metrics)),
+        advice: "make room on that disk before the node refuses writes",
+    },
+    Rule {
+        name: "slow_syncs",
+        severity: Severity::Warning,
+        meaning: "more than one sync in a hundred took longer than 0.256 s",
+        check: |observation| each(observation, |report| slow_syncs(&report.metrics)),
+        advice: "each write waits for the disks of a majority; use a faster disk, or one that others use less",
+    },
+    Rule {
+        name: "limits",
+        severity: Severity::Warning,
+        meaning: "80 % of a limit of keys and values are used",
+        check: limits,
+        advice: "delete keys, or raise the limit with 'limits' in the shell, before writes are refused",
+    },
+    Rule {
+        name: "certificate",
+        severity: Severity::Warning,
+        meaning: "a certificate expires in less than 30 days",
+        check: |observation| each(observation, certificate),
+        advice: "put a new certificate in its place, and send the node a SIGHUP: 'synod certs node --help'",
+    },
+    Rule {
+        name: "refused_calls",
+        severity: Severity::Warning,
+        meaning: "calls are refused because of their secrets, now or often",
+        check: |observation| each(observation, refused_calls),
+        advice: "look for a program with an old secret, or one that guesses",
+    },
+    Rule {
+        name: "even_members",
+        severity: Severity::Warning,
+        meaning: "with one member less, as many could fail",
+        check: even_members,
+        advice: "add one, or remove one: 'synod help operating', Members",
+    },
+    Rule {
+        name: "clocks_differ",
+        severity: Severity::Warning,
+        meaning: "the clocks of two machines differ by more than a second",
+        check: clocks_differ,
+        advice: "let all machines take their time from the same servers (NTP)",
+    },
+    Rule {
+        name: "versions_differ",
+        severity: Severity::Warning,
+        meaning: "the nodes run different versions",
+        check: versions_differ,
+        advice: "give all nodes the newest version, one after another",
+    },
+    Rule {
+        name: "older_release",
+        severity: Severity::Warning,
+        meaning: "a node runs an older release than this program",
+        check: |observation| each(observation, older_release),
+        advice: "upgrade it; until then, the checks that need newer status members or metrics skip it",
+    },
+];
+
+/// The members that answer.
+fn answering(observation: &Observation) -> impl Iterator<Item = (&Node, &NodeReport)> {
+    observation.nodes.iter().filter_map(|node| Some((node, node.report.as_ref().ok()?)))
+}
+
+/// What is so of single nodes.
+fn each(observation: &Observation, check: impl Fn(&NodeReport) -> Option<String>) -> Vec<String> {
+    answering(observation).filter_map(|(node, report)| Some(format!("node {} {}", node.id, check(report)?))).collect()
+}
+
+/// The logs of the members that answer.
+fn logs(observation: &Observation) -> impl Iterator<Item = (&Node, &StrongStatus)> {
+    answering(observation).filter_map(|(node, report)| Some((node, report.status.log.as_ref()?)))
+}
+
+fn hears(log: &StrongStatus, members: usize) -> String {
+    format!("hears {} of {members} members, itself included", log.hears.len() + 1)
+}
+
+fn no_leader(observation: &Observation) -> Vec<String> {
+    if logs(observation).any(|(_, log)| log.leader.is_some()) {
+        return Vec::new();
+    }
+    let each = logs(observation).map(|(node, log)| format!("{} {}", node.id, hears(log, observation.nodes.len())));
+    let each: Vec<String> = each.collect();
+    if each.is_empty() { each } else { vec![format!("no node knows a leader ({})", each.join("; "))] }
+}
+
+fn cut_off(observation: &Observation) -> Vec<String> {
+    if logs(observation).all(|(_, log)| log.leader.is_none()) {
+        return Vec::new();
+    }
+    let lost = logs(observation).filter(|(_, log)| log.leader.is_none());
+    let tell = |(node, log): (&Node, &StrongStatus)| {
+        format!("node {} knows no leader, while others do; it {}", node.id, hears(log, observation.nodes.len()))
+    };
+    lost.map(tell).collect()
+}
+
+/// The members that say nothing, and why. Those that are closed run.
+fn silent(observation: &Observation, is_closed: bool) -> impl Iterator<Item = (&Node, &String)> {
+    let silent = observation.nodes.iter().filter(move |node| node.is_closed == is_closed && !node.is_foreign);
+    silent.filter_map(|node| Some((node, node.report.as_ref().err()?)))
+}
+
+fn unreachable(observation: &Observation) -> Vec<String> {
+    silent(observation, false).map(|(node, why)| format!("member {} does not answer: {why}", node.id)).collect()
+}
+
+fn closed(observation: &Observation) -> Vec<String> {
+    silent(observation, true).map(|(node, why)| format!("member {} was not examined: {why}", node.id)).collect()
+}
+
+fn other_cluster(observation: &Observation) -> Vec<String> {
+    let foreign = observation.nodes.iter().filter(|node| node.is_foreign);
+    foreign.filter_map(|node| Some(format!("member {} at {}", node.id, node.report.as_ref().err()?))).collect()
+}
+
+fn no_contacts(observation: &Observation) -> Vec<String> {
+    let nodes: BTreeSet<_> =
+        answering(observation).flat_map(|(_, report)| &report.status.members_without_contacts).collect();
+    let risk = "so it could start a second cluster after a disk loss";
+    nodes.into_iter().map(|node| format!("the start options of member {node} name only itself, {risk}")).collect()
+}
+
+fn handoff(observation: &Observation) -> Vec<String> {
+    let waiting = answering(observation).find(|(_, report)| report.status.handoff);
+    let finding =
+        |(node, _): (&Node, _)| format!("node {} waits for the single values and registers of former members", node.id);
+    waiting.map(finding).into_iter().collect()
+}
+
+fn even_members(observation: &Observation) -> Vec<String> {
+    match observation.nodes.len() {
+        count @ 2.. if count.is_multiple_of(2) => {
+            vec![format!("of {count} members {} may fail, no more than of {}", (count - 1) / 2, count - 1)]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Nodes that have applied the same entries must have the same state.
+fn states_differ(observation: &Observation) -> Vec<String> {
+    let mut states: BTreeMap<(u64, u64), BTreeMap<&str, Vec<String>>> = BTreeMap::new();
+    for (node, report) in answering(observation) {
+        let Some(log) = &report.status.log else { continue };
+        let same = states.entry((report.status.generation, log.applied)).or_default();
+        same.entry(&log.state_hash).or_default().push(node.id.to_string());
+    }
+    let differ = states.into_iter().filter(|(_, hashes)| hashes.len() > 1);
+    differ
+        .map(|((_, applied), hashes)| {
+            let sides: Vec<String> = hashes.into_values().map(|nodes| nodes.join(", ")).collect();
+            format!("the states after entry {applied} differ between the nodes {}", sides.join(" and "))
+        })
+        .collect()
+}
+
+fn left_behind(observation: &Observation) -> Vec<String> {
+    let newest = answering(observation).map(|(_, report)| report.status.generation).max().unwrap_or_default();
+    each(observation, |report| {
+        let generation = report.status.generation;
+        let memory = &report.status.memory;
+        // The nodes of the old cluster, which may run, can have told it that it has forgotten everything.
+        let is_empty = !memory.blank_until.is_empty() || memory.forgotten.len() == Part::ALL.len();
+        let is_behind = generation < newest && is_empty;
+        is_behind
+            .then(|| format!("has an empty memory and is in generation {generation}, while others are in {newest}"))
+    })
+}
+
+fn memory_damaged(report: &NodeReport) -> Option<String> {
+    let memory = &report.status.memory;
+    if !memory.is_reported() {
+        let abstains = report.status.log.as_ref().is_some_and(|log| !log.votes);
+        return abstains.then(|| "does not vote, because its state is empty or corrupt".to_owned());
+    }
+    if memory.whole {
+        return None;
+    }
+    let entries = memory.gaps.iter().map(|gap| gap.last.saturating_sub(gap.first).saturating_add(1));
+    let entries = entries.fold(0, u64::saturating_add);
+    let waits: BTreeSet<String> = memory
+        .forgotten
+        .iter()
+        .flat_map(|part| &part.waits_for)
+        .chain(&memory.blank_until)
+        .map(ToString::to_string)
+        .collect();
+    let waits =
+        if waits.is_empty() { String::new() } else { format!("; it waits for {}", Vec::from_iter(waits).join(", ")) };
+    Some(format!(
+        "has lost a part of its memory and does not vote on it ({} damaged records, {entries} damaged entries of the log){waits}",
+        memory.damage.len()
+    ))
+}
+
+/// A node lags if it has not applied what another one knew to be chosen at the first look.
+fn lag(observation: &Observation) -> Vec<String> {
+    let committed = |report: &NodeReport| report.before.of("synod_server_proposals_committed_total");
+    let newest = answering(observation).filter_map(|(_, report)| committed(report)).fold(0.0, f64::max) as u64;
+    let behind = logs(observation).filter(|(_, log)| log.applied < newest);
+    behind
+        .map(|(node, log)| {
+            format!("node {} is {} entries behind what others had a second before", node.id, newest - log.applied)
+        })
+        .collect()
+}
+
+fn disk_low(metrics: &Metrics) -> Option<String> {
+    let (free, size) = (metrics.of("synod_disk_free_bytes")?, metrics.of("synod_disk_size_bytes")?);
+    let room = Room { free: free as u64, size: size as u64 };
+    room.alarm().map(|alarm| format!("has {alarm}"))
+}
+
+fn slow_syncs(metrics: &Metrics) -> Option<String> {
+    let name = "synod_disk_wal_fsync_duration_seconds";
+    let all = metrics.of(&format!("{name}_count"))?;
+    let slow = all - metrics.of(&format!("{name}_bucket{{le=\"{SLOW_SYNC}\"}}"))?;
+    (slow > all * SLOW_PART).then(|| format!("needed more than {SLOW_SYNC} s for {slow} of {all} syncs of its disk"))
+}
+
+/// All nodes keep the same keys, so the one that has applied most is enough.
+fn limits(observation: &Observation) -> Vec<String> {
+    let newest = logs(observation).max_by_key(|(_, log)| log.applied);
+    newest.and_then(|(_, log)| log.kv.nearly_full()).into_iter().collect()
+}
+
+fn certificate(report: &NodeReport) -> Option<String> {
+    Some(format!("has a certificate that {}", expiry(report.status.certificate_expiry_s?)?))
+}
+
+fn refused_calls(report: &NodeReport) -> Option<String> {
+    let total = |metrics: &Metrics| {
+        ["busy", "put_off", "wrong_secrets"]
+            .iter()
+            .filter_map(|name| metrics.of(&format!("synod_access_{name}_total")))
+            .sum::<f64>()
+    };
+    let refused = total(&report.metrics);
+    let lately = if report.before.0.is_empty() { 0.0 } else { refused - total(&report.before) };
+    let is_often = refused > REFUSED_A_SECOND * (report.status.uptime_ms as f64 / 1000.0);
+    (lately > 0.0 || is_often && refused > 1.0)
+        .then(|| format!("has refused {refused} calls because of their secrets, {lately} of them in the last second"))
+}
+
+fn clocks_differ(observation: &Observation) -> Vec<String> {
+    let clocks: Vec<(&Node, Clock)> =
+        answering(observation).filter_map(|(node, report)| Some((node, report.clock?))).collect();
+    let order = |one: &&(&Node, Clock), other: &&(&Node, Clock)| one.1.ahead.total_cmp(&other.1.ahead);
+    let (Some((last, behind)), Some((first, ahead))) = (clocks.iter().min_by(order), clocks.iter().max_by(order))
+    else {
+        return Vec::new();
+    };
+    let (differ, within) = (ahead.ahead - behind.ahead, ahead.within + behind.within);
+    if differ - within <= CLOCK_SECONDS {
+        return Vec::new();
+    }
+    vec![format!(
+        "the clock of node {} is {differ:.1} s ahead of that of node {} (by the time that each told, within {within:.1} s)",
+        first.id, last.id
+    )]
+}
+
+fn versions_differ(observation: &Observation) -> Vec<String> {
+    let mut versions: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (node, report) in answering(observation) {
+        versions.entry(&report.version).or_default().push(node.id.to_string());
+    }
+    if versions.len() < 2 {
+        return Vec::new();
+    }
+    let each: Vec<String> =
+        versions.iter().map(|(version, nodes)| format!("{version} on {}", nodes.join(", "))).collect();
+    vec![format!("the nodes run different versions ({})", each.join("; "))]
+}
+
+fn older_release(report: &NodeReport) -> Option<String> {
+    let own = env!("CARGO_PKG_VERSION");
+    (version_numbers(&report.version)? < version_numbers(own)?)
+        .then(|| format!("runs version {}, which is older than this program ({own})", report.version))
+}
+
+/// The numbers of a version such as `1.2.3-rc.1`, without its suffix.
+fn version_numbers(version: &str) -> Option<Vec<u64>> {
+    version.split(['-', '+']).next()?.split('.').map(|number| number.parse().ok()).collect()
+}

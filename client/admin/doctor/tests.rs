@@ -1,0 +1,267 @@
+//! What the doctor finds in a cluster that was collected by hand.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod::api::{KvUsage, Status, StrongStatus};
+use synod::node::status::{GapRow, MemoryStatus};
+use synod::protocol::types::{Ballot, NodeId};
+
+use super::probe::{Clock, Metrics, Node, NodeReport, Observation};
+use super::rules::{RULES, findings};
+use crate::port::Port;
+
+fn id(number: u32) -> NodeId {
+    NodeId::new(number).unwrap()
+}
+
+/// The metrics of a node that is well.
+const METRICS: &str = "\
+synod_server_proposals_committed_total 10
+synod_disk_free_bytes 50000000000
+synod_disk_size_bytes 100000000000
+synod_disk_wal_fsync_duration_seconds_bucket{le=\"0.256\"} 995
+synod_disk_wal_fsync_duration_seconds_count 1000
+synod_access_busy_total 0
+synod_access_put_off_total 0
+synod_access_wrong_secrets_total 5
+";
+
+/// Three members that are well.
+fn healthy() -> Observation {
+    Observation { nodes: (1..=3).map(node).collect() }
+}
+
+fn node(number: u32) -> Node {
+    let log = StrongStatus {
+        leader: Some(id(3)),
+        epoch: None,
+        state: "following".to_owned(),
+        eligible: true,
+        hears: (1..=3).filter(|&other| other != number).map(id).collect(),
+        member: true,
+        learner: false,
+        votes: true,
+        length: 10,
+        committed: 10,
+        applied: 10,
+        snapshot: 0,
+        state_hash: "abc".to_owned(),
+        waiting: 0,
+        kv: KvUsage::default(),
+    };
+    let status = Status {
+        node: id(number),
+        address: format!("10.0.0.{number}:7001"),
+        members: Vec::new(),
+        founders: Vec::new(),
+        cluster_id: Some("00c0ffee00c0ffee".to_owned()),
+        initial_members: Vec::new(),
+        members_without_contacts: Vec::new(),
+        handoff: false,
+        mode: "service".to_owned(),
+        generation: 1,
+        restarts: 0,
+        resets: Some(0),
+        formats: BTreeMap::new(),
+        uptime_ms: 3_600_000,
+        disk: None,
+        certificate_expiry_s: Some(90 * 86_400),
+        register_quorum: None,
+        instances: Vec::new(),
+        counters: BTreeMap::new(),
+        log: Some(log),
+        memory: MemoryStatus { whole: true, ..MemoryStatus::default() },
+        clock: Default::default(),
+    };
+    let (address, metrics) = (status.address.clone(), Metrics(METRICS.to_owned()));
+    let clock = Some(Clock { ahead: 7.0 + f64::from(number) / 10.0, within: 0.001 });
+    let report = NodeReport { status, version: "1.0.0".to_owned(), before: metrics.clone(), metrics, clock };
+    Node { id: Port::new(number).unwrap(), address, report: Ok(report), is_closed: false, is_foreign: false }
+}
+
+/// Changes what a node said.
+fn report(observation: &mut Observation, node: usize) -> &mut NodeReport {
+    observation.nodes[node].report.as_mut().unwrap()
+}
+
+fn log(observation: &mut Observation, node: usize) -> &mut StrongStatus {
+    report(observation, node).status.log.as_mut().unwrap()
+}
+
+fn with(metrics: &mut Metrics, sample: &str, value: u64) {
+    let old = metrics.0.lines().find(|line| line.starts_with(sample)).unwrap().to_owned();
+    metrics.0 = metrics.0.replace(&old, &format!("{sample} {value}"));
+}
+
+/// What is changed in a healthy cluster, and what is found then: the names of the findings, and a part of the first.
+type Case = (fn(&mut Observation), &'static [&'static str], &'static str);
+
+const CASES: &[Case] = &[
+    (
+        |observation| (0..3).for_each(|node| log(observation, node).leader = None),
+        &["no_leader"],
+        "1 hears 3 of 3 members",
+    ),
+    (|observation| log(observation, 1).leader = None, &["cut_off"], "node 2 knows no leader, while others do"),
+    (
+        |observation| observation.nodes[2].report = Err("c:1 refuses".to_owned()),
+        &["unreachable"],
+        "member 3 does not answer: c:1 refuses: start",
+    ),
+    (
+        |observation| {
+            (observation.nodes[2].report, observation.nodes[2].is_closed) =
+                (Err("c:1 speaks TLS only".to_owned()), true)
+        },
+        &["closed"],
+        "member 3 was not examined: c:1 speaks TLS only: call it as it wants to be called: with --tls-ca",
+    ),
+    (
+        |observation| report(observation, 0).status.memory.alarm = Some(Ballot { round: 4, node: id(3) }),
+        &["entries_lost"],
+        "node 1 has entries that the leader of epoch 4.3 lacks",
+    ),
+    (
+        |observation| log(observation, 0).state_hash = "xyz".to_owned(),
+        &["states_differ"],
+        "after entry 10 differ between the nodes 2, 3 and 1",
+    ),
+    (
+        |observation| {
+            (observation.nodes[2].report, observation.nodes[2].is_foreign) =
+                (Err("c:1 belongs to cluster b".to_owned()), true)
+        },
+        &["other_cluster"],
+        "member 3 at c:1 belongs to cluster b: stop",
+    ),
+    (
+        |observation| (1..3).for_each(|node| report(observation, node).status.members_without_contacts = vec![id(1)]),
+        &["no_contacts"],
+        "member 1 name only itself, so it could start a second cluster after a disk loss: add --member",
+    ),
+    (|observation| report(observation, 1).status.handoff = true, &["handoff"], "node 2 waits for the single values"),
+    (
+        |observation| report(observation, 0).status.disk = Some("reserve".to_owned()),
+        &["disk_full"],
+        "node 1 refuses writes",
+    ),
+    (
+        |observation| {
+            let gaps = vec![GapRow { first: 3, last: 5 }];
+            report(observation, 1).status.memory =
+                MemoryStatus { gaps, blank_until: vec![id(1)], ..MemoryStatus::default() };
+        },
+        &["memory_damaged"],
+        "3 damaged entries of the log); it waits for 1:",
+    ),
+    (
+        |observation| {
+            (0..2).for_each(|node| report(observation, node).status.generation = 4);
+            report(observation, 2).status.memory = MemoryStatus { blank_until: vec![id(1)], ..MemoryStatus::default() };
+        },
+        &["left_behind", "memory_damaged"],
+        "node 3 has an empty memory and is in generation 1, while others are in 4: the cluster was restored",
+    ),
+    (
+        |observation| (log(observation, 2).applied, log(observation, 2).state_hash) = (4, "old".to_owned()),
+        &["lag"],
+        "node 3 is 6 entries behind",
+    ),
+    (
+        |observation| with(&mut report(observation, 0).metrics, "synod_disk_free_bytes", 9_000_000_000),
+        &["disk_low"],
+        "9.0 GB left on its disk of 100.0 GB",
+    ),
+    (
+        |observation| {
+            with(&mut report(observation, 0).metrics, "synod_disk_wal_fsync_duration_seconds_bucket{le=\"0.256\"}", 980)
+        },
+        &["slow_syncs"],
+        "more than 0.256 s for 20 of 1000 syncs",
+    ),
+    (
+        |observation| (0..3).for_each(|node| log(observation, node).kv.used.keys = 8_000_000),
+        &["limits"],
+        "take 8000000 of 10000000 keys: delete",
+    ),
+    (
+        |observation| report(observation, 0).status.certificate_expiry_s = Some(3 * 86_400 + 5),
+        &["certificate"],
+        "expires in 3 days",
+    ),
+    (
+        |observation| with(&mut report(observation, 0).metrics, "synod_access_wrong_secrets_total", 6),
+        &["refused_calls"],
+        "refused 6 calls because of their secrets, 1 of them in the last second",
+    ),
+    (
+        |observation| {
+            with(&mut report(observation, 0).metrics, "synod_access_busy_total", 400);
+            report(observation, 0).before = report(observation, 0).metrics.clone();
+        },
+        &["refused_calls"],
+        "refused 405 calls because of their secrets, 0 of them",
+    ),
+    (|observation| observation.nodes.push(node(4)), &["even_members"], "of 4 members 1 may fail, no more than of 3"),
+    (
+        |observation| report(observation, 1).clock = Some(Clock { ahead: -2.0, within: 0.2 }),
+        &["clocks_differ"],
+        "the clock of node 3 is 9.3 s ahead of that of node 2 (by the time that each told, within 0.2 s)",
+    ),
+    // Too uncertain to be said.
+    (|observation| report(observation, 1).clock = Some(Clock { ahead: 5.0, within: 1.5 }), &[], ""),
+    (
+        |observation| report(observation, 1).version = "0.9.0".to_owned(),
+        &["versions_differ"],
+        "(0.9.0 on 2; 1.0.0 on 1, 3)",
+    ),
+    (
+        |observation| (0..3).for_each(|node| report(observation, node).version = "0.1.0".to_owned()),
+        &["older_release"; 3],
+        "warning: node 1 runs version 0.1.0, which is older than this program",
+    ),
+    // The first release has no `memory` in its status.
+    (
+        |observation| {
+            (report(observation, 1).version, report(observation, 1).status.memory) =
+                ("0.1.0".to_owned(), MemoryStatus::default())
+        },
+        &["versions_differ", "older_release"],
+        "(0.1.0 on 2; 1.0.0 on 1, 3)",
+    ),
+    (
+        |observation| {
+            (report(observation, 1).version, report(observation, 1).status.memory) =
+                ("0.1.0".to_owned(), MemoryStatus::default());
+            log(observation, 1).votes = false;
+        },
+        &["memory_damaged", "versions_differ", "older_release"],
+        "node 2 does not vote",
+    ),
+    // The worst first; and a node that shows no metrics is judged by the rest.
+    (
+        |observation| {
+            report(observation, 0).version = "0.9.0".to_owned();
+            (report(observation, 2).metrics, report(observation, 2).before) = (Metrics::default(), Metrics::default());
+            report(observation, 2).status.disk = Some("full".to_owned());
+        },
+        &["disk_full", "versions_differ"],
+        "error: node 3 refuses writes",
+    ),
+];
+
+#[test]
+fn each_rule_finds_what_it_is_for_and_nothing_else() {
+    assert_eq!(findings(&healthy()), []);
+    let mut found = BTreeSet::new();
+    for (change, names, text) in CASES {
+        let mut observation = healthy();
+        change(&mut observation);
+        let findings = findings(&observation);
+        assert_eq!(findings.iter().map(|finding| finding.name).collect::<Vec<_>>(), *names, "{text}: {findings:?}");
+        let first = findings.first().map(ToString::to_string).unwrap_or_default();
+        assert!(first.contains(text), "no '{text}' in {first}");
+        found.extend(names.iter().copied());
+    }
+    assert_eq!(found, RULES.iter().map(|rule| rule.name).collect(), "each rule has a case");
+}

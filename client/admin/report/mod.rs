@@ -1,0 +1,151 @@
+//! `synod report`: what is known of a running cluster as a file, for people who help.
+//!
+//! No value of a user is in it, no name of a key, a file or an instance, and no secret. What could hold one is left out
+//! or emptied here; metrics and findings only count.
+
+mod redact;
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use log::error;
+use serde_json::json;
+use tar::{Builder, Header};
+use tempfile::NamedTempFile;
+
+use crate::admin::doctor::probe::{Observation, probe};
+use crate::admin::doctor::rules::{Finding, findings};
+use crate::connection::{ConnectArgs, Connection};
+use crate::console::Console;
+use crate::output::{self, Output};
+use crate::repl::lab::Lab;
+use crate::status::Status;
+
+/// What to pack.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct ReportArgs {
+    /// The cluster; without any address that of the shell on this machine.
+    #[command(flatten)]
+    pub(crate) connection: ConnectArgs,
+
+    /// The file to write; one that is there is replaced.
+    #[arg(value_name = "FILE.tar.gz")]
+    pub(crate) file: PathBuf,
+
+    /// Add a trace, as 'trace save' in the shell writes it; may be given several times.
+    #[arg(long = "trace", value_name = "FILE")]
+    pub(crate) traces: Vec<PathBuf>,
+
+    /// Add the log of a node, in its form for programs; may be given several times.
+    #[arg(long = "log", value_name = "FILE")]
+    pub(crate) logs: Vec<PathBuf>,
+}
+
+/// The directory that the archive makes.
+const DIRECTORY: &str = "synod-report";
+
+/// A file of the archive.
+type Part = (String, Vec<u8>);
+
+pub(crate) fn run(args: &ReportArgs) -> Status {
+    // Read before any node is asked: a file that cannot be understood is a mistake in the arguments.
+    let given = match given(args) {
+        Ok(given) => given,
+        Err(why) => {
+            error!("{why}; no report was written");
+            return Status::Usage;
+        }
+    };
+    let cluster = Connection::open(&args.connection);
+    let lab = match Lab::open(cluster, Console::new(Output::Text), Arc::new(AtomicBool::new(false)), false) {
+        Ok(lab) => lab,
+        Err(status) => return status,
+    };
+    let observation = probe(&lab);
+    let parts = [about(&observation, &findings(&observation)), given].concat();
+    if let Err(error) = write(&args.file, &parts) {
+        error!("{}: {error}; no report was written", args.file.display());
+        return Status::Refused;
+    }
+    let list: String = parts.iter().map(|(name, bytes)| format!("  {name}, {} bytes\n", bytes.len())).collect();
+    output::print(&format!("{} has, without values, names of keys and secrets:\n{list}", args.file.display()), "")
+}
+
+/// What is known of the cluster.
+fn about(observation: &Observation, findings: &[Finding]) -> Vec<Part> {
+    let lines: String = findings.iter().map(|finding| format!("{finding}\n")).collect();
+    let members = observation.nodes.iter().map(|node| {
+        let report = node.report.as_ref();
+        json!({
+            "node": node.id.number(),
+            "address": node.address,
+            "version": report.map(|report| &report.version).ok(),
+            "clock_ahead_s": report.ok().and_then(|report| Some(report.clock?.ahead)),
+            "silent_because": report.err(),
+        })
+    });
+    let members = json!({ "written_by": env!("CARGO_PKG_VERSION"), "members": members.collect::<Vec<_>>() });
+    let mut parts = vec![part("findings.txt", lines), part("members.json", format!("{members:#}\n"))];
+    for node in &observation.nodes {
+        let Ok(report) = &node.report else { continue };
+        let mut status = json!(redact::status(report.status.clone()));
+        // The default value would read as lost state.
+        if let Some(members) = status.as_object_mut().filter(|_| !report.status.memory.is_reported()) {
+            members.remove("memory");
+        }
+        parts.push(part(&format!("status-{}.json", node.id), format!("{status:#}\n")));
+        parts.push(part(&format!("metrics-{}.txt", node.id), report.metrics.0.clone()));
+    }
+    parts
+}
+
+/// The traces and logs that were given.
+fn given(args: &ReportArgs) -> Result<Vec<Part>, String> {
+    let read = |files: &[PathBuf], kind: &str, redact: fn(&str) -> Result<String, String>| {
+        let files = files.iter().enumerate().map(|(at, file)| {
+            let text = fs::read_to_string(file).map_err(|error| error.to_string());
+            let text = text.and_then(|text| redact(&text)).map_err(|why| format!("{}: {why}", file.display()))?;
+            // Not under its own name, which may tell more than its owner thinks of.
+            Ok(part(&format!("{kind}-{}.jsonl", at + 1), text))
+        });
+        files.collect::<Result<Vec<_>, String>>()
+    };
+    Ok([read(&args.traces, "trace", redact::trace)?, read(&args.logs, "log", redact::log)?].concat())
+}
+
+fn part(name: &str, text: String) -> Part {
+    (name.to_owned(), text.into_bytes())
+}
+
+/// Writes the archive; a file that is there is replaced once the new one is complete. Only its owner can read it.
+fn write(file: &Path, parts: &[Part]) -> io::Result<()> {
+    let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
+    let mut new = NamedTempFile::with_prefix_in(".synod-report", directory)?;
+    let mut archive = Builder::new(GzEncoder::new(&mut new, Compression::default()));
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());
+    for (name, bytes) in parts {
+        let mut header = Header::new_gnu();
+        header.set_size(bytes.len() as u64);
+        header.set_mode(0o600);
+        header.set_mtime(now);
+        archive.append_data(&mut header, format!("{DIRECTORY}/{name}"), &**bytes)?;
+    }
+    archive.into_inner()?.finish()?.flush()?;
+    new.persist(file)?;
+    Ok(())
+}
+
+pub(crate) const EXAMPLES: &str = "\
+The report has the status, the metrics and the addresses of the members, and what 'synod doctor' finds. Values, names of
+keys, files and instances, posts and secrets are never in it: they are also taken out of traces and logs.
+
+Examples:
+  synod report problem.tar.gz
+  synod report --connect 10.0.0.1:7001 --user alice --log /var/log/synod/node.log problem.tar.gz
+  tar -tzf problem.tar.gz";

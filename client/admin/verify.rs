@@ -1,0 +1,49 @@
+//! `synod verify`: says whether what a stopped node keeps on disk is what was written.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use synod::store::verify;
+
+use crate::output;
+
+/// A directory to check.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct VerifyArgs {
+    /// Where the node keeps its state.
+    #[arg(value_name = "DIR")]
+    pub(crate) dir: PathBuf,
+
+    /// The directory where its seal is kept, if that is another one.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) seal: Option<PathBuf>,
+}
+
+const INTACT: u8 = 0;
+const CORRUPT: u8 = 1;
+const NOT_CHECKED: u8 = 2;
+
+pub(crate) fn run(args: &VerifyArgs) -> ExitCode {
+    // The program that started this may not read its output.
+    let code = match verify::verify(&args.dir, args.seal.as_deref()) {
+        Ok(report) => {
+            if let Err(error) = output::write(&report.to_string()) {
+                return output::failed(&error, "").into();
+            }
+            if report.is_whole() { INTACT } else { CORRUPT }
+        }
+        Err(error) => {
+            _ = writeln!(output::stderr(), "error: not checked: {error}");
+            NOT_CHECKED
+        }
+    };
+    ExitCode::from(code)
+}
+
+pub(crate) const EXAMPLES: &str = "\
+Exit codes: 0 whole, 1 damaged, 2 not a node's directory, or one that cannot be read or is in use.
+
+Examples:
+  synod verify data/8000
+  synod verify --seal /mnt/other/seals /var/lib/synod";

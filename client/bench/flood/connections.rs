@@ -1,0 +1,173 @@
+//! The connections of a flood: many of one kind, driven by one thread. They send partial requests and parse no replies.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::net::sockopt::{Timeout, set_socket_timeout};
+use rustix::net::{AddressFamily, SocketType};
+use synod::rpc::access::basic;
+
+use crate::bench::failure::{Failure, Interrupted};
+use crate::bench::template::Template;
+
+/// The user whose secret the leader has cached, and that guessing connections try.
+pub(super) const KNOWN: &str = "known";
+
+/// How often each connection does something, if its kind does anything.
+const TURN: Duration = Duration::from_millis(250);
+/// Connections that the node has closed are reopened every second.
+const TURNS_OUT: u64 = 4;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_MS: u32 = 10_000;
+
+/// What the connections of a flood do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// They connect, and say nothing.
+    Idle,
+    /// They send a head that never ends, a byte a turn.
+    Slow,
+    /// They try wrong secrets, one after the other, at most one a turn each.
+    Guessing,
+    /// They know a secret, and wait for changes that do not come.
+    Polling,
+}
+
+impl Kind {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Idle => "idle",
+            Self::Slow => "slow",
+            Self::Guessing => "guessing",
+            Self::Polling => "polling",
+        }
+    }
+
+    /// Every kind has an address of its own. On Linux all of 127.0.0.0/8 is loopback; macOS needs an alias for each.
+    const fn address(self) -> IpAddr {
+        IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2 + self as u8))
+    }
+}
+
+/// The connections of one kind.
+pub(super) struct Flood {
+    kind: Kind,
+    to: SocketAddr,
+    connections: Vec<Option<FloodConnection>>,
+    poll: Template,
+    guess: Template,
+    guesses: u64,
+    turns: u64,
+}
+
+struct FloodConnection {
+    stream: TcpStream,
+    /// Whether it waits for a reply.
+    waits: bool,
+}
+
+impl Flood {
+    /// Connects them all, and has each do its first turn.
+    pub(super) fn gather(
+        kind: Kind,
+        count: usize,
+        to: SocketAddr,
+        known: &str,
+        interrupted: &AtomicBool,
+    ) -> Result<Self, Failure> {
+        let mut poll = Template::new("kv.watch", &("flood/nothing/", 0, POLL_MS))?;
+        poll.address(to, Some(known));
+        let guess = Template::new("synod.version", &())?;
+        let connections = (0..count).map(|_| None).collect();
+        let mut flood = Self { kind, to, connections, poll, guess, guesses: 0, turns: 0 };
+        // Later ones may be refused, and come again.
+        flood.connections[0] = Some(FloodConnection::connect(kind.address(), to).map_err(|error| {
+            let from = kind.address();
+            let lacks_alias = cfg!(target_os = "macos") && error.kind() == ErrorKind::AddrNotAvailable;
+            let hint =
+                if lacks_alias { format!("; add it with 'sudo ifconfig lo0 alias {from}'") } else { String::new() };
+            Failure::Unavailable(format!("no connection from {from} to {to}: {error}{hint}"))
+        })?);
+        flood.turn(interrupted);
+        interrupted.check()?;
+        Ok(flood)
+    }
+
+    /// Goes on until it is over; how many were still connected then.
+    pub(super) fn stay(mut self, over: &AtomicBool) -> usize {
+        while !over.load(Ordering::Relaxed) {
+            let next = Instant::now() + TURN;
+            self.turn(over);
+            thread::sleep(next.saturating_duration_since(Instant::now()));
+        }
+        self.connections.iter().flatten().count()
+    }
+
+    fn turn(&mut self, over: &AtomicBool) {
+        let come_again = self.turns.is_multiple_of(TURNS_OUT);
+        self.turns += 1;
+        for at in 0..self.connections.len() {
+            if over.load(Ordering::Relaxed) {
+                return;
+            }
+            let connection = match self.connections[at].take() {
+                None if come_again => FloodConnection::connect(self.kind.address(), self.to).ok(),
+                connection => connection,
+            };
+            // Whoever cannot go on was turned out.
+            self.connections[at] =
+                connection.and_then(|mut connection| self.act(&mut connection).is_ok().then_some(connection));
+        }
+    }
+
+    fn act(&mut self, connection: &mut FloodConnection) -> io::Result<()> {
+        connection.listen()?;
+        match self.kind {
+            Kind::Idle => Ok(()),
+            Kind::Slow if connection.waits => connection.send(b"x"),
+            Kind::Slow => connection.send(b"POST /RPC2 HTTP/1.1\r\nX-Slow: "),
+            Kind::Guessing | Kind::Polling if connection.waits => Ok(()),
+            Kind::Polling => connection.send(self.poll.bytes()),
+            Kind::Guessing => {
+                self.guesses += 1;
+                self.guess.address(self.to, Some(&basic(KNOWN, &format!("guess {}", self.guesses))));
+                connection.send(self.guess.bytes())
+            }
+        }
+    }
+}
+
+impl FloodConnection {
+    fn connect(from: IpAddr, to: SocketAddr) -> io::Result<Self> {
+        let socket = rustix::net::socket(AddressFamily::INET, SocketType::STREAM, None)?;
+        // It also bounds how long connecting takes.
+        set_socket_timeout(&socket, Timeout::Send, Some(CONNECT_TIMEOUT))?;
+        rustix::net::bind(&socket, &SocketAddr::new(from, 0))?;
+        rustix::net::connect(&socket, &to)?;
+        let stream = TcpStream::from(socket);
+        stream.set_nonblocking(true)?;
+        Ok(Self { stream, waits: false })
+    }
+
+    /// Takes what has come. Its content does not matter.
+    fn listen(&mut self) -> io::Result<()> {
+        let mut buffer = [0; 4 << 10];
+        match self.stream.read(&mut buffer) {
+            Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
+            Ok(_) => {
+                self.waits = false;
+                Ok(())
+            }
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.waits = true;
+        self.stream.write_all(bytes)
+    }
+}

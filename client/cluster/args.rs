@@ -1,0 +1,50 @@
+//! The options that describe a cluster on this machine.
+
+use std::path::PathBuf;
+
+use clap::ArgMatches;
+use clap::parser::ValueSource;
+
+use crate::data_dir::{DataDir, default_data};
+use crate::port::Port;
+
+/// A cluster on this machine, whose nodes are named by their ports.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct LocalArgs {
+    /// How many nodes the cluster has; a majority of them must be up to agree.
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=9))]
+    pub(crate) nodes: u32,
+
+    /// The port of the first node; the others take the ports behind it.
+    #[arg(long, value_name = "PORT", default_value_t = 8000, value_parser = clap::value_parser!(u32).range(1..=65535))]
+    pub(crate) base_port: u32,
+
+    /// Where the nodes keep their state, each in a directory named after its port [default: `data` in a checkout of
+    /// this project or if only `data` has their state, and else `synod` in $XDG_STATE_HOME or ~/.local/state].
+    #[arg(long, value_name = "DIR", default_value_os_t = default_data(), hide_default_value = true)]
+    pub(crate) data: PathBuf,
+
+    /// Which of these the user has set.
+    #[arg(skip)]
+    pub(crate) given: Vec<&'static str>,
+}
+
+impl LocalArgs {
+    /// The ids of the options.
+    pub(crate) const OPTIONS: [&str; 3] = ["nodes", "base_port", "data"];
+
+    /// The ports of the nodes.
+    pub(crate) fn ports(&self) -> Vec<Port> {
+        (self.base_port..self.base_port + self.nodes).filter_map(Port::new).collect()
+    }
+
+    /// The parent of the nodes' directories.
+    pub(crate) fn data_dir(&self) -> DataDir {
+        if self.given.contains(&"data") { DataDir::named(&self.data) } else { DataDir::of_nodes(&self.ports()) }
+    }
+
+    pub(crate) fn record_given(&mut self, matches: &ArgMatches) {
+        let is_given = |id: &&str| matches.value_source(id) != Some(ValueSource::DefaultValue);
+        self.given = Self::OPTIONS.into_iter().filter(is_given).collect();
+    }
+}

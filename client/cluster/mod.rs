@@ -1,0 +1,583 @@
+//! The client's view of a cluster: child processes that it has started, or nodes that run already.
+//!
+//! The view follows the membership in the replicated log. A removed member stays known until the handoff of its acceptor
+//! state has ended. The initial members of a lab always stay known, because `restart --all` makes them members again.
+
+pub(crate) mod args;
+pub(crate) mod caller;
+pub(crate) mod diagnosis;
+mod error;
+pub(crate) mod failed;
+mod processes;
+pub(crate) mod wait;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fs::{File, TryLockError};
+use std::net::{SocketAddr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use log::{debug, info};
+use rustix::process::Signal;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use synod::api::{Status as NodeStatus, Version};
+use synod::control::Nodes;
+use synod::protocol::faults::{NO_MEMBER, NOT_NOW};
+use synod::protocol::types::{Instance, NodeId};
+use synod::rpc::client::{CallError, Calling, Client, UNIX};
+use synod::rpc::cluster_id::ExpectedCluster;
+
+use crate::port::{Port, listed};
+use args::LocalArgs;
+use diagnosis::why;
+pub(crate) use error::ClusterError;
+use processes::Process;
+pub(crate) use processes::Processes;
+use wait::Wait;
+
+/// A call of the shell waits longer than the longest deadline it asks a node for.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(65);
+
+/// A call of a service, of which a node can be told to answer after [`caller::ATTEMPT`].
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// A question that a healthy node answers at once.
+const QUICK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The file with the callers that nodes know, if they were started so.
+pub(crate) const CREDENTIALS: &str = "credentials.toml";
+
+/// The file with the secret by which these nodes know each other.
+pub(crate) const CLUSTER_SECRET: &str = "cluster.secret";
+
+/// One node, as the shell sees it.
+pub(crate) struct Member {
+    pub(crate) address: String,
+    pub(crate) client: Client,
+    /// For what is answered at once, so that a node that hangs does not hold up the shell.
+    pub(crate) quick: Client,
+    /// For the services, where another node can be asked instead.
+    pub(crate) service: Client,
+    /// Its process, if this program has started it.
+    process: Option<Arc<Process>>,
+}
+
+impl Member {
+    /// Whether it was told to stand still, so that it cannot answer.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| process.is_paused())
+    }
+}
+
+/// All nodes, by port.
+pub(crate) struct Cluster {
+    /// Set by Ctrl-C, if a user waits for the calls of races and restarts.
+    pub(crate) interrupted: Arc<AtomicBool>,
+    /// The members, and former members that are still needed.
+    nodes: BTreeMap<Port, Member>,
+    /// The members, by the log.
+    present: BTreeSet<Port>,
+    /// The initial members, which the shell's own nodes get as `--member`.
+    initial: BTreeSet<Port>,
+    /// The acceptors of single values and registers.
+    acceptors: BTreeSet<Port>,
+    /// Whether the acceptors are still catching up with a membership change.
+    is_in_handoff: bool,
+    /// The cluster that all calls are for.
+    expected: Arc<ExpectedCluster>,
+    /// Nodes of this shell's that may yet become members.
+    joining: BTreeSet<Port>,
+    /// As of which generation and entry of the log this is so, and who said so.
+    known: (u64, u64),
+    last_source: Option<Port>,
+    calling: Calling,
+    /// The node that is called through its Unix socket, and the address of that.
+    socket: Option<(Port, String)>,
+    /// Where the nodes keep their state, if they are children of this process.
+    data: Option<PathBuf>,
+    /// The processes of its own nodes, for the threads that serve their requests.
+    pub(crate) processes: Processes,
+    /// What its own nodes are started for.
+    mode: Mode,
+    /// Whether the nodes that are being started have no memory because the cluster is new.
+    is_new: bool,
+}
+
+/// What nodes are started for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// To be looked at: gates and restarts are allowed.
+    Lab,
+    /// For production use.
+    Production,
+    /// For production use, with authentication: the files [`CREDENTIALS`] and [`CLUSTER_SECRET`] are in the nodes' directory.
+    Authenticated,
+}
+
+/// The result of [`Cluster::refresh_members`].
+pub(crate) enum Refreshed {
+    /// The cluster is the same as far as known. These nodes of the shell's own were no longer needed, and are stopped.
+    Same { stopped: Vec<Port> },
+    /// No member is left at its address, and a majority of the addresses belong to another cluster, such as this one.
+    Replaced { at: Port },
+}
+
+impl Cluster {
+    /// A running cluster, of which some addresses are known. The first node that answers names the members.
+    pub(crate) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, ClusterError> {
+        let quick = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
+        let mut cluster = Self::local(&[], calling.clone(), Mode::Lab);
+        let mut whys = Vec::new();
+        let status = addresses.iter().find_map(|address| {
+            let answer = Client::expecting(address, &quick, &cluster.expected).call::<_, NodeStatus>("status", &());
+            let why = |error| why(address, &error, calling);
+            answer.map(|status| (address.clone(), status)).map_err(|error| whys.push(why(error))).ok()
+        });
+        let Some((address, status)) = status else { return Err(ClusterError::NoNode(whys)) };
+        whys.iter().for_each(|why| info!("{why}"));
+        cluster.socket =
+            Port::new(status.node.number()).filter(|_| address.starts_with(UNIX)).map(|port| (port, address));
+        for member in status.members {
+            let port = Port::new(member.node.number()).ok_or_else(|| {
+                ClusterError::NotOurs(format!("node id {} is above 65535, which this shell cannot name", member.node))
+            })?;
+            cluster.nodes.insert(port, cluster.member_at(port, &member.address));
+        }
+        cluster.assume_all_are_members();
+        cluster.refresh_members();
+        Ok(cluster)
+    }
+
+    /// A cluster of nodes on these ports of this machine. None is started or called.
+    fn local(ports: &[Port], calling: Calling, mode: Mode) -> Self {
+        let mut cluster = Self {
+            interrupted: Arc::default(),
+            nodes: BTreeMap::new(),
+            present: BTreeSet::new(),
+            initial: BTreeSet::new(),
+            acceptors: BTreeSet::new(),
+            is_in_handoff: false,
+            expected: Arc::default(),
+            joining: BTreeSet::new(),
+            known: (0, 0),
+            last_source: None,
+            calling,
+            socket: None,
+            data: None,
+            processes: Processes::default(),
+            mode,
+            is_new: false,
+        };
+        cluster.nodes = ports.iter().map(|&port| (port, cluster.member_at(port, &address_of(port)))).collect();
+        cluster.assume_all_are_members();
+        cluster
+    }
+
+    /// Holds until a node's status says otherwise.
+    fn assume_all_are_members(&mut self) {
+        self.present = self.nodes.keys().copied().collect();
+        (self.initial, self.acceptors) = (self.present.clone(), self.present.clone());
+    }
+
+    /// Starts the nodes as child processes, and waits until all answer. They are called with this `Authorization`.
+    pub(crate) fn start(
+        ports: &[Port],
+        data: &Path,
+        mode: Mode,
+        authorization: Option<String>,
+    ) -> Result<Self, ClusterError> {
+        let calling = Calling { authorization, ..Calling::plain(TIMEOUT) };
+        let mut cluster = Self::local(ports, calling, mode);
+        cluster.data = Some(data.to_owned());
+        // The shell makes the directories, so it knows when they are new.
+        cluster.is_new = !ports.iter().any(|port| data.join(port.to_string()).join("node.db").exists());
+        for &port in ports {
+            cluster.spawn(port)?;
+        }
+        cluster.is_new = false;
+        for &port in ports {
+            cluster.wait_until_up(port)?;
+        }
+        cluster.refresh_members();
+        cluster.start_joined()?;
+        Ok(cluster)
+    }
+
+    /// Whether the nodes are children of this process, so that they can be crashed and started.
+    pub(crate) fn is_own(&self) -> bool {
+        self.data.is_some()
+    }
+
+    /// The nodes' directory, if they are children of this process.
+    pub(crate) fn data(&self) -> Option<&Path> {
+        self.data.as_deref()
+    }
+
+    /// The members, by the log, as far as is known.
+    pub(crate) fn ports(&self) -> Vec<Port> {
+        self.present.iter().copied().collect()
+    }
+
+    /// The acceptors of single values and registers. They follow the members shortly after each change.
+    pub(crate) fn acceptors(&self) -> Vec<Port> {
+        self.acceptors.iter().copied().collect()
+    }
+
+    /// The initial members.
+    pub(crate) fn initial_members(&self) -> Vec<Port> {
+        self.initial.iter().copied().collect()
+    }
+
+    /// The cluster's ID, once a node has sent it.
+    pub(crate) fn id(&self) -> Option<&str> {
+        self.expected.id()
+    }
+
+    /// The members, and former members that are still needed.
+    pub(crate) fn all_ports(&self) -> Vec<Port> {
+        self.nodes.keys().copied().collect()
+    }
+
+    /// One of these nodes.
+    pub(crate) fn member(&self, port: Port) -> Option<&Member> {
+        self.nodes.get(&port)
+    }
+
+    /// The members: first the one that is called through its socket. It serves a caller whom the others may not know.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (Port, &Member)> {
+        let first = self.socket.as_ref().map(|(port, _)| *port).filter(|port| self.present.contains(port));
+        let others = self.present.iter().copied().filter(move |port| Some(*port) != first);
+        first.into_iter().chain(others).filter_map(|port| Some((port, self.nodes.get(&port)?)))
+    }
+
+    /// The address of the Unix socket through which the first of the members is called.
+    pub(crate) fn socket(&self) -> Option<&str> {
+        self.socket.as_ref().map(|(_, address)| address.as_str())
+    }
+
+    fn member_at(&self, port: Port, address: &str) -> Member {
+        let socket = self.socket.as_ref().filter(|(behind, _)| *behind == port);
+        let called = socket.map_or(address, |(_, socket)| socket.as_str());
+        let within = |timeout| Client::expecting(called, &Calling { timeout, ..self.calling.clone() }, &self.expected);
+        let (client, quick, service) = (within(TIMEOUT), within(QUICK_TIMEOUT), within(SERVICE_TIMEOUT));
+        Member { address: address.to_owned(), client, quick, service, process: None }
+    }
+
+    /// Why a node cannot be used, and what to do.
+    pub(crate) fn why(&self, member: &Member, error: &CallError) -> String {
+        why(&member.address, error, &self.calling)
+    }
+
+    /// Kills a node as a crash would: at once, with whatever it was doing.
+    pub(crate) fn crash(&mut self, port: Port) -> Result<(), ClusterError> {
+        self.process(port)?.kill()
+    }
+
+    /// Starts a node that is down, on what it had on disk.
+    pub(crate) fn start_again(&mut self, port: Port) -> Result<(), ClusterError> {
+        self.own(port)?;
+        self.spawn(port)?;
+        self.wait_until_up(port)
+    }
+
+    /// Sends a signal to a node, to stop it without its noticing and to let it go on.
+    pub(crate) fn signal(&mut self, port: Port, signal: Signal) -> Result<(), ClusterError> {
+        self.process(port)?.signal(signal)
+    }
+
+    /// Whether a node of ours was told to stand still.
+    pub(crate) fn is_paused(&self, port: Port) -> bool {
+        self.nodes.get(&port).is_some_and(Member::is_paused)
+    }
+
+    /// Nodes of ours that have ended, but not by a command.
+    pub(crate) fn reap(&mut self) -> Vec<Port> {
+        let has_ended = |member: &Member| member.process.as_ref().is_some_and(|process| process.reap());
+        self.nodes.iter().filter(|(_, member)| has_ended(member)).map(|(port, _)| *port).collect()
+    }
+
+    fn process(&self, port: Port) -> Result<&Process, ClusterError> {
+        let foreign = || ClusterError::NotOurs(format!("node {port} was not started by this shell"));
+        self.own(port)?.process.as_deref().ok_or_else(foreign)
+    }
+
+    fn own(&self, port: Port) -> Result<&Member, ClusterError> {
+        if self.data.is_none() {
+            let text = "these nodes were not started by this shell, so it cannot pause or resume them".to_owned();
+            return Err(ClusterError::NotOurs(text));
+        }
+        if self.nodes.contains_key(&port) && !self.runs(port) {
+            let text = format!("node {port} was not started by this shell, so it has no access to that process");
+            return Err(ClusterError::NotOurs(text));
+        }
+        let unknown = || ClusterError::NotOurs(format!("there is no node {port} in this cluster"));
+        self.nodes.get(&port).ok_or_else(unknown)
+    }
+
+    fn spawn(&mut self, port: Port) -> Result<(), ClusterError> {
+        let Some(data) = &self.data else { return Ok(()) };
+        let dir = data.join(port.to_string());
+        let own = ["--id", &port.to_string(), "--listen", &address_of(port)];
+        let mut options: Vec<OsString> = own.map(Into::into).into();
+        match self.mode {
+            Mode::Lab => options.extend(["--lab".into(), "--parent-on-stdout".into()]),
+            Mode::Production => {}
+            Mode::Authenticated => {
+                options.extend(["--credentials".into(), data.join(CREDENTIALS).into()]);
+                options.extend(["--cluster-secret".into(), data.join(CLUSTER_SECRET).into()]);
+            }
+        }
+        let others = if self.initial.contains(&port) {
+            &self.initial
+        } else {
+            options.push("--join".into());
+            &self.present
+        };
+        for (other, member) in others.iter().filter_map(|other| Some((other, self.nodes.get(other)?))) {
+            options.extend(["--member".into(), format!("{other}={}", member.address).into()]);
+        }
+        let Some(member) = self.nodes.get_mut(&port) else { return Ok(()) };
+        // A process has started whichever cluster its directory belongs to.
+        let client = || Client::calling(&member.address, &Calling { timeout: QUICK_TIMEOUT, ..self.calling.clone() });
+        let process = member.process.get_or_insert_with(|| self.processes.add(port, dir, client()));
+        process.set_options(options);
+        process.spawn(self.is_new)
+    }
+
+    fn wait_until_up(&self, port: Port) -> Result<(), ClusterError> {
+        self.process(port)?.wait_until_up()
+    }
+
+    /// The cluster on these ports: started if nothing listens there, used if nodes answer.
+    pub(crate) fn open(local: &LocalArgs) -> Result<Self, ClusterError> {
+        let ports = local.ports();
+        let listening: Vec<Port> = ports.iter().copied().filter(|&port| is_listening(port)).collect();
+        let Some(&first) = listening.first() else {
+            return Self::start(&ports, &local.data_dir().announce(), Mode::Lab, None);
+        };
+        for &port in &listening {
+            let answer: Result<Version, _> = Client::new(&address_of(port), QUICK_TIMEOUT).call("synod.version", &());
+            if let Err(error) = answer {
+                debug!("{port}: {error}");
+                return Err(ClusterError::PortInUse { port });
+            }
+        }
+        let cluster = Self::connect(&[address_of(first)], &Calling::plain(TIMEOUT))?;
+        let Some(option) = cluster.contradicted(local, first) else { return Ok(cluster) };
+        Err(ClusterError::Settings(format!(
+            "the nodes {} run already, and were not started with {option}; leave that out to use them, or choose other \
+             ports with --base-port",
+            listed(&cluster.initial_members())
+        )))
+    }
+
+    /// The same nodes by name only, for commands that call none.
+    pub(crate) fn unstarted(local: &LocalArgs) -> Self {
+        Self::local(&local.ports(), Calling::plain(TIMEOUT), Mode::Lab)
+    }
+
+    /// An option that the user gave and that is not true of these nodes, of which `up` runs.
+    fn contradicted(&self, local: &LocalArgs, up: Port) -> Option<String> {
+        // A node locks its directory while it runs.
+        let lock = File::open(local.data.join(up.to_string()).join("lock"));
+        let is_its_data = lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)));
+        local.given.iter().find_map(|option| match *option {
+            "nodes" if self.initial.len() != local.ports().len() => Some(format!("--nodes {}", local.nodes)),
+            "base_port" if self.initial.first() != local.ports().first() => {
+                Some(format!("--base-port {}", local.base_port))
+            }
+            "data" if !is_its_data => Some(format!("--data {}", local.data.display())),
+            _ => None,
+        })
+    }
+
+    /// Asks a node who the members are, first the one that could tell the last time, and goes by that.
+    pub(crate) fn refresh_members(&mut self) -> Refreshed {
+        let mut ports: Vec<Port> = self.present.iter().copied().collect();
+        let first = ports.iter().position(|port| Some(*port) == self.last_source).unwrap_or(0);
+        ports.rotate_left(first);
+        let (mut foreign, mut unreachable) = (Vec::new(), 0);
+        for &port in &ports {
+            let Some(member) = self.nodes.get(&port).filter(|member| !member.is_paused()) else { continue };
+            match status_of(member) {
+                Ok(status) if self.is_news(&status) => {
+                    self.last_source = Some(port);
+                    return Refreshed::Same { stopped: self.follow(&status) };
+                }
+                Ok(_) => debug!("{port} does not know of the last change of the members yet"),
+                Err(error) if error.is_other_cluster() => foreign.push(port),
+                Err(error) => {
+                    unreachable += usize::from(matches!(error, CallError::Unreachable(_)));
+                    debug!("{port} does not tell who the members are: {error}");
+                }
+            }
+        }
+        // A minority may be a wiped member that has started a second cluster while the others are down.
+        match foreign.first() {
+            Some(&at) if foreign.len() > unreachable && foreign.len() + unreachable == ports.len() => {
+                Refreshed::Replaced { at }
+            }
+            _ => Refreshed::Same { stopped: Vec::new() },
+        }
+    }
+
+    /// Makes the cluster of the node at this member's address the one that later calls are for. Clients that were cloned
+    /// before stay with the former cluster.
+    pub(crate) fn switch_to(&mut self, at: Port) {
+        self.expected = Arc::default();
+        (self.known, self.last_source) = ((0, 0), Some(at));
+        let nodes = std::mem::take(&mut self.nodes);
+        let renew = |(port, old): (Port, Member)| {
+            let new = self.member_at(port, &old.address);
+            (port, Member { process: old.process, ..new })
+        };
+        self.nodes = nodes.into_iter().map(renew).collect();
+        self.refresh_members();
+    }
+
+    /// Whether the acceptors are still catching up with a membership change.
+    pub(crate) const fn is_in_handoff(&self) -> bool {
+        self.is_in_handoff
+    }
+
+    /// From now on no node is believed that does not know this entry of the log: it changed the members.
+    pub(crate) fn expect(&mut self, counter: u64) {
+        self.known.1 = self.known.1.max(counter);
+    }
+
+    fn is_news(&self, status: &NodeStatus) -> bool {
+        (status.generation, status.log.as_ref().map_or(0, |log| log.committed)) >= self.known
+    }
+
+    fn follow(&mut self, status: &NodeStatus) -> Vec<Port> {
+        self.known = (status.generation, status.log.as_ref().map_or(0, |log| log.committed));
+        // Without a log the members never change.
+        if status.log.is_none() {
+            return Vec::new();
+        }
+        // Earlier releases report only `founders`, which are their initial members, and none on a node that joined.
+        let initial = if status.initial_members.is_empty() { &status.founders } else { &status.initial_members };
+        for (known, reported) in [(&mut self.initial, initial), (&mut self.acceptors, &status.founders)] {
+            if !reported.is_empty() {
+                *known = ports(reported.iter().copied()).collect();
+            }
+        }
+        for member in &status.members {
+            let Some(port) = Port::new(member.node.number()) else { continue };
+            if self.nodes.get(&port).is_none_or(|known| known.address != member.address) {
+                self.nodes.insert(port, self.member_at(port, &member.address));
+            }
+        }
+        self.present = ports(status.members.iter().map(|member| member.node)).collect();
+        self.joining.retain(|port| !self.present.contains(port));
+        // Without an ID the cluster has members of an earlier release, and its acceptors do not change.
+        self.is_in_handoff = status.cluster_id.is_some() && (status.handoff || self.acceptors != self.present);
+        if self.is_in_handoff {
+            return Vec::new();
+        }
+        let keeps_initial = self.is_own() || status.mode == "lab";
+        let stays = |port: &Port| {
+            [&self.present, &self.acceptors, &self.joining].iter().any(|set| set.contains(port))
+                || (keeps_initial && self.initial.contains(port))
+        };
+        let gone: Vec<Port> = self.nodes.keys().copied().filter(|port| !stays(port)).collect();
+        let gone: Vec<(Port, Member)> =
+            gone.into_iter().filter_map(|port| Some((port, self.nodes.remove(&port)?))).collect();
+        let is_up = |member: &Member| member.process.as_ref().is_some_and(|process| process.is_up());
+        let ran = gone.iter().filter(|(_, member)| is_up(member)).map(|(port, _)| *port).collect();
+        end(gone);
+        ran
+    }
+
+    /// Starts a node of this shell's that is to join; `false` if it is up already, or not for this shell to start.
+    pub(crate) fn enlist(&mut self, port: Port, address: &str) -> Result<bool, ClusterError> {
+        if !self.is_own() || address != address_of(port) || self.nodes.contains_key(&port) || is_listening(port) {
+            return Ok(false);
+        }
+        self.nodes.insert(port, self.member_at(port, address));
+        self.joining.insert(port);
+        let up = self.spawn(port).and_then(|()| self.wait_until_up(port));
+        if up.is_err() {
+            self.dismiss(port);
+        }
+        up.map(|()| true)
+    }
+
+    /// Whether this shell has started a node that is no member, or not yet.
+    pub(crate) fn is_joining(&self, port: Port) -> bool {
+        self.joining.contains(&port)
+    }
+
+    /// Stops a node that was to join, and did not, or that was a learner.
+    pub(crate) fn dismiss(&mut self, port: Port) {
+        self.joining.remove(&port);
+        end(self.nodes.remove(&port).into_iter().map(|member| (port, member)).collect());
+    }
+
+    /// Starts the members of this shell's that joined when it ran before.
+    fn start_joined(&mut self) -> Result<(), ClusterError> {
+        let is_down = |port: &Port| !is_listening(*port);
+        for port in self.ports().into_iter().filter(is_down).collect::<Vec<_>>() {
+            if self.runs(port) {
+                self.start_again(port)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a node is a process of this shell's, or would be if it were up.
+    fn runs(&self, port: Port) -> bool {
+        self.is_own() && self.nodes.get(&port).is_some_and(|member| member.address == address_of(port))
+    }
+}
+
+impl Nodes for Cluster {
+    fn all(&self) -> Vec<NodeId> {
+        self.nodes.keys().filter(|port| !self.joining.contains(port)).map(|port| port.node()).collect()
+    }
+
+    fn call<P: Serialize, T: DeserializeOwned>(&self, node: NodeId, method: &str, params: &P) -> Result<T, CallError> {
+        let member = Port::new(node.number()).and_then(|port| Some((port, self.member(port)?)));
+        let (port, member) = member.ok_or_else(|| NO_MEMBER.fault(format!("there is no node {node}")))?;
+        if member.is_paused() {
+            return Err(NOT_NOW
+                .fault(format!("it stands still; type 'resume {node}' or 'crash {node}', and try again"))
+                .into());
+        }
+        // An interrupted race still makes calls, to open its gates. So Ctrl-C ends only those that hang.
+        let mut wait = Wait::until(&self.interrupted);
+        member.service.call_while(method, params, || wait.goes_on(port) || !wait.is_shown())
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        end(std::mem::take(&mut self.nodes).into_iter().collect());
+    }
+}
+
+fn address_of(port: Port) -> String {
+    format!("127.0.0.1:{port}")
+}
+
+fn is_listening(port: Port) -> bool {
+    let Ok(port) = u16::try_from(port.number()) else { return false };
+    TcpStream::connect_timeout(&SocketAddr::from(([127, 0, 0, 1], port)), Duration::from_secs(1)).is_ok()
+}
+
+fn status_of(member: &Member) -> Result<NodeStatus, CallError> {
+    member.quick.call("status", &(Instance::default(),))
+}
+
+fn ports(nodes: impl Iterator<Item = NodeId>) -> impl Iterator<Item = Port> {
+    nodes.filter_map(|node| Port::new(node.number()))
+}
+
+/// Stops those that are processes of this shell's.
+fn end(members: Vec<(Port, Member)>) {
+    processes::end(members.into_iter().filter_map(|(_, member)| member.process));
+}

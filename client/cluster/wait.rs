@@ -1,0 +1,57 @@
+//! Calls that a user waits for: Ctrl-C ends them, and a spinner shows that the shell is still at work.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressFinish};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use synod::rpc::client::{CallError, Client};
+
+use crate::port::Port;
+
+/// A shorter wait is not shown.
+const UNSHOWN: Duration = Duration::from_secs(1);
+
+/// The wait for one answer, which may take several calls.
+pub(crate) struct Wait {
+    interrupted: Arc<AtomicBool>,
+    began: Instant,
+    /// It is drawn only if stderr is a terminal, and erased when the wait ends.
+    spinner: Option<ProgressBar>,
+}
+
+impl Wait {
+    /// Begins a wait that ends when the flag is set.
+    pub(crate) fn until(interrupted: &Arc<AtomicBool>) -> Self {
+        Self { interrupted: interrupted.clone(), began: Instant::now(), spinner: None }
+    }
+
+    /// Calls a node.
+    pub(crate) fn call<P: Serialize, T: DeserializeOwned>(
+        &mut self,
+        (port, client): (Port, &Client),
+        method: &str,
+        params: &P,
+    ) -> Result<T, CallError> {
+        client.call_while(method, params, || self.goes_on(port))
+    }
+
+    /// Whether it has lasted long enough to be shown.
+    pub(crate) const fn is_shown(&self) -> bool {
+        self.spinner.is_some()
+    }
+
+    /// Shows the wait for this node. Returns whether the user still wants the answer.
+    pub(crate) fn goes_on(&mut self, port: Port) -> bool {
+        let waited = self.began.elapsed();
+        if waited >= UNSHOWN {
+            let new = || ProgressBar::new_spinner().with_finish(ProgressFinish::AndClear);
+            let spinner = self.spinner.get_or_insert_with(new);
+            spinner.set_message(format!("waiting for node {port} ({} s); Ctrl-C gives up", waited.as_secs()));
+            spinner.tick();
+        }
+        !self.interrupted.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,208 @@
+//! Chooses and creates data directories, and restricts them to their owner.
+
+use std::env;
+use std::fmt::Display;
+use std::fs::{self, DirBuilder, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use log::warn;
+use rustix::fs::{Access, Mode, access};
+use rustix::process::umask;
+use serde::Deserialize;
+
+/// The default directory in a checkout. Early releases used it everywhere.
+const LOCAL_DATA: &str = "data";
+
+/// A data directory, and how it was chosen.
+#[derive(Debug)]
+pub(crate) struct DataDir {
+    path: PathBuf,
+    /// Why `./data` is used or ignored, if it holds state and is not the default directory.
+    notice: Option<String>,
+}
+
+impl DataDir {
+    /// The directory that an option names.
+    pub(crate) fn named(path: &Path) -> Self {
+        Self { path: path.to_owned(), notice: None }
+    }
+
+    /// The parent of these nodes' directories if no option names one: [`default_data`], or `./data` if only that has
+    /// state of one of them.
+    pub(crate) fn of_nodes(ids: &[impl Display]) -> Self {
+        let (default, local) = (default_data(), Path::new(LOCAL_DATA));
+        let has_state = |dir: &Path| ids.iter().any(|id| is_node_dir(&dir.join(id.to_string())));
+        if !has_state(local) || fs::canonicalize(local).ok() == fs::canonicalize(&default).ok() {
+            return Self::named(&default);
+        }
+        let shown = default.display();
+        let (path, notice) = if has_state(&default) {
+            (&*default, format!("using the state in {shown} and ignoring that in ./data; --data selects another"))
+        } else {
+            (local, format!("using the state in ./data, because the default directory {shown} has none"))
+        };
+        Self { path: path.to_owned(), notice: Some(notice) }
+    }
+
+    /// Logs the notice and returns the path.
+    pub(crate) fn announce(self) -> PathBuf {
+        if let Some(notice) = self.notice {
+            warn!("{notice}");
+        }
+        self.path
+    }
+}
+
+/// Whether a node has run in this directory. A seal without a database counts: that node has lost state, and must know it.
+fn is_node_dir(dir: &Path) -> bool {
+    ["node.db", "seal"].iter().any(|name| dir.join(name).is_file())
+}
+
+/// Where nodes keep their state unless an option says otherwise: in `data` if the current directory is a checkout of this
+/// project, and else in the user's directory for state. Who has no home has `data` everywhere.
+pub(crate) fn default_data() -> PathBuf {
+    // The command line asks for it once for each subcommand that has it.
+    static FOUND: LazyLock<PathBuf> = LazyLock::new(|| {
+        let here = || PathBuf::from(LOCAL_DATA);
+        if is_checkout(Path::new("")) { here() } else { state_home().map_or_else(here, |home| home.join("synod")) }
+    });
+    FOUND.clone()
+}
+
+/// Whether a directory has the manifest of this project.
+fn is_checkout(dir: &Path) -> bool {
+    #[derive(Deserialize)]
+    struct Manifest {
+        package: Package,
+    }
+    #[derive(Deserialize)]
+    struct Package {
+        name: String,
+    }
+    let manifest = fs::read_to_string(dir.join("Cargo.toml")).ok();
+    let manifest: Option<Manifest> = manifest.and_then(|text| toml::from_str(&text).ok());
+    manifest.is_some_and(|manifest| manifest.package.name == env!("CARGO_PKG_NAME"))
+}
+
+/// Where programs of this user keep what they remember: `$XDG_STATE_HOME`, or `~/.local/state`.
+pub(crate) fn state_home() -> Option<PathBuf> {
+    let configured = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    let home =
+        || Some(PathBuf::from(env::var_os("HOME").filter(|home| !home.is_empty())?).join(".local").join("state"));
+    configured.or_else(home)
+}
+
+/// Gives all that this process makes from now on to its user alone: directories have mode 0700 then, and files 0600.
+pub(crate) fn keep_private() {
+    umask(Mode::RWXG | Mode::RWXO);
+}
+
+/// Makes a directory for state, if it is not there, and sees that files can be made in it and that only its user can read
+/// them. `option` is the one that names another directory.
+pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
+    let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    let made = made.and_then(|()| access(dir, Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from));
+    made.map_err(|error| {
+        format!("no state can be kept in {}: {error}; name another directory with {option}", dir.display())
+    })?;
+    if dir.join("node.db").exists() {
+        tighten(dir);
+    }
+    Ok(())
+}
+
+/// How the names of a node's files begin. A user may have others in the same directory.
+const OWN_FILES: [&str; 8] = ["node.", "state-", "decided", "seal", "reserve", "lock", "founders", "cluster"];
+/// What users have of a directory in which each may delete only their own files. It is no node's.
+const STICKY: u32 = 0o1000;
+const OTHERS: u32 = 0o077;
+
+/// Removes the group's and others' permissions, which earlier releases left, from a node's directory and files. Logs at
+/// most one line. The node runs even if some cannot be changed.
+fn tighten(dir: &Path) {
+    let is_own = |path: &PathBuf| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        OWN_FILES.iter().any(|own| name.starts_with(own)) && !name.ends_with(".toml")
+    };
+    let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_own);
+    let (mut is_changed, mut failures) = (false, Vec::new());
+    for path in [dir.to_owned()].into_iter().chain(files) {
+        // Behind a link there may be anything, and a socket has a mode of its own choice.
+        let Ok(about) = fs::symlink_metadata(&path) else { continue };
+        let mode = about.permissions().mode();
+        if !(about.is_dir() || about.is_file()) || mode & OTHERS == 0 {
+            continue;
+        }
+        let changed = match mode & STICKY {
+            0 => fs::set_permissions(&path, Permissions::from_mode(mode & !OTHERS)),
+            _ => Err(io::Error::other("it is a directory for all users")),
+        };
+        match changed {
+            Ok(()) => is_changed = true,
+            Err(error) => failures.push(format!("{} ({error})", path.display())),
+        }
+    }
+    if !failures.is_empty() {
+        warn!(
+            "other users can open {}, and this cannot be changed; keep the state in a directory that belongs to the user \
+             of the node",
+            failures.join(", ")
+        );
+    } else if is_changed {
+        warn!("other users could open {} or files in it; now only its own user can", dir.display());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tempfile::TempDir;
+
+    use super::*;
+
+    #[test]
+    fn what_earlier_versions_left_open_is_closed() {
+        let dir = TempDir::new().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        let set = |name: &str, mode: u32| fs::set_permissions(path(name), Permissions::from_mode(mode)).unwrap();
+        let mode = |name: &str| fs::metadata(path(name)).unwrap().permissions().mode() & 0o7777;
+        let names = ["node.db", "node.db-wal", "node.log", "state-7", "cluster", "cluster.toml", "notes"];
+        fs::create_dir(path("decided")).unwrap();
+        names.iter().for_each(|name| {
+            fs::write(path(name), "").unwrap();
+            set(name, 0o644);
+        });
+        set("decided", 0o755);
+        set("", 0o1777);
+        make(dir.path(), "--data").unwrap();
+        assert_eq!((mode(""), mode("node.db")), (0o1777, 0o600), "a directory for all users stays one");
+        set("", 0o2755);
+        set("node.db", 0o644);
+        make(dir.path(), "--data").unwrap();
+        assert_eq!((mode(""), mode("decided"), mode("notes")), (0o2700, 0o700, 0o644));
+        assert_eq!(mode("cluster.toml"), 0o644, "the user's own");
+        names[..5].iter().for_each(|name| assert_eq!(mode(name), 0o600, "{name}"));
+        // What no node has used yet is as its owner made it.
+        fs::remove_file(path("node.db")).unwrap();
+        set("", 0o755);
+        make(dir.path(), "--data").unwrap();
+        assert_eq!(mode(""), 0o755);
+    }
+
+    #[test]
+    fn only_this_project_is_a_checkout() {
+        let dir = TempDir::new().unwrap();
+        assert!(!is_checkout(dir.path()));
+        for (manifest, expected) in [
+            ("[package]\nname = \"synod\"\nversion = \"9.9.9\"", true),
+            ("[package]\nname = \"other\"\n[dependencies]\nsynod = \"1\"", false),
+            ("[workspace]\nmembers = [\"synod\"]", false),
+            ("name = ", false),
+        ] {
+            fs::write(dir.path().join("Cargo.toml"), manifest).unwrap();
+            assert_eq!(is_checkout(dir.path()), expected, "{manifest}");
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! What the program says about itself, on stderr: lines for people on a terminal; where a node's stderr goes anywhere
+//! else, JSON lines for programs. `synod serve` can write them to a file, too.
+
+mod queue;
+
+use std::env;
+use std::fs::File;
+use std::io::{self, IsTerminal, Write as _};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::Duration;
+
+use env_logger::fmt::Formatter;
+use env_logger::{Builder, Env, Logger, Target, WriteStyle};
+use jiff::Timestamp;
+use log::{Level, Log, Metadata, Record, error, info};
+use synod::protocol::text::escape_controls;
+
+use crate::output::has_colours_on;
+use queue::{Lost, Queue, Shared};
+
+/// What the log says by default, except that of `synod serve`: warnings and errors.
+pub(crate) const QUIET: &str = "warn";
+
+/// The target of the audit log.
+const AUDIT: &str = "audit";
+
+/// How long the end of a node waits for a log that takes no lines.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The log of a node; other subcommands have none.
+static NODE: OnceLock<Arc<Shared>> = OnceLock::new();
+
+/// Starts the log. Without `-v` RUST_LOG decides, and without that `quiet` does; `for_programs` if it is about nodes.
+pub(crate) fn start(verbose: u8, quiet: &str, for_programs: bool) {
+    let mut builder = builder(verbose, quiet);
+    if for_programs && !io::stderr().is_terminal() {
+        builder.format(line);
+    } else if verbose == 0 && env::var_os("RUST_LOG").is_none() {
+        builder.format(complaint);
+    }
+    let logger = builder.build();
+    log::set_max_level(logger.filter());
+    // This fails only if the log has been started already.
+    _ = install(logger, io::stderr().is_terminal());
+}
+
+/// Makes this the process's logger.
+fn install(logger: impl Log + 'static, is_terminal: bool) -> Result<(), log::SetLoggerError> {
+    if is_terminal { log::set_boxed_logger(Box::new(Escaped(logger))) } else { log::set_boxed_logger(Box::new(logger)) }
+}
+
+/// A logger that escapes control characters in messages, as [`crate::output`] does on a terminal.
+struct Escaped<L>(L);
+
+impl<L: Log> Log for Escaped<L> {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        self.0.enabled(metadata)
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if self.enabled(record.metadata()) {
+            let message = record.args().to_string();
+            let mut escaped = Record::builder();
+            escaped.metadata(record.metadata().clone()).module_path(record.module_path());
+            self.0.log(&escaped.args(format_args!("{}", escape_controls(&message))).build());
+        }
+    }
+
+    fn flush(&self) {
+        self.0.flush();
+    }
+}
+
+/// Starts the log of a node, which goes to this file or to stderr. No thread of the node waits for it: a terminal that
+/// stands still, or a pipe that is not read, would otherwise stop the node.
+///
+/// # Errors
+/// The file cannot be written.
+pub(crate) fn start_node(verbose: u8, quiet: &str, file: Option<&Path>) -> Result<(), String> {
+    let is_terminal = file.is_none() && io::stderr().is_terminal();
+    let tell = if is_terminal { lost_for_people } else { lost_for_programs };
+    let started = match file {
+        Some(path) => open(path).and_then(|file| Queue::start(to_file(path.to_owned(), file), tell)),
+        None => Queue::start(|line: &[u8], _| io::stderr().write_all(line), tell),
+    };
+    let (queue, shared) = started.map_err(|error| {
+        let name = file.map_or_else(|| "stderr".to_owned(), |file| file.display().to_string());
+        format!("no log can be written to {name}: {error}; name another file with --log")
+    })?;
+    _ = NODE.set(shared);
+    let logger = |queue: Queue| {
+        let mut builder = builder(verbose, quiet);
+        if !is_terminal {
+            builder.format(line);
+        } else if has_colours_on(&io::stderr()) {
+            builder.write_style(WriteStyle::Always);
+        }
+        builder.target(Target::Pipe(Box::new(queue))).build()
+    };
+    let log = NodeLog { audit: logger(queue.for_audit()), others: logger(queue) };
+    log::set_max_level(log.others.filter());
+    install(log, is_terminal).map_err(|error| error.to_string())
+}
+
+/// The log of a node, whose queue has to know the lines of the audit log.
+struct NodeLog {
+    audit: Logger,
+    others: Logger,
+}
+
+impl NodeLog {
+    fn of(&self, target: &str) -> &Logger {
+        if target == AUDIT { &self.audit } else { &self.others }
+    }
+}
+
+impl Log for NodeLog {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        self.of(metadata.target()).enabled(metadata)
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        self.of(record.target()).log(record);
+    }
+
+    fn flush(&self) {}
+}
+
+/// Opens a file for lines; only its owner can read it if it is new.
+fn open(path: &Path) -> io::Result<File> {
+    File::options().create(true).append(true).mode(0o600).open(path)
+}
+
+/// Writes lines to a file, which may have got another name whenever it is to be opened again.
+fn to_file(path: PathBuf, mut file: File) -> impl FnMut(&[u8], bool) -> io::Result<()> {
+    move |line, reopens| {
+        if reopens {
+            match open(&path) {
+                Ok(new) => file = new,
+                Err(error) => {
+                    error!("the log stays in its old file, because {} cannot be opened: {error}", path.display())
+                }
+            }
+        }
+        file.write_all(line)
+    }
+}
+
+/// Has the file of the log opened again, before the next line.
+pub(crate) fn reopen() {
+    if let Some(shared) = NODE.get() {
+        shared.reopen();
+        info!("the log was opened again, as SIGUSR1 asks for");
+    }
+}
+
+/// Waits a moment for the last lines of a node.
+pub(crate) fn finish() {
+    if let Some(shared) = NODE.get() {
+        shared.finish(PATIENCE);
+    }
+}
+
+fn text_of(Lost { lines, of_audit }: Lost) -> String {
+    let audit = if of_audit > 0 { format!(" ({of_audit} of them of the audit log)") } else { String::new() };
+    format!("{lines} lines of this log were lost{audit}, because they could not be written, or not fast enough")
+}
+
+fn lost_for_people(lost: Lost) -> String {
+    format!("[{:.0} WARN  {}] {}\n", Timestamp::now(), module_path!(), text_of(lost))
+}
+
+fn lost_for_programs(lost: Lost) -> String {
+    format!("{}\n", as_json(&format!("{:.3}", Timestamp::now()), "WARN", module_path!(), &text_of(lost)))
+}
+
+fn builder(verbose: u8, quiet: &str) -> Builder {
+    match verbose {
+        0 => Builder::from_env(Env::new().default_filter_or(quiet)),
+        1 => filtered("warn,synod=info,audit=info"),
+        2 => filtered("warn,synod=debug,audit=info"),
+        // Rustyline logs every key, on the very terminal where they are typed.
+        _ => filtered("trace,rustyline=warn"),
+    }
+}
+
+fn filtered(filters: &str) -> Builder {
+    let mut builder = Builder::new();
+    builder.parse_filters(filters);
+    builder
+}
+
+/// One record for a person who has typed a command and asked for no log: as the shell says what went wrong.
+fn complaint(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
+    let kind = if record.level() == Level::Error { "error" } else { "warning" };
+    writeln!(out, "{kind}: {}", record.args())
+}
+
+/// One record as a line of JSON.
+fn line(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
+    let at = out.timestamp_millis().to_string();
+    writeln!(out, "{}", as_json(&at, record.level().as_str(), record.target(), &record.args().to_string()))
+}
+
+fn as_json(at: &str, level: &str, target: &str, message: &str) -> serde_json::Value {
+    let thread = thread::current().name().unwrap_or_default().to_owned();
+    let mut line = serde_json::json!({ "at": at, "level": level, "target": target, "thread": thread });
+    // A line of the audit log is an object itself, whose members stand beside the others.
+    match serde_json::from_str::<serde_json::Map<_, _>>(message) {
+        Ok(members) if target == AUDIT => members.into_iter().for_each(|(name, value)| line[name] = value),
+        _ => line["message"] = message.into(),
+    }
+    line
+}
+
+/// What a line of a node's log says, without when, where and how loud.
+pub(crate) fn message_of(line: &str) -> String {
+    let parsed: Option<serde_json::Value> = serde_json::from_str(line).ok();
+    let message = parsed.as_ref().and_then(|line| line.get("message")?.as_str());
+    message.unwrap_or_else(|| line.split_once("] ").map_or(line, |(_, message)| message)).to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_line_says() {
+        assert_eq!(message_of(r#"{"at":"x","message":"it \"ended\""}"#), "it \"ended\"");
+        assert_eq!(message_of("[2026-11-20T10:00:00Z ERROR synod] it ended"), "it ended");
+        assert_eq!(message_of("thread 'main' panicked"), "thread 'main' panicked");
+    }
+}

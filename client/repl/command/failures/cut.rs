@@ -1,0 +1,30 @@
+//! `cut`: cuts links.
+
+use super::{TTL_MS, complete_way, way};
+use crate::repl::command::{Command, Definition};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "cut <ports> -> <ports>",
+    summary: "cut links, in one direction or both",
+    help: "\
+What the first says no longer reaches the second, answers included; what the
+second says still arrives. With <-> both directions are cut, and 'all' stands
+for all other nodes.
+
+Watch for: a node that hears but is not heard, or the other way round, must
+not upset the rest.
+
+Examples:
+  cut 8000 -> 8001
+  cut 8000 <-> 8001,8002
+  cut all -> 8004",
+    parse: |words| {
+        let way = way(words)?;
+        let cut = Command::new(format!("cut {way}"), way, |lab, way| {
+            way.call(lab, "is cut", |to| ("lab.link.cut", (to, TTL_MS)))
+        });
+        Ok(cut.beginning_a_run())
+    },
+    complete: |typed| complete_way(typed, 1),
+    ..Definition::COMMON
+};

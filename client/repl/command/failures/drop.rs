@@ -1,0 +1,34 @@
+//! `drop`: makes links lose messages by chance.
+
+use super::{TTL_MS, complete_way, way};
+use crate::repl::command::values::whole_number;
+use crate::repl::command::{Arguments, Command, Definition, UsageError, shown};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "drop <percent> <ports> -> <ports>",
+    summary: "make links lose messages",
+    help: "\
+So many of a hundred messages are lost, by chance.
+
+Examples:
+  drop 30% 8000 -> 8001
+  drop 50% all <-> all",
+    parse: |words| {
+        let (percent, way) = (percent(words)?, way(words)?);
+        Ok(Command::new(format!("drop {percent}% {way}"), (percent, way), |lab, (percent, way)| {
+            let what = format!("loses {percent}% of the messages");
+            way.call(lab, &what, |to| ("lab.link.drop", (to, *percent, TTL_MS)))
+        }))
+    },
+    complete: |typed| complete_way(typed, 2),
+    ..Definition::COMMON
+};
+
+/// `30%`.
+fn percent(words: &mut Arguments<'_>) -> Result<u32, UsageError> {
+    let word = words.word("percentage")?;
+    let number = word.raw.strip_suffix('%').filter(|digits| !digits.is_empty()).and_then(whole_number);
+    number.filter(|percent| *percent <= 100).ok_or_else(|| {
+        words.error(&format!("how much is lost is written 30%, from 0% to 100%, not '{}'", shown(word.raw)))
+    })
+}

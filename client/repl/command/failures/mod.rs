@@ -1,0 +1,168 @@
+//! About what breaks: links that are cut, slow or lossy, messages that are held, processes that stand still.
+
+pub(super) mod cut;
+pub(super) mod delay;
+pub(super) mod drop;
+pub(super) mod faults;
+pub(super) mod heal;
+pub(super) mod hold;
+pub(super) mod partition;
+pub(super) mod pause;
+pub(super) mod release;
+pub(super) mod resume;
+pub(super) mod step;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use rustix::process::Signal;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use synod::rpc::client::CallError;
+use synod::xmlrpc::Value as Wire;
+
+use crate::repl::command::{Arguments, Ended, Failed, Lab, Port, Status, Typed, UsageError};
+
+/// Faults of links and closed gates end by themselves after this, should the shell be killed.
+const TTL_MS: u32 = 600_000;
+
+/// A link: who sends, and who hears.
+type Link = (Port, Port);
+
+/// Links: from each of some nodes to each of others, and back if `both`. `None` is all nodes.
+#[derive(Debug)]
+struct Way {
+    from: Option<Vec<Port>>,
+    to: Option<Vec<Port>>,
+    both: bool,
+}
+
+impl fmt::Display for Way {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ends = |ends: &Option<Vec<Port>>| ends.as_deref().map_or_else(|| "all".to_owned(), comma_separated);
+        write!(f, "{} {} {}", ends(&self.from), if self.both { "<->" } else { "->" }, ends(&self.to))
+    }
+}
+
+fn comma_separated(ports: &[Port]) -> String {
+    ports.iter().map(Port::to_string).collect::<Vec<_>>().join(",")
+}
+
+/// `8000 -> 8001,8002`, `8000 <-> all`, up to the end of the line.
+fn way(words: &mut Arguments<'_>) -> Result<Way, UsageError> {
+    let rest = words.rest();
+    let (both, arrow) = if rest.contains("<->") { (true, "<->") } else { (false, "->") };
+    let Some((from, to)) = rest.split_once(arrow) else {
+        return Err(words.error("a link is written 8000 -> 8001, and 8000 <-> 8001 is both directions"));
+    };
+    let (from, to) = (ends(words, from)?, ends(words, to)?);
+    if let Some([port]) = from.as_deref()
+        && from == to
+    {
+        return Err(words.error(&format!("{port} always hears itself: a link has two ends")));
+    }
+    Ok(Way { from, to, both })
+}
+
+fn ends(words: &Arguments<'_>, text: &str) -> Result<Option<Vec<Port>>, UsageError> {
+    if text.trim().eq_ignore_ascii_case("all") { Ok(None) } else { ports(words, text).map(Some) }
+}
+
+fn ports(words: &Arguments<'_>, text: &str) -> Result<Vec<Port>, UsageError> {
+    text.split(',').map(|port| words.to_port(port.trim(), "port")).collect()
+}
+
+/// What comes next in `<ports> -> <ports>`, which begins behind so many words.
+fn complete_way(typed: &Typed<'_>, before: usize) -> Vec<String> {
+    let names = typed.any_port().into_iter().chain(["all".to_owned()]);
+    match typed.words.get(before..) {
+        Some([]) => names.map(|name| format!("{name} ")).collect(),
+        Some([_]) => vec!["-> ".to_owned(), "<-> ".to_owned()],
+        // A link has two ends, so the first one is no candidate.
+        Some([first, _]) => names.filter(|name| name != first.raw).collect(),
+        _ => Vec::new(),
+    }
+}
+
+impl Way {
+    /// Does the same to all these links, by a method of the nodes that send, and says `what` is so now.
+    fn call<T: Serialize>(&self, lab: &mut Lab, what: &str, method: impl Fn(u32) -> (&'static str, T)) -> Ended {
+        let links = self.links(&lab.cluster.ports())?;
+        call_links(lab, &links, method)?;
+        let named: Vec<String> = links.iter().map(|(from, to)| format!("{from} → {to}")).collect();
+        lab.console.put("links", json!(links.iter().map(|(a, b)| [a.number(), b.number()]).collect::<Vec<_>>()));
+        lab.console.say(match named.as_slice() {
+            [one] => format!("{one} {what}."),
+            [one, .., last] if named.len() > 4 => format!("{one} to {last} ({} links): each {what}.", named.len()),
+            all => format!("{}: each {what}.", all.join(", ")),
+        });
+        Ok(Status::Done)
+    }
+
+    /// The links that are meant, if there are these nodes.
+    fn links(&self, ports: &[Port]) -> Result<Vec<Link>, Failed> {
+        let known = |ends: &Option<Vec<Port>>| {
+            let ends = ends.clone().unwrap_or_else(|| ports.to_vec());
+            let unknown_node = ends.iter().find(|port| !ports.contains(port)).copied();
+            unknown_node.map_or(Ok(ends), |unknown_node| Err(Failed::unknown_node(unknown_node, ports)))
+        };
+        let (from, to) = (known(&self.from)?, known(&self.to)?);
+        let there = from.iter().flat_map(|&from| to.iter().map(move |&to| (from, to)));
+        let back = there.clone().map(|(from, to)| (to, from)).filter(|_| self.both);
+        let mut links: Vec<Link> = there.chain(back).filter(|(from, to)| from != to).collect();
+        links.sort_unstable();
+        links.dedup();
+        Ok(links)
+    }
+}
+
+/// Calls the method that it gives for each of these links at the node that sends.
+fn call_links<T: Serialize>(
+    lab: &mut Lab,
+    links: &[Link],
+    method: impl Fn(u32) -> (&'static str, T),
+) -> Result<(), Failed> {
+    for &(from, to) in links {
+        let (method, params) = method(to.number());
+        let _: Option<Wire> = call(lab, from, method, &params)?;
+    }
+    Ok(())
+}
+
+/// Calls a method of the lab; `None` if the node is down, which is said.
+fn call<T: DeserializeOwned>(
+    lab: &mut Lab,
+    port: Port,
+    method: &str,
+    params: &impl Serialize,
+) -> Result<Option<T>, Failed> {
+    match lab.member(port)?.quick.call(method, params) {
+        Ok(answer) => Ok(Some(answer)),
+        Err(CallError::Unreachable(_)) => {
+            let line = format!("Node {port} is down: what it says once it is started goes as it should.");
+            if !lab.console.has_said(&line) {
+                lab.console.say_bad(line);
+            }
+            Ok(None)
+        }
+        Err(error) => Err(Failed::of(port, &error)),
+    }
+}
+
+/// Calls a method of all nodes, whose answers have a number with this name; the sum of them.
+fn count_on_all(lab: &mut Lab, method: &str, name: &str) -> Result<u64, Failed> {
+    let mut sum = 0;
+    for port in lab.cluster.ports() {
+        let answer: Option<BTreeMap<String, u64>> = call(lab, port, method, &())?;
+        sum += answer.and_then(|answer| answer.get(name).copied()).unwrap_or(0);
+    }
+    Ok(sum)
+}
+
+/// Sends a node's process a signal.
+fn signal(lab: &mut Lab, port: Port, signal: Signal, what: &str) -> Ended {
+    lab.cluster.signal(port, signal)?;
+    lab.console.say(format!("Node {port} {what}."));
+    Ok(Status::Done)
+}

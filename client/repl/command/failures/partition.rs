@@ -1,0 +1,73 @@
+//! `partition`: cuts the cluster into parts.
+
+use std::collections::BTreeSet;
+
+use synod::xmlrpc::Value as Wire;
+
+use super::{TTL_MS, call, call_links, comma_separated, ports};
+use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "partition <ports> | <ports>",
+    summary: "cut the cluster into parts",
+    help: "\
+Nodes in different parts no longer hear each other, whatever they say: ballots,
+the log, heartbeats. Faults that were on the links before end. The shell still
+reaches all of them.
+
+Watch for: only a part with a majority decides anything; the other one answers
+that it is unavailable. After 'heal' it learns what it missed.
+
+'restart' also mends everything, and so do ten minutes.
+
+Example:
+  partition 8000,8001 | 8002,8003,8004",
+    parse: |words| {
+        let parts = parts(words)?;
+        let typed: Vec<String> = parts.iter().map(|part| comma_separated(part)).collect();
+        let spelling = format!("partition {}", typed.join(" | "));
+        Ok(Command::new(spelling, parts, |lab, parts| partition(lab, parts)).beginning_a_run())
+    },
+    complete: |typed| typed.any_port(),
+    ..Definition::COMMON
+};
+
+/// `8000,8001 | 8002,8003`: at least two parts, and no port twice.
+fn parts(words: &mut Arguments<'_>) -> Result<Vec<Vec<Port>>, UsageError> {
+    let parts: Vec<&str> = words.rest().split('|').collect();
+    if parts.len() < 2 {
+        return Err(words.error("a partition has at least two parts, with '|' between them"));
+    }
+    let parts = parts.into_iter().map(|part| ports(words, part)).collect::<Result<Vec<_>, _>>()?;
+    let mut seen = BTreeSet::new();
+    match parts.iter().flatten().find(|port| !seen.insert(**port)) {
+        Some(port) => Err(words.error(&format!("{port} is in two parts"))),
+        None => Ok(parts),
+    }
+}
+
+fn partition(lab: &mut Lab, parts: &[Vec<Port>]) -> Ended {
+    let ports = lab.cluster.ports();
+    if let Some(&unknown_node) = parts.iter().flatten().find(|port| !ports.contains(port)) {
+        return Err(Failed::unknown_node(unknown_node, &ports));
+    }
+    if let Some(left) = ports.iter().find(|port| !parts.iter().flatten().any(|known| known == *port)) {
+        return Err(Failed::usage(format!("{left} is in no part; every node must be in one; nothing was done")));
+    }
+    let mut links = Vec::new();
+    for (at, part) in parts.iter().enumerate() {
+        let others = parts.iter().enumerate().filter(|(other, _)| *other != at).flat_map(|(_, part)| part);
+        let others: Vec<Port> = others.copied().collect();
+        links.extend(part.iter().flat_map(|&from| others.iter().map(move |&to| (from, to))));
+    }
+    for &port in &ports {
+        let _: Option<Wire> = call(lab, port, "lab.link.heal", &())?;
+    }
+    call_links(lab, &links, |to| ("lab.link.cut", (to, TTL_MS)))?;
+    for part in parts {
+        let names: Vec<String> = part.iter().map(Port::to_string).collect();
+        let majority = if part.len() * 2 > ports.len() { ": a majority" } else { "" };
+        lab.console.say(format!("{} hear only each other{majority}.", names.join(", ")));
+    }
+    Ok(Status::Done)
+}

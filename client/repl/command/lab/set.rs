@@ -1,0 +1,142 @@
+//! `set value`: has one node get a value agreed on. `set diagram`: whether every race is drawn.
+
+use serde_json::json;
+use synod::api::{Proposed, Whose};
+use synod::protocol::values::shown;
+
+use crate::repl::command::{
+    Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, Typed, UsageError, Word,
+};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "set value <v> on <port>",
+    summary: "ask one node to get a value agreed on",
+    help: "\
+The node at <port> becomes a proposer. It picks a ballot (a number that no node
+has used before) and asks every node to promise to ignore lower ballots. When
+a majority has promised, it asks them to accept the value. When a majority has
+accepted, the value is chosen, and that can never change.
+
+If the promises tell of a value that a node accepted before, the proposer
+must carry on with that one instead of its own. So once a value is chosen,
+every later 'set value' answers with that value and says that yours was not
+chosen. That is not a failure: it is what agreement means.
+
+A value is a number or a text. Write it as it is, or in quotes: \"...\" knows
+\\\" \\\\ \\n \\t \\r, and '...' takes everything as it stands. 5 is a number;
+007 and \"5\" are texts; \"\" is the empty text.
+
+Examples:
+  set value 5 on 8000
+  set value hello big world on 8003
+  set value \"lights on at 8\" on 8001",
+    parse,
+    complete,
+    missing: |_, words| missing(words).to_owned(),
+    text_at: 2,
+    ..Definition::COMMON
+};
+
+/// `value <v> on <port>`, where only quotes keep `<v>` from being everything up to the last `on`.
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    if words.takes("diagram") {
+        return draw_races(words);
+    }
+    if !words.takes("value") {
+        return Err(words.error("after 'set' comes the word 'value', or 'diagram'"));
+    }
+    let (value, on) = if words.words.at_quote() {
+        let value = words.value("value")?;
+        if !words.takes("on") {
+            return Err(words.error("after the closing quote comes 'on <port>'; put the quotes around the whole value"));
+        }
+        (value, words.port("port")?)
+    } else {
+        bare_value(words)?
+    };
+    words.end("behind the port")?;
+    Ok(Command::new(format!("set value {value} on {on}"), (value, on), propose).beginning_a_run())
+}
+
+/// Splits the rest of the line at its last `on <port>`, with the value as typed in front.
+fn bare_value(words: &mut Arguments<'_>) -> Result<(Literal, Port), UsageError> {
+    let (before, port) = split_last_word(words.rest());
+    let (value, on) = split_last_word(before);
+    if on.eq_ignore_ascii_case("on") {
+        return Ok((words.unless_empty(value, "value")?, words.to_port(port, "port")?));
+    }
+    Err(words.error(if port.eq_ignore_ascii_case("on") {
+        "the port behind 'on' is missing"
+    } else {
+        "the line must end with 'on <port>', the node that shall propose the value"
+    }))
+}
+
+/// The last word of `text`, behind what stands before it; both without the white space between and around them.
+fn split_last_word(text: &str) -> (&str, &str) {
+    let text = text.trim_end();
+    match text.char_indices().rev().find(|(_, c)| c.is_whitespace()) {
+        Some((at, space)) => (text[..at].trim_end(), &text[at + space.len_utf8()..]),
+        None => ("", text),
+    }
+}
+
+fn draw_races(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let on = words.takes("on");
+    if !on && !words.takes("off") {
+        return Err(words.error("after 'set diagram' comes 'on' or 'off'"));
+    }
+    words.end("behind the port")?;
+    Ok(Command::new(format!("set diagram {}", if on { "on" } else { "off" }), on, |lab, &on| {
+        lab.trace_cache.draws_races = on;
+        lab.console.say(if on { "Every race is drawn when it has ended." } else { "Races are not drawn." });
+        Ok(Status::Done)
+    }))
+}
+
+fn complete(typed: &Typed<'_>) -> Vec<String> {
+    match typed.words {
+        [_] => typed.first(&["value ", "diagram "]),
+        [_, word] if word.is("diagram") => vec!["on".to_owned(), "off".to_owned()],
+        words => match missing(words) {
+            "on <port>" => vec!["on ".to_owned()],
+            "<port>" => typed.any_port(),
+            _ => Vec::new(),
+        },
+    }
+}
+
+/// The value may be any number of words.
+fn missing(words: &[Word<'_>]) -> &'static str {
+    match words {
+        [_] => "value <v> on <port>",
+        [_, value, ..] if !value.is("value") => "",
+        [_, _] => "<v> on <port>",
+        [_, _, _, .., on] if on.is("on") => "<port>",
+        [_, _, _, .., on, _] if on.is("on") => "",
+        _ => "on <port>",
+    }
+}
+
+fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
+    let value = value.encoded()?;
+    let answer = lab.wait().call((*on, &lab.member(*on)?.client), "propose", &(&value,));
+    let proposed: Proposed = answer.map_err(|error| Failed::of(*on, &error))?;
+    let is_yours = proposed.outcome == Whose::Yours;
+    lab.console.put_all(json!({
+        "node": on.number(), "value": shown(&proposed.value), "outcome": if is_yours { "yours" } else { "another's" },
+        "ballot": proposed.ballot.to_string(), "attempts": proposed.attempts, "message": proposed.message,
+    }));
+    lab.console.say_good(format!("Node {on} responded: {}", proposed.message));
+    if is_yours {
+        return Ok(Status::Done);
+    }
+    lab.console.say_bad(format!(
+        "Your value '{}' was not chosen: '{}' had been, and a decision is for good (ballot {}). Type restart to \
+         begin anew.",
+        shown(&value),
+        shown(&proposed.value),
+        proposed.ballot
+    ));
+    Ok(Status::Refused)
+}

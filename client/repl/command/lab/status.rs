@@ -1,0 +1,256 @@
+//! `status`: what each node knows, of the single value and of the replicated log.
+
+use serde_json::{Value as Json, json};
+use synod::api::{InstanceRow, Status as NodeStatus, StrongStatus};
+use synod::protocol::types::{Ballot, Instance, Value};
+use synod::protocol::values::shown;
+use synod::rpc::client::CallError;
+
+use crate::cluster::diagnosis::{is_closed, state_of};
+use crate::console::Console;
+use crate::repl::command::services::leader::leadership_of;
+use crate::repl::command::{Command, Definition, Ended, Lab, Port, Status};
+use crate::tls::expiry;
+
+/// What a node says of itself.
+type Answer = (Port, Result<NodeStatus, CallError>);
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "status",
+    aliases: &["show"],
+    summary: "show what each node knows",
+    help: "\
+One line for each node: whether it is up, the highest ballot it has promised,
+what it has accepted and at which ballot, and the value it knows to be
+decided. A ballot such as 3.8000 is round 3 of the node 8000.
+
+Watch for: a node may have accepted a value without knowing that it is
+decided, and a node that was down shows nothing until it has learned what it
+missed. A node that is 'closed' is up, but does not serve you: why, and how to
+call it, is said below. For nodes that are no lab, the cluster's ID is shown.
+
+A second table is about the replicated log: whom each node takes for the
+leader and in which epoch, how far the log is committed (chosen, as the node
+knows) and applied there, and whether the node votes. A node whose memory was
+wiped or damaged does not vote until the others have repaired it. Below it is
+said if keys and values have nearly reached a limit: see 'limits'.
+
+Example:
+  status",
+    parse: |_| Ok(command()),
+    ..Definition::COMMON
+};
+
+/// The command, understood: `synod status` is the same.
+pub(crate) fn command() -> Command {
+    Command::new("status", (), status)
+}
+
+fn status(lab: &mut Lab, (): &()) -> Ended {
+    let statuses = lab.statuses();
+    let (mut more, mut nodes, mut rows) = (0, Vec::new(), Vec::new());
+    for (port, status) in &statuses {
+        let status = match status {
+            Ok(status) => status,
+            Err(error) => {
+                let [promised, accepted, decided, generation] = [const { String::new() }; 4];
+                rows.push([port.to_string(), state_of(error).into(), promised, accepted, decided, generation]);
+                nodes.push(json!({ "node": port.number(), "up": is_closed(error) }));
+                continue;
+            }
+        };
+        more = more.max(status.counters.get("instances").copied().unwrap_or(0));
+        let row = status.instances.first().filter(|row| row.instance == Instance::default());
+        rows.push(cells(*port, row, status));
+        nodes.push(as_json(*port, row, status));
+    }
+    lab.console.put("nodes", json!(nodes));
+    lab.console.table(["node", "state", "promised", "accepted", "decided", "generation"], &[2, 5], rows, "");
+    show_logs(&mut lab.console, &statuses);
+    tell_of_nodes(lab, &statuses);
+    if let Some(id) = lab.cluster.id() {
+        lab.console.put("cluster_id", json!(id));
+        // A lab's output is the same in every run.
+        if statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(|status| status.mode != "lab")) {
+            lab.console.tell(format!("Cluster ID: {id}"));
+        }
+    }
+    if more > 1 {
+        lab.console.tell(format!("This is the instance 'default', one of {more}."));
+    }
+    let (is_enough, text) = summary(&statuses);
+    if is_enough {
+        lab.console.tell(text);
+    } else {
+        lab.console.say_bad(text);
+    }
+    Ok(Status::Done)
+}
+
+/// Says which nodes are closed, and whose certificate expires soon.
+fn tell_of_nodes(lab: &mut Lab, statuses: &[Answer]) {
+    for (port, status) in statuses {
+        let text = match status {
+            Ok(status) => status.certificate_expiry_s.and_then(expiry).map(|when| {
+                format!(
+                    "The certificate of node {port} {when}: put a new one in its place, and send the node a SIGHUP."
+                )
+            }),
+            Err(error) if is_closed(error) => {
+                let why = lab.cluster.member(*port).map(|member| lab.cluster.why(member, error));
+                why.map(|why| format!("Node {port} is closed to you: {why}."))
+            }
+            Err(_) => None,
+        };
+        if let Some(text) = text {
+            lab.console.say_bad(text);
+        }
+    }
+}
+
+/// How many nodes are up and how many more may fail, and whether there are enough for a decision.
+fn summary(statuses: &[Answer]) -> (bool, String) {
+    // Of a closed one nothing says that it has no vote.
+    let count = |is_so: fn(&NodeStatus) -> bool| {
+        statuses.iter().filter(|(_, status)| status.as_ref().map_or_else(is_closed, is_so)).count()
+    };
+    let (up, voting) = (count(|_| true), count(|status| status.log.as_ref().is_none_or(|log| log.votes)));
+    let (total, majority) = (statuses.len(), statuses.len() / 2 + 1);
+    let without = if voting == up { String::new() } else { format!(", {} of them without a vote", up - voting) };
+    match voting.checked_sub(majority) {
+        Some(spare) => (true, format!("{up} of {total} nodes are up{without}; {spare} more may fail.")),
+        None => (false, format!("{up} of {total} nodes are up{without}, and a decision takes {majority}.")),
+    }
+}
+
+/// What there is to show, or a dash.
+fn or_dash(part: Option<impl ToString>) -> String {
+    part.map_or_else(|| "-".to_owned(), |part| part.to_string())
+}
+
+fn cells(port: Port, row: Option<&InstanceRow>, status: &NodeStatus) -> [String; 6] {
+    let show = |ballot: Option<Ballot>, value: Option<&Value>| Some(format!("'{}' in {}", shown(value?), ballot?));
+    [
+        port.to_string(),
+        "up".to_owned(),
+        or_dash(row.and_then(|row| row.promised_ballot)),
+        or_dash(row.and_then(|row| show(row.accepted_ballot, row.accepted_value.as_ref()))),
+        or_dash(row.and_then(|row| show(row.ballot, row.value.as_ref()))),
+        status.generation.to_string(),
+    ]
+}
+
+fn as_json(port: Port, row: Option<&InstanceRow>, status: &NodeStatus) -> Json {
+    json!({
+        "node": port.number(),
+        "up": true,
+        "mode": status.mode,
+        "generation": status.generation,
+        "promised_ballot": row.and_then(|row| row.promised_ballot).map(|ballot| ballot.to_string()),
+        "accepted_ballot": row.and_then(|row| row.accepted_ballot).map(|ballot| ballot.to_string()),
+        "accepted_value": row.and_then(|row| row.accepted_value.as_ref()).map(shown),
+        "decided": row.is_some_and(|row| row.decided),
+        "ballot": row.and_then(|row| row.ballot).map(|ballot| ballot.to_string()),
+        "value": row.and_then(|row| row.value.as_ref()).map(shown),
+        "log": status.log.as_ref().map(log_as_json),
+    })
+}
+
+/// The members of a node's JSON object about its log.
+fn log_as_json(log: &StrongStatus) -> Json {
+    let leadership = leadership_of(log);
+    json!({
+        "leader": leadership.map(|(leader, _)| leader),
+        "epoch": leadership.map(|(_, epoch)| epoch),
+        "election": log.state,
+        "committed": log.committed,
+        "applied": log.applied,
+        "votes": log.votes,
+        "state_hash": log.state_hash,
+        "kv": log.kv,
+    })
+}
+
+/// A table of each node's log, and the sentences about nodes that may not vote.
+fn show_logs(console: &mut Console, statuses: &[Answer]) {
+    let logs: Vec<(Port, Option<&StrongStatus>)> = statuses
+        .iter()
+        .map(|(port, status)| (*port, status.as_ref().ok().and_then(|status| status.log.as_ref())))
+        .collect();
+    if logs.iter().all(|(_, log)| log.is_none()) {
+        return;
+    }
+    let rows = logs.iter().map(|(port, log)| {
+        let Some(log) = log else {
+            let [epoch, election, committed, applied, votes] = [const { String::new() }; 5];
+            return [port.to_string(), "-".to_owned(), epoch, election, committed, applied, votes];
+        };
+        let leadership = leadership_of(log);
+        [
+            port.to_string(),
+            or_dash(leadership.map(|(leader, _)| leader)),
+            or_dash(leadership.map(|(_, epoch)| epoch)),
+            log.state.clone(),
+            log.committed.to_string(),
+            log.applied.to_string(),
+            if log.votes { "yes" } else { "no" }.to_owned(),
+        ]
+    });
+    let header = ["log of", "leader", "epoch", "election", "committed", "applied", "votes"];
+    console.table(header, &[2, 4, 5], rows, "");
+    // All nodes keep the same; the newest is the one that has applied most.
+    let newest = logs.iter().filter_map(|(_, log)| *log).max_by_key(|log| log.applied);
+    if let Some(alarm) = newest.and_then(|log| log.kv.alarm()) {
+        console.say_bad(format!("Nearly full: {alarm}."));
+    }
+    for (port, _) in logs.iter().filter(|(_, log)| log.is_some_and(|log| !log.votes)) {
+        console.say_bad(format!(
+            "Node {port} does not vote: its memory was wiped or damaged, or it has not proved yet that it was not; \
+             the others repair it. For whom it waits, its status says under 'memory'; if those have lost it, too, there is \
+             'synod recover'."
+        ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A node that answers, with a vote or without.
+    fn up(votes: bool) -> Result<NodeStatus, CallError> {
+        let status = json!({
+            "node": 1, "address": "a:1", "members": [], "mode": "service", "generation": 1, "uptime_ms": 1,
+            "instances": [], "counters": {}, "clock": {},
+            "log": {
+                "state": "following", "eligible": true, "hears": [], "member": true, "learner": false, "votes": votes,
+                "length": 1, "committed": 1, "applied": 1, "snapshot": 0, "state_hash": "", "waiting": 0,
+                "kv": synod::api::KvUsage::default(),
+            },
+        });
+        Ok(serde_json::from_value(status).unwrap())
+    }
+
+    #[test]
+    fn only_nodes_with_a_vote_may_fail() {
+        let closed = || Err(CallError::Status(401));
+        let down = || Err(CallError::Unreachable(ureq::Error::ConnectionFailed));
+        for (nodes, expected) in [
+            (vec![up(true), up(true), up(true)], (true, "3 of 3 nodes are up; 1 more may fail.")),
+            (vec![up(true), closed(), closed()], (true, "3 of 3 nodes are up; 1 more may fail.")),
+            (vec![up(true), up(true), down()], (true, "2 of 3 nodes are up; 0 more may fail.")),
+            (
+                vec![up(true), up(true), up(false)],
+                (true, "3 of 3 nodes are up, 1 of them without a vote; 0 more may fail."),
+            ),
+            (
+                vec![up(true), up(false), up(false)],
+                (false, "3 of 3 nodes are up, 2 of them without a vote, and a decision takes 2."),
+            ),
+            (vec![up(true), down(), down()], (false, "1 of 3 nodes are up, and a decision takes 2.")),
+        ] {
+            let nodes: Vec<Answer> = (1..).filter_map(Port::new).zip(nodes).collect();
+            let (is_enough, text) = summary(&nodes);
+            assert_eq!((is_enough, &*text), expected);
+        }
+    }
+}

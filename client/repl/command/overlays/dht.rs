@@ -1,0 +1,105 @@
+//! `dht`: keys in a distributed hash table, and the ring on which they are found.
+
+use serde_json::json;
+use synod::api::{FingerRow, RingAnswer};
+use synod::protocol::types::NodeId;
+
+use super::{call, complete, many, missing, of_keys, optional_port};
+use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Port, Status, UsageError, and};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "dht set|get|ring|leave|... [...]",
+    summary: "keys in a distributed hash table",
+    forms: &[
+        ("dht set <key> <v> [port]", "set a key; its three owners save it"),
+        ("dht get <key> [port]", "show a value, and the route to its owner"),
+        ("dht remove <key> [port]", "remove a key"),
+        ("dht ring [port]", "show the ring as a node knows it"),
+        ("dht fingers [port]", "show a node's finger tables"),
+        ("dht leave <port>", "have a node hand over its keys and leave the ring"),
+        ("dht join <port>", "make a node part of the ring again"),
+    ],
+    help: "\
+Keys and nodes stand on one ring of hashes, each node at four places. A key
+belongs to the first three nodes behind its own place (Chord). No node knows
+all others when there are many; each knows some that are ever farther away, so
+that every step of a lookup halves what is left of the way. With a port that
+node is asked, otherwise any. Words with spaces need quotes.
+
+Watch for: the route from different nodes ends at the same owner. Crash two
+nodes at once, and the key is still found.
+
+Examples:
+  dht set color blue
+  dht get color 8003
+  dht ring
+  dht leave 8001",
+    parse: |words| parse(words).map(Command::beginning_a_run),
+    complete: |typed| match typed.words {
+        [_] => typed.first(&["set ", "get ", "remove ", "ring", "fingers", "join ", "leave "]),
+        _ => complete(typed),
+    },
+    missing,
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let verb = words.keyword(&["set", "get", "remove", "ring", "fingers", "join", "leave"])?;
+    let run = match verb {
+        "ring" => ring,
+        "fingers" => fingers,
+        "join" => join,
+        "leave" => leave,
+        _ => return of_keys(words, verb),
+    };
+    // Which node comes or goes is never left to chance.
+    let on = if ["join", "leave"].contains(&verb) { Some(words.port("port")?) } else { optional_port(words)? };
+    Ok(Command::new(format!("dht {verb}{}", and(on)), on, run))
+}
+
+fn join(lab: &mut Lab, &on: &Option<Port>) -> Ended {
+    let done = call(lab, "dht", "join", &(), on)?;
+    lab.console.say_good(format!("Node {} is part of the ring.", done.node));
+    Ok(Status::Done)
+}
+
+fn leave(lab: &mut Lab, &on: &Option<Port>) -> Ended {
+    let done = call(lab, "dht", "leave", &(), on)?;
+    let keys = many(done.answer.copies, "key", "keys");
+    lab.console.say_good(format!("Node {} has handed over {keys} and left the ring.", done.node));
+    Ok(Status::Done)
+}
+
+fn ring(lab: &mut Lab, &on: &Option<Port>) -> Ended {
+    let Answered { node, answer: ring } = lab.caller.once::<_, RingAnswer>(on, "dht.ring", &())?;
+    lab.console.put_all(json!({
+        "node": node.number(), "state": ring.state, "keys": ring.keys, "points": ring.points,
+    }));
+    lab.console.say(format!("Node {node}: {}, with {}.", ring.state, many(ring.keys, "key", "keys")));
+    if ring.points.is_empty() {
+        return Ok(Status::Done);
+    }
+    let rows = ring.points.iter().map(|point| {
+        let own = ring.own.iter().find(|own| own.position == point.position);
+        let next = own.map_or_else(String::new, |own| listed(&own.successors));
+        [point.position.to_string(), point.node.to_string(), next]
+    });
+    lab.console.table(["position", "node", "successors as it knows them"], &[1], rows, "");
+    Ok(Status::Done)
+}
+
+fn listed(nodes: &[NodeId]) -> String {
+    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
+}
+
+fn fingers(lab: &mut Lab, &on: &Option<Port>) -> Ended {
+    let Answered { node, answer: rows } = lab.caller.once::<_, Vec<FingerRow>>(on, "dht.fingers", &())?;
+    lab.console.put_all(json!({ "node": node.number(), "fingers": rows }));
+    let cells = rows.iter().map(|row| {
+        let plus = format!("2^{}", row.exponent);
+        [row.position.to_string(), plus, row.start.to_string(), row.node.to_string(), row.at.to_string()]
+    });
+    let none = format!("Node {node} has no fingers.");
+    lab.console.table(["position", "plus", "from", "node", "at"], &[1, 3], cells, &none);
+    Ok(Status::Done)
+}

@@ -1,0 +1,204 @@
+//! The commands of the textbook races, which [`synod::control::race`] plays.
+
+pub(super) mod a_wins;
+pub(super) mod b_wins;
+pub(super) mod bb_wins;
+pub(super) mod livelock;
+mod playback;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use serde_json::json;
+use synod::control::race::{Case, MAX_ROUNDS, Observer, Played, Race, Rounds};
+use synod::protocol::paxos::methods::committed;
+use synod::protocol::types::Instance;
+use synod::store::decided_files::Line;
+
+use super::values::whole_number;
+use crate::console::Console;
+use crate::repl::command::{
+    Arguments, Command, Ended, Failed, Lab, Literal, Port, Status, Typed, UsageError, and, shown,
+};
+use playback::{Playback, pause};
+
+/// The longest time between two steps.
+const MAX_PACE: Duration = Duration::from_secs(10);
+/// The time between two rounds of a livelock without end, unless `--pace` gives one.
+const ROUND: Duration = Duration::from_secs(1);
+
+/// A race as it was typed.
+#[derive(Debug)]
+struct Request {
+    case: Case,
+    /// Never the same node twice.
+    ports: [Port; 2],
+    values: [Literal; 2],
+    playback: Playback,
+    /// Whether it is drawn when it has ended.
+    diagram: bool,
+}
+
+/// `<p1> <p2> <v1> <v2>`, and the options in any order.
+fn parse(words: &mut Arguments<'_>, case: Case) -> Result<Command, UsageError> {
+    let ports @ [first, second] = [words.port("first port")?, words.port("second port")?];
+    if first == second {
+        return Err(words.error(&format!("a race needs two different nodes, but both ports are {first}")));
+    }
+    let values = [words.value("first value")?, words.value("second value")?];
+    let (mut playback, mut diagram, mut length) = (Playback::default(), false, None);
+    while let Some(word) = words.peek() {
+        let lacks_rounds = matches!(case, Case::Livelock(_)) && length.is_none();
+        if words.takes("--diagram") {
+            diagram = true;
+        } else if words.takes("--step") {
+            playback.step = true;
+        } else if words.takes("--quiz") {
+            playback.quiz = true;
+        } else if words.takes("--pace") {
+            playback.pace = Some(Duration::from_millis(words.milliseconds("pace", MAX_PACE)?.into()));
+        } else if lacks_rounds && (words.takes("--rounds") || !word.raw.starts_with("--")) {
+            length = Some(rounds(words)?);
+        } else {
+            break;
+        }
+    }
+    words.end(&format!("for '{}'; a value with spaces needs quotes", case.name()))?;
+    if playback.step && playback.pace.is_some() {
+        return Err(words.error("--step waits for Enter and --pace for a time; give one of them"));
+    }
+    if length == Some(Rounds::Forever) && playback.asks() {
+        return Err(words.error("--step and --quiz take a livelock that ends; give a number of rounds"));
+    }
+    let count = and(length.map(|length| match length {
+        Rounds::Count(count) => count.to_string(),
+        Rounds::Forever => "--rounds forever".to_owned(),
+    }));
+    let (name, [v1, v2], picture) = (case.name(), &values, and(diagram.then_some("--diagram")));
+    let spelling = format!("{name} {first} {second} {v1} {v2}{count}{playback}{picture}");
+    let case = length.map_or(case, Case::Livelock);
+    Ok(Command::new(spelling, Request { case, ports, values, playback, diagram }, run).beginning_a_run())
+}
+
+fn rounds(words: &mut Arguments<'_>) -> Result<Rounds, UsageError> {
+    let word = words.word("number of rounds")?;
+    match whole_number(word.raw) {
+        Some(count @ 1..=MAX_ROUNDS) => Ok(Rounds::Count(count)),
+        _ if word.is("forever") => Ok(Rounds::Forever),
+        _ => Err(words.error(&format!(
+            "the number of rounds must be from 1 to {MAX_ROUNDS} or forever, not '{}'; a value with spaces needs quotes",
+            shown(word.raw)
+        ))),
+    }
+}
+
+fn complete(typed: &Typed<'_>) -> Vec<String> {
+    // The two proposers must differ, so the first one is no candidate for the second.
+    let first = match typed.words {
+        [_] => None,
+        [_, first] => Some(first.raw),
+        [_, _, _, _, .., last] if !last.is("--pace") && !last.is("--rounds") => {
+            return ["--diagram", "--pace ", "--quiz", "--step"].map(str::to_owned).into();
+        }
+        _ => return Vec::new(),
+    };
+    let others = typed.any_port().into_iter().filter(|port| Some(port.as_str()) != first);
+    others.map(|port| format!("{port} ")).collect()
+}
+
+fn run(lab: &mut Lab, request: &Request) -> Ended {
+    let Request { case, ports, values: [v1, v2], playback, diagram } = request;
+    if playback.asks() && !lab.can_ask() {
+        let text =
+            "--step and --quiz ask on stdout and read stdin: use them at the prompt or with -c, and without JSON";
+        return Err(Failed::usage(text));
+    }
+    let race = Race { case: *case, proposers: ports.map(Port::node), values: [v1.encoded()?, v2.encoded()?] };
+    let endless = (*case == Case::Livelock(Rounds::Forever)).then(|| playback.pace.unwrap_or(ROUND));
+    if endless.is_some() {
+        lab.console.say("Ctrl-C ends the livelock.");
+    }
+    let is_live = endless.is_some() || *playback == Playback::default();
+    let mut narrator = Narrator { console: &mut lab.console, interrupted: &lab.interrupted, is_live, endless };
+    let played = race.play(&lab.cluster, &mut narrator)?;
+    // Before the playback, during which another shell may restart the lab.
+    let checked = check_files(lab, &played)?;
+    if !is_live {
+        playback.show(lab, &played);
+    }
+    say_answers(&mut lab.console, &played);
+    lab.console.tell(checked);
+    lab.trace_cache.race = Some(played.trace);
+    lab.draw_race(*diagram);
+    Ok(Status::Done)
+}
+
+/// Follows a race while it runs.
+struct Narrator<'a> {
+    console: &'a mut Console,
+    interrupted: &'a AtomicBool,
+    /// Whether the narration is shown at once, and not in a playback.
+    is_live: bool,
+    /// The time between two rounds, as long as a livelock runs that only Ctrl-C ends.
+    endless: Option<Duration>,
+}
+
+impl Observer for Narrator<'_> {
+    fn instance_reset(&mut self, line: &str) {
+        self.console.tell(line);
+    }
+
+    fn told(&mut self, line: &str) {
+        if self.is_live {
+            self.console.tell(line);
+        }
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.endless.is_none() && self.interrupted.load(Ordering::Relaxed)
+    }
+
+    fn wants_another_round(&mut self) -> bool {
+        self.endless = self.endless.filter(|time| !self.console.is_reader_gone() && pause(*time, self.interrupted));
+        if self.endless.is_none() {
+            // This Ctrl-C was meant for the rounds, and the race goes on to its end.
+            self.interrupted.store(false, Ordering::Relaxed);
+        }
+        self.endless.is_some()
+    }
+}
+
+fn say_answers(console: &mut Console, played: &Played) {
+    let mut responses = Vec::new();
+    for answer in &played.answers {
+        let message = committed(&answer.value);
+        console.say_good(format!("Final response from Node {}: {message}", answer.node));
+        responses.push(json!({
+            "node": answer.node, "value": answer.value, "outcome": if answer.yours { "yours" } else { "another's" },
+            "ballot": answer.ballot, "message": message,
+        }));
+    }
+    let undecided = played.trace.events.iter().take_while(|event| event.name.as_deref() != Some("Decided"));
+    let refusals = undecided.map(|event| &event.about).filter(|about| about.promised.is_some());
+    let mut rounds: Vec<_> = refusals.map(|about| json!({ "refused": about.ballot, "by": about.promised })).collect();
+    rounds.dedup();
+    console.put_all(json!({ "rounds": rounds, "responses": responses, "value": played.value, "down": played.down }));
+}
+
+/// Reads the decided files of the nodes, if they are in a directory that this shell knows. Returns what was checked.
+fn check_files(lab: &Lab, played: &Played) -> Result<String, Failed> {
+    let up: Vec<Port> =
+        lab.cluster.acceptors().into_iter().filter(|port| !played.down.contains(&port.node())).collect();
+    let which = if played.down.is_empty() { "" } else { " that are up" };
+    let checked = format!("Checked: all {} nodes{which} have decided '{}'", up.len(), played.value);
+    let Some(data) = lab.cluster.data() else { return Ok(format!("{checked}.")) };
+    let wanted = Line::new(Instance::default(), "", &played.value).text;
+    for port in up {
+        let path = data.join(port.to_string()).join("decided").join("default.txt");
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        if !text.trim_end_matches('\n').ends_with(&wanted) {
+            return Err(Failed::refused(format!("{} reads {text:?}, and must end with {wanted:?}", path.display())));
+        }
+    }
+    Ok(format!("{checked}, and so say their files."))
+}

@@ -1,0 +1,119 @@
+//! `--pace`, `--step` and `--quiz`: shows a race step by step. The nodes have played it by then, so no gate stays closed
+//! while a person thinks.
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use synod::control::race::Played;
+use synod::lab::diagram::{Picture, Scope, terminal};
+use synod::lab::steps::{self, Question};
+
+use crate::repl::command::{Lab, and};
+use crate::screen;
+
+/// How often a pause looks for Ctrl-C.
+const SLICE: Duration = Duration::from_millis(20);
+
+/// How a race is shown; by default only its narration, at once.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Playback {
+    /// The time between two steps.
+    pub(super) pace: Option<Duration>,
+    /// Whether each step waits for Enter.
+    pub(super) step: bool,
+    /// Whether a question comes before each turning point.
+    pub(super) quiz: bool,
+}
+
+/// The options as they are typed, each behind a space.
+impl fmt::Display for Playback {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let pace = and(self.pace.map(|pace| format!("--pace {}ms", pace.as_millis())));
+        write!(f, "{pace}{}{}", and(self.step.then_some("--step")), and(self.quiz.then_some("--quiz")))
+    }
+}
+
+impl Playback {
+    /// Whether it reads what the user types.
+    pub(super) const fn asks(&self) -> bool {
+        self.step || self.quiz
+    }
+
+    /// Shows the steps, and then the narration. Ctrl-C, Ctrl-D and `q` skip the rest of the steps.
+    pub(super) fn show(&self, lab: &mut Lab, played: &Played) {
+        if self.asks() {
+            let step = if self.step { "Enter shows the next step. " } else { "" };
+            let quiz = if self.quiz { "Answer each question with a number. " } else { "" };
+            lab.console.tell(format!("{step}{quiz}Type q to skip to the end."));
+        }
+        let mut answers = Vec::new();
+        self.show_steps(lab, played, &mut answers);
+        if !answers.is_empty() {
+            let right = answers.iter().filter(|is_right| **is_right).count();
+            lab.console.say(format!("You predicted {right} of {} right.", answers.len()));
+        }
+        lab.console.say("In short:");
+        played.narration.iter().for_each(|line| lab.console.tell(&line.text));
+    }
+
+    /// Draws the picture row by row, each with its sentences. Notes of each answer whether it was right.
+    fn show_steps(&self, lab: &mut Lab, played: &Played, answers: &mut Vec<bool>) -> Option<()> {
+        let mut picture = Picture::of(&played.trace, Scope::Fitting, usize::MAX).until_answered();
+        let steps = steps::of(&played.trace, &picture);
+        for (row, step) in std::mem::take(&mut picture.rows).into_iter().zip(steps) {
+            if let Some(question) = step.question.as_ref().filter(|_| self.quiz) {
+                answers.push(ask(lab, question)?);
+            }
+            picture.rows = vec![row];
+            terminal::draw(&picture, screen::width()).lines().for_each(|line| lab.console.tell(line));
+            lab.console.say(format!("{} {}", step.what, step.why).trim_end());
+            self.wait(lab)?;
+        }
+        Some(())
+    }
+
+    /// Waits for the next step; `None` if the user has had enough.
+    fn wait(&self, lab: &mut Lab) -> Option<()> {
+        if self.step {
+            return reply(lab, "").map(drop);
+        }
+        lab.console.say("");
+        (!lab.console.is_reader_gone() && pause(self.pace.unwrap_or_default(), &lab.interrupted)).then_some(())
+    }
+}
+
+/// Asks until the answer is one of the choices, and returns whether it is the right one.
+fn ask(lab: &mut Lab, question: &Question) -> Option<bool> {
+    let Question { text, choices, right, explanation } = question;
+    lab.console.say(text);
+    choices.iter().zip(1..).for_each(|(choice, number)| lab.console.say(format!("  {number}. {choice}")));
+    let is_right = loop {
+        let number = reply(lab, &format!("Your answer (1 to {})? ", choices.len()))?.parse::<usize>();
+        if let Some(number) = number.ok().filter(|number| (1..=choices.len()).contains(number)) {
+            break number == right + 1;
+        }
+    };
+    if is_right {
+        lab.console.say_good(format!("Right. {explanation}"));
+    } else {
+        lab.console.say_bad(format!("No, answer {} is right. {explanation}", right + 1));
+    }
+    lab.console.say("");
+    Some(is_right)
+}
+
+fn reply(lab: &mut Lab, prompt: &str) -> Option<String> {
+    lab.ask(prompt).filter(|typed| !typed.eq_ignore_ascii_case("q"))
+}
+
+/// Sleeps; `false` if Ctrl-C came before the end.
+pub(super) fn pause(time: Duration, interrupted: &AtomicBool) -> bool {
+    let end = Instant::now() + time;
+    while !interrupted.load(Ordering::Relaxed) {
+        let Some(left) = end.checked_duration_since(Instant::now()) else { return true };
+        thread::sleep(left.min(SLICE));
+    }
+    false
+}

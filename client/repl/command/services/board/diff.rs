@@ -1,0 +1,84 @@
+//! Both boards, node by node: what each node shows now, asked of itself, so also while links are cut.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::json;
+use synod::api::{Consistency, EntryRow, PostRow, ReadOptions};
+use synod::rpc::client::CallError;
+
+use super::eventual::entries;
+use super::{PAGE_POSTS, all_pages};
+use crate::cluster::Member;
+use crate::console::Console;
+use crate::repl::command::{Ended, Lab, Port, Status, one_line};
+
+/// The texts that a node shows, by the names of their posts or entries.
+type Shown<K> = BTreeMap<K, String>;
+
+pub(super) fn diff(lab: &mut Lab, (): &()) -> Ended {
+    let answers = lab.ask_all(|member| Ok::<_, CallError>((posts(member)?, entries(member)?)));
+    let mut nodes = Vec::new();
+    let mut strong: Vec<(Port, Shown<u64>)> = Vec::new();
+    let mut eventual: Vec<(Port, Shown<_>)> = Vec::new();
+    for (port, answer) in answers {
+        let Ok((posts, rows)) = answer else {
+            nodes.push(json!({ "node": port.number(), "up": false }));
+            lab.console.say_bad(format!("Node {port} does not answer."));
+            continue;
+        };
+        nodes.push(json!({ "node": port.number(), "up": true, "strong": posts, "eventual": rows }));
+        strong.push((port, posts.into_iter().map(|PostRow { id, text, .. }| (id, text)).collect()));
+        let text = |EntryRow { id, text, .. }: EntryRow| (id, text.unwrap_or_default());
+        eventual.push((port, rows.into_iter().map(text).collect()));
+    }
+    lab.console.put("nodes", json!(nodes));
+    let apart_strong =
+        compare(&mut lab.console, "strong", "the rest of the leader's order is not known there yet", &strong);
+    let apart = compare(&mut lab.console, "eventual", "they will be told", &eventual);
+    lab.console.put_all(json!({ "strong_differs": apart_strong, "eventual_differs": apart }));
+    Ok(Status::Done)
+}
+
+/// Says of one board what each node shows that not all show alike; how many posts those are.
+fn compare<K: Ord + Clone + ToString>(
+    console: &mut Console,
+    which: &str,
+    why: &str,
+    nodes: &[(Port, Shown<K>)],
+) -> usize {
+    let all: BTreeSet<&K> = nodes.iter().flat_map(|(_, shown)| shown.keys()).collect();
+    let is_alike = |id: &&&K| {
+        let mut texts = nodes.iter().map(|(_, shown)| shown.get(*id));
+        let first = texts.next();
+        texts.all(|text| Some(text) == first)
+    };
+    let (alike, apart): (Vec<&K>, Vec<&K>) = all.into_iter().partition(|id| is_alike(&id));
+    if apart.is_empty() {
+        console.say_good(format!("The {which} board: all nodes show the same {} posts.", alike.len()));
+        return 0;
+    }
+    let (same, different) = (alike.len(), apart.len());
+    console.say_bad(format!("The {which} board: {same} posts are the same on all nodes, {different} are not; {why}."));
+    let header = ["post", "node", "text"];
+    let rows: Vec<[String; 3]> = apart
+        .iter()
+        .flat_map(|id| {
+            nodes.iter().map(|(port, shown)| {
+                let text = shown.get(*id).map_or_else(|| "-".to_owned(), |text| one_line(text));
+                [id.to_string(), port.to_string(), text]
+            })
+        })
+        .collect();
+    console.table(header, &[], rows, "");
+    different
+}
+
+/// What a node has applied of the strong board.
+fn posts(member: &Member) -> Result<Vec<PostRow>, CallError> {
+    all_pages(|last: Option<&PostRow>| {
+        let after = last.map(|post| post.id.to_string());
+        let (read, limit) = (Some(Consistency::Local), Some(PAGE_POSTS));
+        let options = ReadOptions { read, after, limit, ..ReadOptions::default() };
+        member.quick.call("board.strong.list", &(options,))
+    })
+}

@@ -1,0 +1,125 @@
+//! `board`: the boards that all nodes share. Behind `board` itself, the one whose order is the leader's.
+
+mod diff;
+mod eventual;
+
+use serde::Serialize;
+use serde_json::json;
+use synod::api::{PostRow, ReadOptions, WriteOptions, Wrote};
+
+use super::{all_pages, log_position, put_wrote};
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Failed, Lab, Status, Typed, UsageError, one_line, word_of,
+};
+
+/// The posts per call, so that each call ends well within its timeout.
+const PAGE_POSTS: u32 = 1000;
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "board post|modify|delete|show [...]",
+    summary: "the boards that all nodes share",
+    forms: &[
+        ("board post <text>", "post a text"),
+        ("board modify <id> <text>", "give a post another text"),
+        ("board delete <id>", "delete a post"),
+        ("board show", "show the posts of all nodes"),
+        ("board eventual post <text> [on <port>]", "post a text at one node"),
+        ("board eventual modify <id> <text> [on <port>]", "give a post another text"),
+        ("board eventual delete <id> [on <port>]", "delete a post, for good"),
+        ("board eventual show [on <port>]", "show the board of one node"),
+        ("board eventual status", "show how far each node is"),
+        ("board diff", "compare all boards"),
+    ],
+    help: "\
+Every node shows the same posts in the same order, and an id is never used
+again. The second board, 'board eventual', asks no others: each node answers at
+once, also if it is cut off, and all come to show the same when they can reach
+each other.
+
+Without a port, the first node that answers is asked. The text is the rest of
+the line as typed, or one text in quotes.
+
+Examples:
+  board post The lecture begins at nine
+  board modify 1 The lecture begins at ten
+  board show
+  board delete 1",
+    parse,
+    complete,
+    missing: |definition, words| {
+        definition.missing_after_verb(
+            words,
+            &[
+                ("post", "<text>"),
+                ("modify", "<id> <text>"),
+                ("delete", "<id>"),
+                ("eventual", "post|modify|delete|show|status [...]"),
+            ],
+        )
+    },
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    Ok(match words.keyword(&["post", "modify", "delete", "show", "eventual", "diff"])? {
+        "post" => {
+            let text = words.rest_of_line("text")?.into_text();
+            let post = Command::new(format!("board post {}", word_of(&text)), text, |lab, text| {
+                change(lab, "board.strong.post", "posted", |options| (text, options))
+            });
+            post.beginning_a_run()
+        }
+        "modify" => {
+            let (id, text) = (words.number("post's id")?, words.rest_of_line("text")?.into_text());
+            let spelling = format!("board modify {id} {}", word_of(&text));
+            let modify = Command::new(spelling, (id, text), |lab, (id, text)| {
+                change(lab, "board.strong.modify", "modified", |options| (id, text, options))
+            });
+            modify.beginning_a_run()
+        }
+        "delete" => {
+            let id = words.number("post's id")?;
+            let delete = Command::new(format!("board delete {id}"), id, |lab, id| {
+                change(lab, "board.strong.delete", "deleted", |options| (id, options))
+            });
+            delete.beginning_a_run()
+        }
+        "eventual" => return eventual::parse(words),
+        "diff" => Command::new("board diff", (), diff::diff),
+        _ => Command::new("board show", (), show),
+    })
+}
+
+fn complete(typed: &Typed<'_>) -> Vec<String> {
+    match typed.words {
+        [_, word] if word.is("eventual") => {
+            ["post ", "modify ", "delete ", "show", "status"].map(str::to_owned).to_vec()
+        }
+        _ => typed.first(&["post ", "modify ", "delete ", "show", "eventual ", "diff"]),
+    }
+}
+
+fn change<P: Serialize>(lab: &mut Lab, method: &str, what: &str, params: impl FnOnce(WriteOptions) -> P) -> Ended {
+    let done: Answered<Wrote> = lab.caller.write(method, params)?;
+    let id = done.answer.id.unwrap_or(0);
+    put_wrote(&mut lab.console, &done);
+    lab.console.put("id", json!(id));
+    let position = log_position(&done.answer);
+    lab.console.say_good(format!("Post {id} was {what} ({position})."));
+    Ok(Status::Done)
+}
+
+fn show(lab: &mut Lab, (): &()) -> Ended {
+    let posts = all_pages(|last: Option<&PostRow>| {
+        let after = last.map(|post| post.id.to_string());
+        let options = |options| (ReadOptions { after, limit: Some(PAGE_POSTS), ..options },);
+        Ok::<Vec<PostRow>, Failed>(lab.caller.read("board.strong.list", options)?.answer)
+    })?;
+    lab.console.put("posts", json!(posts));
+    let rows = posts.iter().map(|post| {
+        let position = format!("{} {}", post.epoch, post.counter);
+        [post.id.to_string(), position, post.author.to_string(), one_line(&post.text)]
+    });
+    lab.console.table(["post", "posted", "by", "text"], &[0], rows, "The board is empty.");
+    Ok(Status::Done)
+}

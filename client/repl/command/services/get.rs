@@ -1,0 +1,65 @@
+//! `get`: shows a key's value.
+
+use serde_json::json;
+use synod::api::{Consistency, Got, KeyOptions, ReadOptions, Revision};
+use synod::protocol::values::shown;
+
+use crate::repl::command::values::decimal_seconds;
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, one_line, word_of,
+};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "get <key>",
+    summary: "show a key's value",
+    forms: &[
+        ("get <key>", "show a key's value"),
+        ("get <key> at <counter>", "show it as it was after an entry"),
+        ("get <key> within <s>", "show it as it was at most so long ago"),
+    ],
+    help: "\
+Prints the value and nothing else, so that scripts can use it. A key that
+does not exist is refused.
+
+With 'within' a node answers by itself if it knows that it is no more than so
+many seconds behind. The output as JSON says how far it was, as behind_ms.
+
+Examples:
+  get color
+  get color at 17
+  get color within 0.5",
+    parse,
+    complete: |typed| typed.known(1, Kind::Key),
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let (key, mut options) = (words.text("key")?, KeyOptions::default());
+    let mut spelling = format!("get {}", word_of(&key));
+    if words.takes("at") {
+        let counter = words.number("counter")?;
+        options.at = Some(Revision::At(counter));
+        spelling.push_str(&format!(" at {counter}"));
+    } else if words.takes("within") {
+        let time = words.seconds()?;
+        (options.read, options.max_behind_ms) = (Some(Consistency::Local), u32::try_from(time.as_millis()).ok());
+        spelling.push_str(&format!(" within {}", decimal_seconds(time)));
+    }
+    Ok(Command::new(spelling, (key, options), get))
+}
+
+fn get(lab: &mut Lab, (key, wanted): &(String, KeyOptions)) -> Ended {
+    let params = |ReadOptions { deadline_ms, .. }| (key, KeyOptions { deadline_ms, ..wanted.clone() });
+    let Answered { node, answer: got } = lab.caller.read::<_, Got>("kv.get", params)?;
+    lab.console.put_all(json!({ "node": node.number(), "found": got.found }));
+    if let Some(behind_ms) = got.freshness.behind_ms {
+        lab.console.put("behind_ms", json!(behind_ms));
+    }
+    let Some(value) = got.value else {
+        return Err(Failed::refused(format!("there is no key '{}'; 'list' shows which there are", one_line(key))));
+    };
+    let value = shown(&value);
+    lab.console.put_all(json!({ "value": value, "version": got.version }));
+    lab.console.say(value);
+    Ok(Status::Done)
+}

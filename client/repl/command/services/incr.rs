@@ -1,0 +1,42 @@
+//! `incr`: counts.
+
+use serde_json::json;
+use synod::api::Wrote;
+use synod::protocol::values::shown;
+
+use super::put_wrote;
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Status, UsageError, and, word_of,
+};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "incr <key> [by]",
+    summary: "add to a number, and show the sum",
+    help: "\
+Adds 1, or the given integer, to the number that the key holds; a key that
+does not exist counts as 0. Prints the sum and nothing else. So clients that
+all add 1 get a sequence in which no number comes twice.
+
+Examples:
+  incr visitors
+  incr stock -3",
+    parse,
+    complete: |typed| typed.known(1, Kind::Key),
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let key = words.text("key")?;
+    let by = words.optional_text("number")?.map(|text| text.parse::<i64>()).transpose();
+    let by = by.map_err(|_| words.error("what is added must be an integer such as 3 or -3"))?;
+    Ok(Command::new(format!("incr {}{}", word_of(&key), and(by)), (key, by.unwrap_or(1)), incr).beginning_a_run())
+}
+
+fn incr(lab: &mut Lab, (key, by): &(String, i64)) -> Ended {
+    let done: Answered<Wrote> = lab.caller.guarded("kv.incr", |options| (key, by, options))?;
+    let sum = done.answer.value.as_ref().map(shown).unwrap_or_default();
+    put_wrote(&mut lab.console, &done);
+    lab.console.put_all(json!({ "value": sum, "version": done.answer.version }));
+    lab.console.say(sum);
+    Ok(Status::Done)
+}

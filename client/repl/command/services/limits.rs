@@ -1,0 +1,83 @@
+//! `limits`: how many keys there may be, and how large they may be with their values.
+
+use serde_json::json;
+use synod::api::{HistoryRow, KvUsage, LimitsAnswer, LimitsChange, Wrote};
+
+use super::{log_position, put_wrote};
+use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Status, UsageError};
+
+const NAMES: [&str; 5] = ["keys", "bytes", "value", "history_ms", "history_bytes"];
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "limits [keys|bytes|value <n>]",
+    summary: "how many keys there may be",
+    forms: &[
+        ("limits", "what is used, and the limits"),
+        ("limits keys <n>", "allow so many keys"),
+        ("limits bytes <n>", "allow so many bytes of keys and values"),
+        ("limits value <n>", "allow so many bytes in one value"),
+        ("limits history_ms <n>", "keep the past of keys for so long"),
+        ("limits history_bytes <n>", "keep so many bytes of it"),
+    ],
+    help: "\
+The limits are the cluster's: a change is an entry of the log like any other,
+and all nodes refuse the same writes. When 80 % are used, the nodes warn in
+their logs, and 'status' says so. Beyond the limit, writes are refused and
+nothing is lost. A limit may be set below what is used: then only what needs
+more room is refused.
+
+Watch for: the nodes keep all keys in memory.
+
+Examples:
+  limits
+  limits keys 20000000",
+    parse,
+    complete: |typed| typed.first(&["keys ", "bytes ", "value ", "history_ms ", "history_bytes "]),
+    missing: |definition, words| definition.missing_after_verb(words, &NAMES.map(|name| (name, "<n>"))),
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    if words.is_at_end() {
+        return Ok(Command::new("limits", (), list));
+    }
+    let name = words.keyword(&NAMES)?;
+    let number = words.number("limit")?;
+    let mut change = LimitsChange::default();
+    *match name {
+        "keys" => &mut change.keys,
+        "bytes" => &mut change.bytes,
+        "value" => &mut change.value_bytes,
+        "history_ms" => &mut change.history_ms,
+        _ => &mut change.history_bytes,
+    } = Some(number);
+    Ok(Command::new(format!("limits {name} {number}"), change, set).beginning_a_run())
+}
+
+fn list(lab: &mut Lab, (): &()) -> Ended {
+    let LimitsAnswer { limits, used, history, .. } = lab.caller.read("kv.limits", |options| (options,))?.answer;
+    lab.console.put_all(json!({ "limits": limits, "used": used }));
+    let rows = [
+        ["keys".to_owned(), used.keys.to_string(), limits.keys.to_string()],
+        ["bytes in all".to_owned(), used.bytes.to_string(), limits.bytes.to_string()],
+        ["bytes in one value".to_owned(), String::new(), limits.value_bytes.to_string()],
+    ];
+    lab.console.table(["keys and values", "used", "at most"], &[1, 2], rows, "");
+    if let Some(history @ HistoryRow { history_ms, history_bytes, used, oldest }) = history {
+        lab.console.put("history", json!(history));
+        lab.console.say(format!(
+            "The past is kept from counter {oldest} on: {used} of {history_bytes} bytes, for {history_ms} ms."
+        ));
+    }
+    if let Some(alarm) = (KvUsage { limits, used }).alarm() {
+        lab.console.say_bad(format!("Nearly full: {alarm}."));
+    }
+    Ok(Status::Done)
+}
+
+fn set(lab: &mut Lab, change: &LimitsChange) -> Ended {
+    let done: Answered<Wrote> = lab.caller.write("kv.set_limits", |options| (change, options))?;
+    put_wrote(&mut lab.console, &done);
+    lab.console.say_good(format!("The limit is set on all nodes ({}).", log_position(&done.answer)));
+    Ok(Status::Done)
+}

@@ -1,0 +1,107 @@
+//! `list`: lists keys and values.
+
+use serde_json::json;
+use synod::api::{KeyOptions, KeyRow, Listed, Revision};
+use synod::protocol::values::shown;
+
+use super::value_line;
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Status, UsageError, and, one_line, word_of,
+};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "list [prefix] [at <counter>] ...",
+    summary: "list keys and values",
+    help: "\
+Lists the keys that begin with the prefix, or all. Behind the prefix, which may
+be \"\", these words can stand, in any order:
+
+  at <counter>   as they were after this entry of the log
+  from <key>     from this key on
+  until <key>    only those before this key
+  newest         in the order in which they were written, the newest first
+  keys           only the keys, without their values
+  count          only how many there are
+
+Examples:
+  list
+  list limits/
+  list \"\" at 17
+  list \"\" from m until n newest",
+    parse,
+    complete: |typed| typed.known(1, Kind::Key),
+    ..Definition::COMMON
+};
+
+/// The prefix, and what else is wanted.
+type Wanted = (String, KeyOptions);
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let prefix = words.optional_text("prefix")?.unwrap_or_default();
+    let (mut options, mut spelling) = (KeyOptions::default(), String::new());
+    while !words.is_at_end() {
+        let keyword = words.keyword(&["at", "from", "until", "newest", "keys", "count"])?;
+        let value = match keyword {
+            "at" => {
+                let counter = words.number("counter")?;
+                options.at = Some(Revision::At(counter));
+                Some(counter.to_string())
+            }
+            "from" => Some(word_of(options.from.insert(words.text("key")?)).to_string()),
+            "until" => Some(word_of(options.until.insert(words.text("key")?)).to_string()),
+            "newest" => {
+                options.newest = Some(true);
+                None
+            }
+            "keys" => {
+                options.keys = Some(true);
+                None
+            }
+            _ => {
+                options.count = Some(true);
+                None
+            }
+        };
+        spelling.push_str(&format!(" {keyword}{}", and(value)));
+    }
+    let typed = Some(&prefix).filter(|prefix| !prefix.is_empty() || !spelling.is_empty()).map(|prefix| word_of(prefix));
+    Ok(Command::new(format!("list{}{spelling}", and(typed)), (prefix, options), list))
+}
+
+fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
+    // The order in which keys were written changes, so all pages must show one moment.
+    let first = wanted.at.or_else(|| wanted.newest.map(|_| Revision::Now));
+    // A page has entries or keys.
+    let (mut entries, mut keys, mut at): (Vec<KeyRow>, Vec<String>, _) = (Vec::new(), Vec::new(), first);
+    loop {
+        let after = entries.last().map(|entry| &entry.key).or_else(|| keys.last()).cloned();
+        let page: Answered<Listed> = lab.caller.read("kv.list", |options| {
+            (prefix, KeyOptions { deadline_ms: options.deadline_ms, after, at, ..wanted.clone() })
+        })?;
+        if let Some(count) = page.answer.count {
+            lab.console.put("count", json!(count));
+            lab.console.say(count.to_string());
+            return Ok(Status::Done);
+        }
+        at = page.answer.revision.map(Revision::At);
+        entries.extend(page.answer.entries);
+        keys.extend(page.answer.keys.into_iter().flatten());
+        if !page.answer.more {
+            break;
+        }
+    }
+    let none = match prefix.as_str() {
+        "" => "There are no keys.".to_owned(),
+        prefix => format!("There are no keys that begin with '{}'.", one_line(prefix)),
+    };
+    if wanted.keys.is_some() {
+        lab.console.put("keys", json!(keys));
+        lab.console.table(["key"], &[], keys.iter().map(|key| [one_line(key)]), &none);
+        return Ok(Status::Done);
+    }
+    let as_json = |entry: &KeyRow| json!({ "key": entry.key, "value": shown(&entry.value), "version": entry.version });
+    lab.console.put("entries", entries.iter().map(as_json).collect());
+    let rows = entries.iter().map(|entry| [one_line(&entry.key), value_line(&entry.value), entry.version.to_string()]);
+    lab.console.table(["key", "value", "version"], &[2], rows, &none);
+    Ok(Status::Done)
+}

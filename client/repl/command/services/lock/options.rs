@@ -1,0 +1,107 @@
+//! The options of a program under a lock: how long to wait for the lock, and how to end the program when it is lost.
+
+use std::fmt;
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use crate::repl::command::arguments::MAX_TIME;
+use crate::repl::command::values::{decimal_seconds, to_duration};
+use crate::repl::command::{Arguments, UsageError, shown};
+
+/// Between the signal and SIGKILL, if the command does not say.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// The signals that a program may get to end.
+const SIGNALS: [(&str, Signal); 7] = [
+    ("TERM", Signal::TERM),
+    ("INT", Signal::INT),
+    ("HUP", Signal::HUP),
+    ("QUIT", Signal::QUIT),
+    ("USR1", Signal::USR1),
+    ("USR2", Signal::USR2),
+    ("KILL", Signal::KILL),
+];
+
+/// The options of a program under a lock; `None` is what is usual.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct ProgramOptions {
+    /// How long to wait for the lock.
+    pub(super) wait: Option<Duration>,
+    /// The code if it was not free in that time.
+    pub(super) exit_code: Option<u8>,
+    /// What the program gets first when it must end.
+    signal: Option<Signal>,
+    /// How long it then has until SIGKILL.
+    grace: Option<Duration>,
+}
+
+impl ProgramOptions {
+    /// Takes one of the options with its value, if the next word is one.
+    pub(super) fn takes(&mut self, words: &mut Arguments<'_>) -> Result<bool, UsageError> {
+        if words.takes("--wait") {
+            self.wait = Some(seconds(words)?);
+        } else if words.takes("--exit-code") {
+            let code = words.number("exit code")?;
+            let code =
+                u8::try_from(code).map_err(|_| words.error(&format!("an exit code is at most 255, not {code}")))?;
+            self.exit_code = Some(code);
+        } else if words.takes("--signal") {
+            let name = words.text("signal")?;
+            let upper = name.to_ascii_uppercase();
+            let bare = upper.strip_prefix("SIG").unwrap_or(&upper);
+            let found = SIGNALS.iter().find(|(known, _)| *known == bare);
+            let (_, signal) = found.ok_or_else(|| {
+                let known = SIGNALS.map(|(name, _)| name).join(", ");
+                words.error(&format!("the signal is one of {known}, not '{}'", shown(&name)))
+            })?;
+            self.signal = Some(*signal);
+        } else if words.takes("--grace") {
+            self.grace = Some(seconds(words)?);
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    pub(super) fn signal(&self) -> Signal {
+        self.signal.unwrap_or(Signal::TERM)
+    }
+
+    pub(super) fn grace(&self) -> Duration {
+        self.grace.unwrap_or(GRACE)
+    }
+}
+
+/// A number of seconds, also with an `s` behind it.
+fn seconds(words: &mut Arguments<'_>) -> Result<Duration, UsageError> {
+    let bare = words.peek().and_then(|word| to_duration(word.raw.strip_suffix('s')?));
+    match bare.filter(|time| *time <= MAX_TIME) {
+        Some(time) => words.word("number of seconds").map(|_| time),
+        None => words.seconds(),
+    }
+}
+
+/// The name of a signal, without `SIG`.
+pub(super) fn name_of(signal: Signal) -> &'static str {
+    SIGNALS.iter().find(|(_, known)| *known == signal).map_or("TERM", |(name, _)| name)
+}
+
+/// As it is typed, with a space before each option.
+impl fmt::Display for ProgramOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(wait) = self.wait {
+            write!(f, " --wait {}", decimal_seconds(wait))?;
+        }
+        if let Some(code) = self.exit_code {
+            write!(f, " --exit-code {code}")?;
+        }
+        if let Some(signal) = self.signal {
+            write!(f, " --signal {}", name_of(signal))?;
+        }
+        if let Some(grace) = self.grace {
+            write!(f, " --grace {}", decimal_seconds(grace))?;
+        }
+        Ok(())
+    }
+}

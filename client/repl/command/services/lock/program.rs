@@ -1,0 +1,407 @@
+//! A program that runs while a lock is held.
+//!
+//! A thread renews the lock three times in its time to live. The lock counts as lost when the cluster says so, or when
+//! the time to live has passed since the *beginning* of the last call that renewed it: the log's clock began to count
+//! after that. Then the program gets SIGTERM, and whatever it still writes with its token is refused.
+//!
+//! The lock is given back when the program *and all that it started* are gone. Processes that it leaves behind are
+//! waited for, unless they made themselves daemons, in a session of their own. When the lock is lost, or a signal comes
+//! that would end the shell, all of them get SIGTERM, and after a grace SIGKILL, the daemons too.
+//! [`ProcessTree`] finds them.
+//!
+//! # Waiting
+//!
+//! A place in the queue is kept only for a little longer than the shell asks for it, and what is asked for is a short
+//! grant, which is renewed as soon as it is there. So a shell that was killed while it waited holds up the others for
+//! seconds, not for a whole time to live.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use rustix::process::Signal;
+use serde_json::json;
+use synod::api::{LockAnswer, Wrote};
+use synod::protocol::faults::{NOT_HOLDER, OTHER_CLUSTER};
+
+use super::options::{ProgramOptions, name_of};
+use super::process_tree::ProcessTree;
+use super::{Lock, millis, steal};
+use crate::cluster::caller::{ATTEMPT, Caller, LOCK, TOKEN};
+use crate::repl::command::{Answered, Ended, Failed, Lab, Status, one_line};
+use crate::repl::signals::SignalGuard;
+
+/// How long a place in the queue is kept without being asked for again. A shell that was killed is forgotten after it.
+const QUEUE_TTL: Duration = Duration::from_secs(5);
+
+/// For how long a lock that is waited for is granted, before it is renewed for its time to live.
+const FIRST: Duration = Duration::from_secs(5);
+
+/// How long one call waits for the lock.
+const WAIT: Duration = Duration::from_secs(1);
+
+const POLL: Duration = Duration::from_millis(10);
+
+/// Between two looks for processes that a program has left.
+const REST_POLL: Duration = Duration::from_millis(100);
+
+/// The shortest wait that a call is given: an answer takes a moment, too.
+const LEAST_WAIT: Duration = Duration::from_millis(100);
+
+/// A lock that this process holds for a program.
+struct Held<'a> {
+    name: &'a str,
+    owner: &'a str,
+    token: u64,
+    ttl: Duration,
+}
+
+/// How waiting for a lock has ended.
+enum Waited {
+    /// It was granted, with this token.
+    Granted(u64),
+    /// Ctrl-C or another signal was quicker.
+    Stopped,
+    /// The time to wait is over.
+    TimedOut,
+}
+
+/// Who holds the lock that was not granted, in words.
+fn holder_in(answer: &LockAnswer) -> String {
+    let Some(holder) = &answer.holder else { return String::new() };
+    let held = answer.held_for_ms.map_or_else(String::new, |ms| format!(", for {:.1} s now", ms as f64 / 1000.0));
+    format!(" '{}' holds it{held}.", one_line(holder))
+}
+
+/// What the thread that renews shares with the one that waits for the program.
+struct Renewing {
+    /// Until when the lock is held for certain.
+    until: Mutex<Instant>,
+    lost: Mutex<Option<String>>,
+    over: AtomicBool,
+}
+
+impl Lab {
+    /// Runs a program while the lock is held.
+    pub(super) fn run_locked(&mut self, lock: &Lock, program: &str, arguments: &[String]) -> Ended {
+        self.guard_against_signals()?;
+        let ended = self.run_guarded(lock, program, arguments);
+        if let Some(guard) = &self.guard
+            && let Some(signal) = guard.restore()
+        {
+            self.interrupted.store(true, Ordering::Relaxed);
+            self.ended_by = Some(signal);
+        }
+        ended
+    }
+
+    fn run_guarded(&mut self, lock: &Lock, program: &str, arguments: &[String]) -> Ended {
+        let mut caller = self.caller.fork();
+        let (name, ttl) = (lock.name.as_str(), lock.time_to_live());
+        let owner = lock.owner.clone().unwrap_or_else(|| caller.name().to_owned());
+        let waits_until = lock.program_options.wait.map(|wait| Instant::now() + wait);
+        let (held, until) = loop {
+            let token = match self.wait_for_lock(&mut caller, lock, &owner, waits_until)? {
+                Waited::Granted(token) => token,
+                Waited::Stopped => {
+                    let name = one_line(name);
+                    self.console.error(&format!("lock '{name}': no longer waiting for it; nothing was run"));
+                    return Ok(self.ending_signal().map_or(Status::Refused, |signal| Status::Program(128 | signal)));
+                }
+                Waited::TimedOut => {
+                    let (name, seconds) = (one_line(name), lock.program_options.wait.unwrap_or_default().as_secs_f64());
+                    self.console.error(&format!("lock '{name}' was not free within {seconds} s; nothing was run"));
+                    return Ok(lock.program_options.exit_code.map_or(Status::Refused, Status::Program));
+                }
+            };
+            let held = Held { name, owner: &owner, token, ttl };
+            // The grant may have come some time before the answer, and is short: from here on it is known how old it is.
+            match held.renew(&mut caller) {
+                Ok(until) => break (held, until),
+                // The answer came too late.
+                Err(failed) if failed.is(NOT_HOLDER) => {}
+                Err(failed) => return Err(failed),
+            }
+        };
+        self.console.put("owner", json!(owner));
+        self.console.put("token", json!(held.token));
+        let mut command = Command::new(program);
+        command.args(arguments).env(TOKEN, held.token.to_string()).env(LOCK, name).stdin(self.stdin_for_programs());
+        if self.console.is_json() {
+            command.stdout(io::stderr());
+        }
+        let mut tree = ProcessTree::new(self.cluster.processes.clone());
+        match command.spawn() {
+            Ok(child) => {
+                tree.set_program(Some(child.id()));
+                self.supervise(child, &mut tree, &mut caller, (&held, &lock.program_options), until)
+            }
+            Err(error) => {
+                self.console.error(&format!("cannot run '{}': {error}; nothing was run", one_line(program)));
+                self.release(&mut caller, &held);
+                Ok(Status::Program(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 }))
+            }
+        }
+    }
+
+    /// The signal that has come while the shell was guarded against it.
+    fn ending_signal(&self) -> Option<u8> {
+        self.guard.as_ref().and_then(SignalGuard::seen)
+    }
+
+    /// Waits for the lock, until a certain time if there is one.
+    fn wait_for_lock(
+        &mut self,
+        caller: &mut Caller,
+        lock: &Lock,
+        owner: &str,
+        until: Option<Instant>,
+    ) -> Result<Waited, Failed> {
+        let (name, first) = (lock.name.as_str(), millis(lock.time_to_live().min(FIRST)));
+        if lock.steals {
+            let token = steal(caller, name, owner, lock.time_to_live().min(FIRST))?.answer.token;
+            return Ok(token.map_or(Waited::TimedOut, Waited::Granted));
+        }
+        let (mut reported, mut reported_deadlock) = (None, false);
+        loop {
+            let left = until.map(|until| until.saturating_duration_since(Instant::now()));
+            if left == Some(Duration::ZERO) {
+                // Who asks without waiting gives up its place.
+                let params = |options| (name, owner, first, 0, lock.share.options(options));
+                let answer: LockAnswer = caller.write("lock.acquire", params)?.answer;
+                return Ok(answer.token.filter(|_| answer.granted).map_or(Waited::TimedOut, Waited::Granted));
+            }
+            let params = |options| (name, owner, first, millis(QUEUE_TTL), lock.share.options(options));
+            let within = left.map_or(WAIT, |left| left.clamp(LEAST_WAIT, WAIT));
+            let answer = caller.write_within::<_, LockAnswer>(within, "lock.acquire", params)?.answer;
+            if let (true, Some(token)) = (answer.granted, answer.token) {
+                return Ok(Waited::Granted(token));
+            }
+            if self.is_interrupted() || self.ending_signal().is_some() {
+                leave_queue(caller, lock, owner);
+                return Ok(Waited::Stopped);
+            }
+            if answer.position.is_some() && answer.position != reported {
+                reported = answer.position;
+                self.console.tell(format!(
+                    "Waiting for lock '{}', at place {} of its queue.{}",
+                    one_line(name),
+                    reported.unwrap_or(0),
+                    holder_in(&answer)
+                ));
+            }
+            if let Some(owners) = answer.deadlock.filter(|_| !reported_deadlock) {
+                reported_deadlock = true;
+                let names: Vec<String> = owners.iter().map(|owner| format!("'{}'", one_line(owner))).collect();
+                self.console.error(&format!(
+                    "deadlock: {} wait for locks that the next of them holds, in a circle; end one of them, or let an \
+                     administrator take a lock with --steal",
+                    names.join(", ")
+                ));
+            }
+        }
+    }
+
+    /// Waits for the program and all that it started, and keeps the lock meanwhile.
+    fn supervise(
+        &mut self,
+        mut child: Child,
+        tree: &mut ProcessTree,
+        caller: &mut Caller,
+        (held, program_options): (&Held<'_>, &ProgramOptions),
+        until: Instant,
+    ) -> Ended {
+        let renewing = Renewing { until: Mutex::new(until), lost: Mutex::new(None), over: AtomicBool::new(false) };
+        let ended = thread::scope(|scope| {
+            scope.spawn(|| keep(caller, held, &renewing));
+            let ended = self.wait_for_tree(&mut child, tree, (held, program_options), &renewing);
+            renewing.over.store(true, Ordering::Relaxed);
+            ended
+        });
+        let lost = renewing.lost.into_inner();
+        self.console.put("lost", json!(lost.is_some()));
+        let in_time = lost.is_none() && self.release(caller, held);
+        let code = ended.map(code_of).map_err(|error| Failed::refused(format!("cannot wait for it: {error}")))?;
+        self.console.put("program_code", json!(code));
+        Ok(match code {
+            0 if in_time => Status::Done,
+            // It may have done its work while another owner held the lock.
+            0 => Status::Refused,
+            code => Status::Program(code),
+        })
+    }
+
+    fn wait_for_tree(
+        &mut self,
+        child: &mut Child,
+        tree: &mut ProcessTree,
+        (held, program_options): (&Held<'_>, &ProgramOptions),
+        renewing: &Renewing,
+    ) -> io::Result<ExitStatus> {
+        let (signal, grace) = (program_options.signal(), program_options.grace());
+        let mut ended = None;
+        let mut lost = false;
+        let (mut stopping, mut killing): (Option<Instant>, bool) = (None, false);
+        let (mut asked, mut killed) = (BTreeSet::new(), BTreeSet::new());
+        let (mut reported, mut next_scan) = (false, Instant::now());
+        loop {
+            if ended.is_none() {
+                tree.track();
+                ended = child.try_wait()?.inspect(|_| tree.set_program(None));
+            }
+            if !lost && let Some(why) = renewing.why_lost(held) {
+                lost = true;
+                self.console.error(&format!(
+                    "lock '{}' is lost: {why}; the program gets SIG{}, and what it writes with token {} is refused",
+                    one_line(held.name),
+                    name_of(signal),
+                    held.token
+                ));
+                stopping.get_or_insert_with(Instant::now);
+            }
+            // Ctrl-C ends the program by itself, but not what it has left behind.
+            if self.ending_signal().is_some() || (ended.is_some() && self.is_interrupted()) {
+                stopping.get_or_insert_with(Instant::now);
+            }
+            if let Some(since) = stopping
+                && Instant::now() >= next_scan
+            {
+                next_scan = Instant::now() + REST_POLL;
+                // Again and again: what gets it may start others before it ends.
+                tree.signal(signal, &mut asked);
+                if since.elapsed() >= grace {
+                    if !killing {
+                        killing = true;
+                        self.console.error(&format!(
+                            "what runs under lock '{}' does not end within {} s of SIG{}, and is killed",
+                            one_line(held.name),
+                            grace.as_secs_f64(),
+                            name_of(signal)
+                        ));
+                    }
+                    tree.signal(Signal::KILL, &mut killed);
+                }
+            }
+            if let Some(status) = ended {
+                let rest = tree.descendants();
+                let left = rest.iter().filter(|process| stopping.is_some() || !process.is_detached).count();
+                if left == 0 {
+                    return Ok(status);
+                }
+                if !reported && stopping.is_none() {
+                    reported = true;
+                    let name = one_line(held.name);
+                    self.console
+                        .tell(format!("The program has ended; lock '{name}' is held for {left} that it started."));
+                }
+                thread::sleep(if stopping.is_some() { POLL } else { REST_POLL });
+                continue;
+            }
+            thread::sleep(POLL);
+        }
+    }
+
+    /// Says whether the lock was held to the end. If it cannot be released, it ends by itself.
+    fn release(&mut self, caller: &mut Caller, held: &Held<'_>) -> bool {
+        let params = |options| (held.name, held.owner, held.token, options);
+        let Err(failed) = caller.write::<_, Wrote>("lock.release", params) else { return true };
+        let name = one_line(held.name);
+        if failed.is(NOT_HOLDER) || failed.is(OTHER_CLUSTER) {
+            self.console.error(&format!("lock '{name}' was lost before the program ended: {}", failed.text));
+            return false;
+        }
+        let seconds = held.ttl.as_secs_f64();
+        self.console.error(&format!("lock '{name}' ends by itself within {seconds} s: {}", failed.text));
+        true
+    }
+
+    fn guard_against_signals(&mut self) -> Result<(), Failed> {
+        if self.guard.is_none() {
+            let guard =
+                SignalGuard::new().map_err(|error| Failed::refused(format!("cannot watch for signals: {error}")))?;
+            self.guard = Some(guard);
+        }
+        if let Some(guard) = &self.guard {
+            guard.defer();
+        }
+        Ok(())
+    }
+
+    /// A script on stdin is for the shell to read, not for the program.
+    fn stdin_for_programs(&self) -> Stdio {
+        if self.script_on_stdin { Stdio::null() } else { Stdio::inherit() }
+    }
+}
+
+impl Held<'_> {
+    /// Holds the lock for its time to live from now on; says until when that is certain.
+    fn renew(&self, caller: &mut Caller) -> Result<Instant, Failed> {
+        let begun = Instant::now();
+        let params = |options| (self.name, self.owner, self.token, millis(self.ttl), options);
+        let answer: LockAnswer = caller.write_within(self.ttl.min(ATTEMPT), "lock.renew", params)?.answer;
+        if answer.granted { Ok(begun + self.ttl) } else { Err(Failed::refused("it was not renewed")) }
+    }
+}
+
+impl Renewing {
+    /// Why the lock is lost; notes it if it is so only because its time is over.
+    fn why_lost(&self, held: &Held<'_>) -> Option<String> {
+        let mut lost = self.lost.lock();
+        if lost.is_none() && Instant::now() >= *self.until.lock() {
+            let seconds = held.ttl.as_secs_f64();
+            *lost = Some(format!("it could not be renewed within {seconds} s"));
+        }
+        lost.clone()
+    }
+}
+
+/// Renews the lock until the program is over or the lock is lost.
+fn keep(caller: &mut Caller, held: &Held<'_>, renewing: &Renewing) {
+    let mut next = Instant::now() + held.ttl / 3;
+    while !renewing.over.load(Ordering::Relaxed) {
+        if Instant::now() < next {
+            thread::sleep(POLL);
+            continue;
+        }
+        match held.renew(caller) {
+            Ok(until) => {
+                *renewing.until.lock() = until;
+                next = Instant::now() + held.ttl / 3;
+            }
+            Err(failed) if failed.status == Status::Refused => {
+                _ = renewing.lost.lock().get_or_insert(failed.text);
+                return;
+            }
+            // No node could say. While the lock's time runs, it is tried again.
+            Err(failed) => log::debug!("renewing '{}': {}", held.name, failed.text),
+        }
+        if renewing.lost.lock().is_some() {
+            return;
+        }
+    }
+}
+
+/// Gives up waiting. Who asks for a lock without waiting gives up its place; should it be granted just then, it goes back.
+fn leave_queue(caller: &mut Caller, Lock { name, share, .. }: &Lock, owner: &str) {
+    let left = caller.write("lock.acquire", |options| (name, owner, millis(QUEUE_TTL), 0, share.options(options)));
+    let left = left.and_then(|Answered { answer, .. }: Answered<LockAnswer>| match answer.token {
+        Some(token) if answer.granted => {
+            caller.write::<_, Wrote>("lock.release", |options| (name, owner, token, options)).map(|_| ())
+        }
+        _ => Ok(()),
+    });
+    if let Err(failed) = left {
+        log::debug!("leaving the queue of '{name}': {}", failed.text);
+    }
+}
+
+/// As shells give it: a program that a signal has ended counts from 128.
+fn code_of(status: ExitStatus) -> u8 {
+    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
+    u8::try_from(code).unwrap_or(u8::MAX)
+}

@@ -1,0 +1,41 @@
+//! `locks`: lists the locks that are held.
+
+use serde_json::json;
+use synod::api::LockRow;
+
+use crate::repl::command::{Command, Definition, Ended, Lab, Status, one_line};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "locks",
+    summary: "list the locks that are held",
+    help: "\
+One line for each holder of a lock: the token, for how long it has had it,
+when it ends unless it is renewed, and, in the first line of the lock, who
+waits for it.
+
+Example:
+  locks",
+    parse: |_| Ok(Command::new("locks", (), locks)),
+    ..Definition::COMMON
+};
+
+fn locks(lab: &mut Lab, (): &()) -> Ended {
+    let locks = lab.caller.read::<_, Vec<LockRow>>("lock.list", |options| (options,))?.answer;
+    lab.console.put("locks", json!(locks));
+    let rows = locks.iter().map(|lock| {
+        let queue: Vec<String> = lock.queue.iter().map(|owner| one_line(owner)).collect();
+        let (name, queue) = (one_line(&lock.name), queue.join(", "));
+        // Clients may wait for each other, or for an item of a queue.
+        if lock.token == 0 {
+            return [name, "-".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned(), queue];
+        }
+        let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1000.0);
+        let held = lock.held_for_ms.map_or_else(|| "long".to_owned(), seconds);
+        let ends = lock
+            .session
+            .map_or_else(|| format!("in {}", seconds(lock.expires_in_ms)), |id| format!("with session {id}"));
+        [name, one_line(&lock.owner), lock.token.to_string(), held, ends, queue]
+    });
+    lab.console.table(["lock", "holder", "token", "held for", "ends", "waiting"], &[2], rows, "No lock is held.");
+    Ok(Status::Done)
+}

@@ -1,0 +1,173 @@
+//! `members`: who belongs to the cluster; `members add`, `learn`, `promote` and `remove`.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use serde_json::json;
+use synod::api::{AddOptions, MembersAnswer, Wrote};
+
+use crate::cluster::diagnosis::is_absent;
+use crate::repl::command::{
+    Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and, word_of,
+};
+
+/// How long a change waits for the handoff of single values and registers to the new members.
+const HANDOFF_WAIT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(20);
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "members [add|learn|remove|... <node>]",
+    summary: "who belongs to the cluster",
+    forms: &[
+        ("members", "list the members, by the log"),
+        ("members add <node> [host:port]", "make a node a member"),
+        ("members learn <node> [host:port]", "make a node a learner, without a vote"),
+        ("members promote <node>", "make a learner a member"),
+        ("members remove <node>", "take a node out, also one that is down"),
+    ],
+    help: "\
+Members change one at a time, and the change is an entry of the log like any
+other. A shell that has started the cluster starts the node that is added, on
+this machine, and stops it when it is removed. Otherwise it is started first:
+  synod serve --id 8005 --listen 127.0.0.1:8005 --join \\
+      --member 8000=127.0.0.1:8000
+The leader brings it up to date, and only then it counts. Without an address
+127.0.0.1 and the node's id as port are meant. A leader that is removed steps
+down when its removal is committed. Single values ('set') and registers follow
+the members; the command waits up to 10 seconds for that handoff. An initial
+member runs on when it is removed, because 'restart --all' brings it back.
+
+A learner gets the log and answers reads like a member, but has no vote: no
+write waits for it, and the cluster can lose it without harm.
+
+Watch for: of two members one that is down cannot be removed, since both are
+needed to commit that.
+
+Examples:
+  members add 8005
+  members learn 8006
+  members remove 8000",
+    parse: |words| parse(words).map(Command::beginning_a_run),
+    complete: |typed| match typed.words {
+        [_] => typed.first(&["add ", "learn ", "promote ", "remove "]),
+        [_, verb] if verb.is("promote") || verb.is("remove") => typed.any_port(),
+        _ => Vec::new(),
+    },
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    if words.is_at_end() {
+        return Ok(Command::new("members", (), list));
+    }
+    let verb = words.keyword(&["add", "learn", "promote", "remove"])?;
+    let node = words.port("node")?;
+    match verb {
+        "promote" => return Ok(Command::new(format!("members promote {node}"), node, promote)),
+        "remove" => return Ok(Command::new(format!("members remove {node}"), node, remove)),
+        _ => {}
+    }
+    let address = words.optional_text("address")?;
+    let typed = and(address.as_deref().map(word_of));
+    let run = if verb == "add" { add } else { learn };
+    Ok(Command::new(format!("members {verb} {node}{typed}"), (node, address), run))
+}
+
+fn list(lab: &mut Lab, (): &()) -> Ended {
+    let found = lab.caller.read::<_, MembersAnswer>("cluster.members", |options| (options,))?.answer;
+    lab.console.put_all(json!({ "members": found.members, "learners": found.learners, "changing": found.changing }));
+    let rows = found.members.iter().map(|member| [member.node.to_string(), member.address.clone()]);
+    lab.console.table(["node", "address"], &[], rows, "There are no members.");
+    if !found.learners.is_empty() {
+        let rows = found.learners.iter().map(|learner| [learner.node.to_string(), learner.address.clone()]);
+        lab.console.table(["learner", "address"], &[], rows, "");
+    }
+    if found.changing {
+        lab.console.say("The last change is not committed yet.");
+    }
+    Ok(Status::Done)
+}
+
+fn add(lab: &mut Lab, node: &(Port, Option<String>)) -> Ended {
+    join(lab, node, AddOptions::default())
+}
+
+fn learn(lab: &mut Lab, node: &(Port, Option<String>)) -> Ended {
+    join(lab, node, AddOptions { learner: Some(true), ..AddOptions::default() })
+}
+
+fn promote(lab: &mut Lab, node: &Port) -> Ended {
+    change(lab, "cluster.promote", &(node.number(),))
+}
+
+/// Without an address the node listens on this machine, at the port that is its id.
+fn join(lab: &mut Lab, (node, address): &(Port, Option<String>), options: AddOptions) -> Ended {
+    let local = format!("127.0.0.1:{node}");
+    let address = address.as_ref().unwrap_or(&local);
+    let started = lab.cluster.enlist(*node, address)?;
+    if started {
+        lab.console.say(format!("Node {node} was started, to join."));
+    }
+    let params = (node.number(), address, options);
+    let status = change(lab, "cluster.add", &params).unwrap_or_else(|failed| lab.fail(&failed));
+    // One that may yet be a member goes on.
+    if started && !matches!(status, Status::Done | Status::Unknown) {
+        lab.cluster.dismiss(*node);
+        lab.console.say(format!("Node {node} is stopped again."));
+    }
+    Ok(status)
+}
+
+fn remove(lab: &mut Lab, node: &Port) -> Ended {
+    let status = change(lab, "cluster.remove", &(node.number(),))?;
+    if status == Status::Done && lab.cluster.is_joining(*node) {
+        lab.cluster.dismiss(*node);
+        lab.console.say(format!("Node {node} is stopped. What it had is on its disk."));
+    }
+    if status == Status::Done && lab.cluster.is_own() && lab.cluster.initial_members().contains(node) {
+        lab.console.tell("It runs on, if it is up: it is an initial member, and 'restart --all' brings it back.");
+    }
+    Ok(status)
+}
+
+/// Asks the first node that can be reached. Never a second one after that: the change might have been made.
+fn change(lab: &mut Lab, method: &str, params: &impl Serialize) -> Ended {
+    let mut unreachable = None;
+    for port in lab.cluster.ports() {
+        let Some(member) = lab.cluster.member(port).filter(|member| !member.is_paused()) else { continue };
+        match lab.wait().call::<_, Wrote>((port, &member.client), method, params) {
+            Ok(wrote) => {
+                lab.console.put_all(json!({ "epoch": wrote.epoch, "counter": wrote.counter }));
+                if let Some(warning) = &wrote.warning {
+                    lab.console.put("warning", json!(warning));
+                }
+                // The message ends with the warning.
+                lab.console.say_good(wrote.message.unwrap_or_default());
+                lab.cluster.expect(wrote.counter);
+                wait_for_handoff(lab)?;
+                return Ok(Status::Done);
+            }
+            Err(error) if is_absent(&error) => _ = unreachable.get_or_insert((port, error)),
+            Err(error) => return Err(Failed::of(port, &error)),
+        }
+    }
+    // If all stand still, there is no node to name.
+    unreachable.map_or(Ok(Status::Unavailable), |(port, error)| Err(Failed::of(port, &error)))
+}
+
+/// Follows the members until the acceptors have caught up with them: only then may a removed node be stopped.
+fn wait_for_handoff(lab: &mut Lab) -> Result<(), Failed> {
+    let deadline = Instant::now() + HANDOFF_WAIT;
+    lab.follow_members()?;
+    while lab.cluster.is_in_handoff() {
+        if Instant::now() >= deadline || lab.is_interrupted() {
+            lab.console
+                .say_bad("The handoff of single values and registers has not ended; keep removed nodes running.");
+            break;
+        }
+        thread::sleep(POLL);
+        lab.follow_members()?;
+    }
+    Ok(())
+}

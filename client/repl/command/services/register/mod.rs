@@ -1,0 +1,110 @@
+//! `register`: values that are kept by quorums, without a leader.
+
+mod stale;
+
+use serde_json::json;
+use synod::api::{Quorum, ReadAnswer, RegisterOptions, Written};
+use synod::protocol::values::shown;
+use synod::rpc::client::CallError;
+
+use super::{on, on_node, rest_and_node, value_line};
+use crate::cluster::caller::ATTEMPT;
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, UsageError, one_line, word_of,
+};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "register write|read|quorum [...]",
+    summary: "registers kept by quorums",
+    forms: &[
+        ("register write <name> <value> [on <port>]", "write to a write quorum"),
+        ("register read <name> [on <port>]", "ask a read quorum, and repair"),
+        ("register quorum [<read> <write>]", "show or set the quorum sizes"),
+        ("register stale", "show what too small quorums do"),
+    ],
+    help: "\
+A majority for both is the default: then any read meets any write. In service
+no size below a majority is taken. A lab takes any; 'register stale' sets both
+to one, holds some messages back, and shows a read that misses a write that
+was answered before it began.
+
+Examples:
+  register write x 5
+  register read x on 8002",
+    parse,
+    complete: |typed| typed.first(&["write ", "read ", "quorum", "stale"]),
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    Ok(match words.keyword(&["write", "read", "quorum", "stale"])? {
+        "write" => {
+            let name = words.text("register's name")?;
+            let (value, port) = rest_and_node(words, "value")?;
+            let spelling = format!("register write {} {value}{}", word_of(&name), on(port));
+            Command::new(spelling, (name, value, port), write)
+        }
+        "read" => {
+            let (name, port) = (words.text("register's name")?, on_node(words)?);
+            Command::new(format!("register read {}{}", word_of(&name), on(port)), (name, port), read)
+        }
+        "quorum" if words.is_at_end() => Command::new("register quorum", None, quorums),
+        "quorum" => {
+            let (read, write) = (words.number("read quorum")?, words.number("write quorum")?);
+            Command::new(format!("register quorum {read} {write}"), Some((read, write)), quorums)
+        }
+        _ => Command::new("register stale", (), stale::stale),
+    })
+}
+
+/// For calls that the shell waits for.
+fn options() -> RegisterOptions {
+    RegisterOptions { deadline_ms: u32::try_from(ATTEMPT.as_millis()).ok(), i8: None }
+}
+
+fn write(lab: &mut Lab, (name, value, on): &(String, Literal, Option<Port>)) -> Ended {
+    let value = value.encoded()?;
+    let Answered { node, answer: written } =
+        lab.ask_one::<_, Written>(*on, "register.write", &(name, &value, options()))?;
+    lab.console.put_all(json!({ "node": node.number(), "timestamp": written.timestamp }));
+    let (name, value) = (one_line(name), value_line(&value));
+    lab.console.say_good(format!("Register '{name}' is '{value}' (timestamp {}).", written.timestamp));
+    Ok(Status::Done)
+}
+
+fn read(lab: &mut Lab, (name, on): &(String, Option<Port>)) -> Ended {
+    let Answered { node, answer: read } = lab.ask_one::<_, ReadAnswer>(*on, "register.read", &(name, options()))?;
+    lab.console.put_all(json!({ "node": node.number(), "found": read.found }));
+    let (Some(value), Some(timestamp)) = (read.value, read.timestamp) else {
+        return Err(Failed::refused(format!("register '{}' was never written", one_line(name))));
+    };
+    lab.console.put_all(json!({ "value": shown(&value), "timestamp": timestamp }));
+    lab.console.say(shown(&value));
+    Ok(Status::Done)
+}
+
+/// Shows the sizes of the quorums, of a read and of a write, or sets them first.
+fn quorums(lab: &mut Lab, sizes: &Option<(u64, u64)>) -> Ended {
+    let answers = lab.ask_each(&lab.cluster.acceptors(), |member| match sizes {
+        Some(sizes) => member.quick.call::<_, Quorum>("register.quorum", sizes),
+        None => member.quick.call::<_, Quorum>("register.quorum", &()),
+    });
+    let (mut worst, mut nodes, mut apart) = (Status::Done, Vec::new(), false);
+    for (port, answer) in answers {
+        match answer {
+            Ok(quorum) => {
+                nodes.push(json!({ "node": port.number(), "quorum": quorum }));
+                apart |= !quorum.intersect;
+                let Quorum { read, write, nodes, .. } = quorum;
+                lab.console.say(format!("Node {port}: a read asks {read} of {nodes}, a write {write}."));
+            }
+            Err(CallError::Unreachable(_)) => lab.console.say_bad(format!("Node {port} is down.")),
+            Err(error) => worst = worst.max(lab.fail(&Failed::of(port, &error))),
+        }
+    }
+    lab.console.put("nodes", json!(nodes));
+    if apart {
+        lab.console.say_bad("These quorums do not intersect: reads can be stale ('register stale' shows how).");
+    }
+    Ok(worst)
+}

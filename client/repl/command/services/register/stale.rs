@@ -1,0 +1,138 @@
+//! A stale read, step by step on the real nodes: with quorums that do not intersect, and then with ones that do.
+
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use synod::api::{Held, Quorum, ReadAnswer, RegisterOptions, Written};
+use synod::protocol::types::Value;
+use synod::protocol::values::shown;
+use synod::xmlrpc::Value as Wire;
+
+use super::options;
+use crate::repl::command::{Ended, Failed, Lab, Literal, Port, Status};
+
+/// What holds the value back on its way to the others.
+const GATE: &str = "register.store";
+/// Gates open by themselves after this, should the shell be killed in the middle.
+const GATE_MS: u32 = 20_000;
+/// How long the write with majorities is given before it is clear that it cannot finish.
+const SHORT: u32 = 300;
+const PATIENCE: Duration = Duration::from_secs(5);
+const POLL: Duration = Duration::from_millis(5);
+
+pub(super) fn stale(lab: &mut Lab, (): &()) -> Ended {
+    let ports = lab.cluster.acceptors();
+    let [writer, reader, ..] = ports[..] else {
+        return Err(Failed::refused("a stale read takes at least two nodes".to_owned()));
+    };
+    for (port, status) in lab.statuses_of_acceptors() {
+        match status {
+            Ok(status) if status.mode == "lab" => {}
+            Ok(_) => {
+                let text = format!("node {port} was started for service, and takes no such sizes");
+                return Err(Failed::refused(text));
+            }
+            Err(error) => return Err(Failed::of(port, &error)),
+        }
+    }
+    let before: Quorum = on(lab, writer, "register.quorum", &())?;
+    let before = (before.read, before.write);
+    let shown = play(lab, writer, reader, &ports);
+    // Whatever happened, nothing is left behind.
+    for port in [writer, reader] {
+        let _: Quorum = on(lab, port, "register.quorum", &before)?;
+    }
+    for to in ports.iter().filter(|&&port| port != writer) {
+        let _: Wire = on(lab, writer, "lab.gate.release", &(GATE, to.number()))?;
+    }
+    shown
+}
+
+fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
+    let others: Vec<Port> = ports.iter().copied().filter(|&port| port != writer).collect();
+    let name = "stale-demo";
+    lab.console.say(format!("1. 'old' is written at {writer}, to a majority."));
+    let _: Written = on(lab, writer, "register.write", &(name, text("old")?, options()))?;
+    lab.console.say(format!(
+        "2. {writer} and {reader} now ask one node for a read and one for a write: 1 + 1 ≤ {}.",
+        ports.len()
+    ));
+    for port in [writer, reader] {
+        let _: Quorum = on(lab, port, "register.quorum", &(1, 1))?;
+    }
+    until_held(lab, reader, name, "old")?;
+    lab.console.say(format!("3. What {writer} tells the others to hold is held up at its gates."));
+    hold_stores(lab, writer, &others)?;
+    lab.console
+        .say(format!("4. 'new' is written at {writer}: its own copy is a write quorum, so the client is answered."));
+    let written: Written = on(lab, writer, "register.write", &(name, text("new")?, options()))?;
+    let stale = read_demo(lab, reader, name)?;
+    let found = stale.clone().unwrap_or_else(|| "nothing".to_owned());
+    lab.console.say(format!("5. A read at {reader} begins after that, asks {reader} alone, and returns '{found}'."));
+    let is_stale = stale.as_deref() == Some("old");
+    lab.console.put_all(json!({ "stale": is_stale, "read": stale, "written": written.timestamp }));
+    if is_stale {
+        lab.console.say_bad("That is a stale read: 'new' was written, and answered, before it began.");
+    }
+    for to in &others {
+        let _: Wire = on(lab, writer, "lab.gate.release", &(GATE, to.number()))?;
+    }
+    until_held(lab, reader, name, "new")?;
+    hold_stores(lab, writer, &others)?;
+    let majority = (ports.len() / 2 + 1) as u64;
+    lab.console.say(format!(
+        "6. The rest has arrived, and is held up anew. With {majority} for both, {majority} + {majority} > {}: any \
+         read meets any write.",
+        ports.len()
+    ));
+    for port in [writer, reader] {
+        let _: Quorum = on(lab, port, "register.quorum", &(majority, majority))?;
+    }
+    let short = RegisterOptions { deadline_ms: Some(SHORT), i8: None };
+    match on::<_, Written>(lab, writer, "register.write", &(name, text("newest")?, short)) {
+        Ok(_) => return Err(Failed::refused("the write was answered although its messages were held")),
+        Err(failed) if failed.code.is_some() => {
+            lab.console.say(format!("7. 'newest' is written at {writer} in the same way, and is not answered:"));
+            lab.console.say(format!("   {}", failed.text));
+        }
+        Err(failed) => return Err(failed),
+    }
+    let after = read_demo(lab, reader, name)?.unwrap_or_else(|| "nothing".to_owned());
+    lab.console.put("read_with_majorities", json!(after));
+    lab.console
+        .say(format!("8. A read at {reader} asks a majority and returns '{after}': nothing answered was missed."));
+    if is_stale { Ok(Status::Done) } else { Err(Failed::refused("the read was not stale; try again")) }
+}
+
+fn hold_stores(lab: &Lab, writer: Port, others: &[Port]) -> Result<(), Failed> {
+    others
+        .iter()
+        .try_for_each(|to| on::<_, Held>(lab, writer, "lab.gate.hold", &(GATE, to.number(), GATE_MS)).map(|_| ()))
+}
+
+/// Waits until a node reads this from its own state.
+fn until_held(lab: &Lab, port: Port, name: &str, value: &str) -> Result<(), Failed> {
+    let deadline = Instant::now() + PATIENCE;
+    while read_demo(lab, port, name)?.as_deref() != Some(value) {
+        if Instant::now() > deadline {
+            return Err(Failed::refused(format!("{port} did not come to hold '{value}' in time; try again")));
+        }
+        std::thread::sleep(POLL);
+    }
+    Ok(())
+}
+
+fn read_demo(lab: &Lab, port: Port, name: &str) -> Result<Option<String>, Failed> {
+    let read: ReadAnswer = on(lab, port, "register.read", &(name, options()))?;
+    Ok(read.value.as_ref().map(shown))
+}
+
+fn on<P: Serialize, T: DeserializeOwned>(lab: &Lab, port: Port, method: &str, params: &P) -> Result<T, Failed> {
+    Ok(lab.ask_one(Some(port), method, params)?.answer)
+}
+
+fn text(text: &str) -> Result<Value, Failed> {
+    Literal::Text(text.to_owned()).encoded()
+}

@@ -1,0 +1,71 @@
+//! `service`: where the instances of a service answer.
+
+use serde_json::json;
+use synod::api::{EndpointRow, ListedEndpoints, ReadOptions, WriteOptions, Wrote};
+use synod::protocol::values::shown;
+
+use super::{all_pages, put_wrote, value_line};
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Literal, Status, UsageError, one_line, word_of,
+};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "service register|list <name> [...]",
+    summary: "where a service answers",
+    forms: &[
+        ("service register <name> <id> <address> <session>", "add an instance"),
+        ("service list <name>", "show the instances"),
+    ],
+    help: "\
+An instance of a service is listed as long as its session lives: see 'help
+session'. It is the key service/<name>/<id>, so 'watch service/<name>/' shows
+instances come and go, and 'del' takes one away.
+
+Examples:
+  service register mail first 10.0.0.7:25 12
+  service list mail",
+    parse,
+    complete: |typed| match typed.words {
+        [_, verb, ..] if verb.is("register") => typed.known(5, Kind::Session),
+        _ => typed.first(&["register ", "list "]),
+    },
+    missing: |definition, words| {
+        definition.missing_after_verb(words, &[("register", "<name> <id> <address> <session>"), ("list", "<name>")])
+    },
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let verb = words.keyword(&["register", "list"])?;
+    let name = words.text("service's name")?;
+    let spelling = format!("service {verb} {}", word_of(&name));
+    if verb == "list" {
+        return Ok(Command::new(spelling, name, list));
+    }
+    let (id, address, session) = (words.text("instance's id")?, words.value("address")?, words.number("session's id")?);
+    let spelling = format!("{spelling} {} {address} {session}", word_of(&id));
+    Ok(Command::new(spelling, (name, id, address, session), register).beginning_a_run())
+}
+
+fn register(lab: &mut Lab, (name, id, address, session): &(String, String, Literal, u64)) -> Ended {
+    let address = address.encoded()?;
+    let params = |options| (name, id, &address, WriteOptions { session: Some(*session), ..options });
+    let done: Answered<Wrote> = lab.caller.guarded("service.register", params)?;
+    put_wrote(&mut lab.console, &done);
+    let (name, id, address) = (one_line(name), one_line(id), value_line(&address));
+    lab.console.say_good(format!("Instance '{id}' of '{name}' is at {address}, as long as session {session} lives."));
+    Ok(Status::Done)
+}
+
+fn list(lab: &mut Lab, name: &String) -> Ended {
+    let instances = all_pages(|last: Option<&EndpointRow>| {
+        let after = last.map(|row| row.id.clone());
+        let list = |options| (name, ReadOptions { after, ..options });
+        lab.caller.read::<_, ListedEndpoints>("service.list", list).map(|page| page.answer.entries)
+    })?;
+    let as_json = |row: &EndpointRow| json!({ "id": row.id, "address": shown(&row.address) });
+    lab.console.put("instances", instances.iter().map(as_json).collect());
+    let rows = instances.iter().map(|row| [one_line(&row.id), value_line(&row.address)]);
+    lab.console.table(["instance", "address"], &[], rows, &format!("Service '{}' has no instances.", one_line(name)));
+    Ok(Status::Done)
+}

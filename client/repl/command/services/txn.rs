@@ -1,0 +1,66 @@
+//! `txn`: compares keys, and does several writes at once or others.
+
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use synod::api::{CompareRow, OperationRow, TxnAnswer, TxnResult};
+
+use super::value_line;
+use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Status, UsageError, and, word_of};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "txn <compare> <then> [else]",
+    summary: "several writes at once, or none",
+    help: "\
+Each argument is a list in JSON, in single quotes. If all comparisons of the
+first one hold, the operations of the second are done, and otherwise those of
+the third. All of them are done at one moment, or none if one is refused.
+
+A comparison has a key, and a value, a version (0: no such key) or exists. An
+operation is get, put with value, delete, incr with by, append to a file with
+line, or post. A put may have ttl_ms or session, and its key then ends so.
+
+Examples:
+  txn '[]' '[{\"put\": \"a\", \"value\": 1}, {\"put\": \"b\", \"value\": 2}]'
+  txn '[{\"key\": \"a\", \"value\": 1}]' '[{\"delete\": \"a\"}]' '[{\"get\": \"a\"}]'",
+    parse,
+    ..Definition::COMMON
+};
+
+type Lists = (Vec<CompareRow>, Vec<OperationRow>, Vec<OperationRow>);
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let (compare, then) = (words.text("list of comparisons")?, words.text("list of operations")?);
+    let otherwise = words.optional_text("other list of operations")?;
+    let others = otherwise.as_deref().map(|text| list(words, text)).transpose()?.unwrap_or_default();
+    let lists: Lists = (list(words, &compare)?, list(words, &then)?, others);
+    let spelling = format!("txn {} {}{}", word_of(&compare), word_of(&then), and(otherwise.as_deref().map(word_of)));
+    Ok(Command::new(spelling, lists, transact).beginning_a_run())
+}
+
+fn list<T: DeserializeOwned>(words: &Arguments<'_>, text: &str) -> Result<Vec<T>, UsageError> {
+    serde_json::from_str(text).map_err(|error| words.error(&format!("'{text}' is no list for a transaction: {error}")))
+}
+
+fn transact(lab: &mut Lab, (compare, then, otherwise): &Lists) -> Ended {
+    let done: Answered<TxnAnswer> = lab.caller.guarded("kv.txn", |options| (compare, then, otherwise, options))?;
+    let Answered { node, answer: TxnAnswer { succeeded, results, epoch, counter } } = done;
+    let lines: Vec<String> = results.iter().map(line_of).collect();
+    lab.console.put_all(json!({ "node": node.number(), "epoch": epoch, "counter": counter }));
+    lab.console.put_all(json!({ "succeeded": succeeded, "results": lines }));
+    let held = if succeeded { "All comparisons held" } else { "Not all comparisons held" };
+    lab.console.say_good(format!("{held} (epoch {epoch}, counter {counter})."));
+    lines.into_iter().for_each(|line| lab.console.say(line));
+    Ok(Status::Done)
+}
+
+fn line_of(result: &TxnResult) -> String {
+    let TxnResult { found, value, version, id, message, .. } = result;
+    let version = and(version.map(|version| format!("(version {version})")));
+    match (value, message, id) {
+        (Some(value), ..) => format!("{}{version}", value_line(value)),
+        (_, Some(message), _) => message.clone(),
+        (.., Some(id)) => format!("post {id}"),
+        _ if *found == Some(false) || version.is_empty() => "no such key".to_owned(),
+        _ => format!("done{version}"),
+    }
+}

@@ -1,0 +1,52 @@
+//! `unlock`: lets go of a lock.
+
+use synod::api::Wrote;
+use synod::protocol::faults::NOT_HOLDER;
+
+use super::lock::holders;
+use super::put_wrote;
+use crate::repl::command::{Answered, Command, Definition, Ended, Failed, Kind, Lab, Status, and, one_line, word_of};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "unlock <name> [owner]",
+    summary: "let go of a lock",
+    help: "\
+Lets go of a lock that this shell, or the named owner, holds. The next one
+who waits for it gets it.
+
+Examples:
+  unlock printer
+  unlock printer alice",
+    parse: |words| {
+        let (name, owner) = (words.text("lock's name")?, words.optional_text("owner")?);
+        let spelling = format!("unlock {}{}", word_of(&name), and(owner.as_deref().map(word_of)));
+        Ok(Command::new(spelling, (name, owner), unlock).beginning_a_run())
+    },
+    complete: |typed| typed.known(1, Kind::Lock),
+    ..Definition::COMMON
+};
+
+/// It is this shell's, if no owner is named.
+fn unlock(lab: &mut Lab, (name, owner): &(String, Option<String>)) -> Ended {
+    let owner = owner.clone().unwrap_or_else(|| lab.caller.name().to_owned());
+    release(lab, name, &owner).map_err(|failed| {
+        let hint = "; name its owner, 'unlock <name> <owner>', as 'locks' shows it";
+        let hint = if failed.is(NOT_HOLDER) { hint } else { "" };
+        Failed { text: format!("{}{hint}", failed.text), ..failed }
+    })?;
+    lab.console.say_good(format!("Lock '{}' was released by '{}'.", one_line(name), one_line(&owner)));
+    Ok(Status::Done)
+}
+
+/// Ends an owner's grant, or its wait.
+pub(super) fn release(lab: &mut Lab, name: &str, owner: &str) -> Result<(), Failed> {
+    let held = holders(lab, name)?.into_iter().find(|lock| lock.owner == owner);
+    let done: Answered<Wrote> = match held {
+        Some(held) => lab.caller.write("lock.release", |options| (name, owner, held.token, options))?,
+        // It may wait in the queue. Leaving that twice does no harm, and the method takes no options without a token.
+        None => lab.caller.ask("lock.release", &(name, owner))?,
+    };
+    lab.tokens.remove(&(name.to_owned(), owner.to_owned()));
+    put_wrote(&mut lab.console, &done);
+    Ok(())
+}

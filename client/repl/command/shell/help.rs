@@ -1,0 +1,150 @@
+//! `help`: what the shell says about itself, all of it from the definitions and the guide.
+
+use regex::{Captures, Regex};
+use synod::guide::{self, CHAPTERS};
+use synod::lab::explain::wrap;
+
+use crate::repl::command::table::{COMMANDS, all_names, find, unknown_command};
+use crate::repl::command::{Arguments, Command, Definition, Port, Typed, UsageError, Work};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "help [command|group|chapter]",
+    aliases: &["?"],
+    summary: "list the commands, or explain one",
+    help: "\
+Also shows the chapters of the guide. Every node has them as pages, too, at
+/guide.
+
+Examples:
+  help
+  help B_wins
+  help failures
+  help all
+  help races",
+    parse,
+    complete: |typed| {
+        let chapters = CHAPTERS.iter().map(|chapter| chapter.name.to_owned());
+        let topics = names(typed)
+            .map(|(_, name)| name.to_owned())
+            .chain(GROUPS.map(|(name, _)| name.to_owned()))
+            .chain(chapters);
+        if typed.words.len() == 1 { topics.collect() } else { Vec::new() }
+    },
+    ..Definition::COMMON
+};
+
+/// The groups of [`COMMANDS`], each with its first command.
+const GROUPS: [(&str, &str); 8] = [
+    ("agreement", "set"),
+    ("pictures", "explain"),
+    ("failures", "partition"),
+    ("cluster", "leader"),
+    ("data", "create"),
+    ("coordination", "lock"),
+    ("leaderless", "register"),
+    ("shell", "sleep"),
+];
+
+/// A topic may be the whole beginning of a command, as in `help set value`. If a command and a chapter have one name,
+/// the command is meant.
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let Some(word) = words.words.next() else {
+        return Ok(Command::of_shell("help", Work::Help(overview())));
+    };
+    let group = groups().find(|(name, _)| word.is(name));
+    let (topic, work) = match (find(word.raw), group, guide::chapter(word.raw)) {
+        (Some(definition), ..) => (definition.name(), Work::Help(details(definition))),
+        (_, Some((name, commands)), _) => (name, Work::Say(rows(commands))),
+        (.., Some(chapter)) => (chapter.name, Work::Say(chapter.in_terminal())),
+        _ if word.is("all") => ("all", Work::Say(everything())),
+        _ => return Err(unknown_command(word.raw)),
+    };
+    if topic == "set" && words.words.rest().trim().eq_ignore_ascii_case("value") {
+        words.words.next();
+    }
+    Ok(Command::of_shell(format!("help {topic}"), work))
+}
+
+/// The names of the commands, and their aliases once something is typed that only they could mean.
+pub(crate) fn names(typed: &Typed<'_>) -> impl Iterator<Item = (&'static Definition, &'static str)> + use<> {
+    let has_begun = !typed.begun.is_empty();
+    all_names().filter(move |(definition, name)| *name == definition.name() || has_begun)
+}
+
+fn groups() -> impl Iterator<Item = (&'static str, &'static [&'static Definition])> {
+    let commands = COMMANDS.chunk_by(|_, next| GROUPS.iter().all(|(_, first)| *first != next.name()));
+    GROUPS.into_iter().map(|(name, _)| name).zip(commands)
+}
+
+/// What `help` says, on a screen of 24 lines. Ends in a line feed.
+pub(crate) fn overview() -> String {
+    const INDENT: usize = 16;
+    let row = |group: &str, names: Vec<&str>| {
+        let lines = wrap(&names.join(" "), 79 - INDENT).join(&format!("\n{:INDENT$}", ""));
+        format!("{:INDENT$}{lines}\n", format!("  {group}"))
+    };
+    let groups: String =
+        groups().map(|(name, commands)| row(name, commands.iter().map(|it| it.name()).collect())).collect();
+    let chapters = row("the guide", CHAPTERS.iter().map(|chapter| chapter.name).collect());
+    format!("{INTRODUCTION}\n{groups}{chapters}\n{CONCLUSION}")
+}
+
+/// What `help all` says. Ends in a line feed.
+pub(crate) fn everything() -> String {
+    let groups: String = groups().map(|(name, commands)| format!("{name}\n{}\n", rows(commands))).collect();
+    format!("{groups}{}\n{SPELLING}", chapters())
+}
+
+fn rows(commands: &[&Definition]) -> String {
+    let width = commands.iter().map(|command| command.usage.len()).max().unwrap_or(0);
+    commands.iter().map(|command| format!("  {:width$}  {}\n", command.usage, command.summary)).collect()
+}
+
+/// A text whose examples name these nodes instead of 8000 to 8004. In a smaller cluster the last node stands for the rest.
+pub(crate) fn with_ports(text: &str, ports: &[Port]) -> String {
+    let (Some(last), Ok(usual)) = (ports.last(), Regex::new(r"\b800([0-4])\b")) else { return text.to_owned() };
+    let real =
+        |found: &Captures<'_>| found[1].parse().ok().and_then(|at: usize| ports.get(at)).unwrap_or(last).to_string();
+    let text = usual.replace_all(text, real);
+    let (mut words, last): (Vec<&str>, _) = (text.split_inclusive([' ', '\n']).collect(), last.to_string());
+    // From the end, so that the word with the line feed stays.
+    words.reverse();
+    words.dedup_by(|word, next| word.strip_suffix(' ') == Some(&last) && next.trim_end() == last);
+    words.into_iter().rev().collect()
+}
+
+/// The chapters of the guide, with what they are about. Ends in a line feed.
+pub(crate) fn chapters() -> String {
+    let rows: String = CHAPTERS.iter().map(|chapter| format!("  {:13}{}\n", chapter.name, chapter.summary)).collect();
+    format!("Chapters of the guide, for 'help <chapter>':\n{rows}")
+}
+
+/// What `help <command>` says. Ends in a line feed.
+pub(crate) fn details(command: &Definition) -> String {
+    let aliases = match command.aliases {
+        [] => String::new(),
+        aliases => format!("Also: {}\n", aliases.join(", ")),
+    };
+    let width = command.forms.iter().map(|(form, _)| form.len()).max().unwrap_or(0);
+    let row = |(form, what): &(&str, &str)| format!("  {form:width$}  {what}\n");
+    let rows: String = command.forms.iter().map(row).collect();
+    let gap = if rows.is_empty() { "" } else { "\n" };
+    format!("{}\n  {}\n{aliases}\n{rows}{gap}{}\n", command.usage, command.summary, command.help)
+}
+
+const INTRODUCTION: &str = "\
+Some nodes, each a process named by its port, agree on one value although any
+of them may be slow or down. The method is called Paxos: what a majority has
+accepted is chosen, for good. Files, keys, a board and locks stand on it.
+";
+
+const CONCLUSION: &str = "\
+'help <name>' explains a command, a group or a chapter; 'help all' lists all.
+Start with 'set value 5 on 8000' and 'explain'; then try a race and
+'diagram'. Or 'put color blue', 'leader', 'crash' that node, and 'get color'.
+";
+
+const SPELLING: &str = "\
+Commands may be typed in any case, values are kept as typed, and a line that
+starts with '#' is a comment.
+";

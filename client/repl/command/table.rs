@@ -1,0 +1,161 @@
+//! The table of all commands: lookup by name, parsing of a line, and suggestions for an unknown name.
+
+use strsim::osa_distance;
+
+use super::words::Words;
+use super::{
+    Arguments, Command, Definition, UsageError, failures, lab, overlays, races, services, shell, shown, traces,
+};
+
+/// Every command, in the order in which `help` lists them; that also says where each of its groups begins.
+pub(crate) const COMMANDS: &[&Definition] = &[
+    // The nodes, and the agreement that the races are about.
+    &lab::set::COMMAND,
+    &races::a_wins::COMMAND,
+    &races::b_wins::COMMAND,
+    &races::bb_wins::COMMAND,
+    &races::livelock::COMMAND,
+    &lab::restart::COMMAND,
+    &lab::status::COMMAND,
+    &lab::crash::COMMAND,
+    &lab::start::COMMAND,
+    // What happened.
+    &traces::explain::COMMAND,
+    &traces::diagram::COMMAND,
+    &traces::xray::COMMAND,
+    &traces::trace::COMMAND,
+    &traces::happened_before::COMMAND,
+    &traces::museum::COMMAND,
+    // What breaks.
+    &failures::partition::COMMAND,
+    &failures::cut::COMMAND,
+    &failures::heal::COMMAND,
+    &failures::delay::COMMAND,
+    &failures::drop::COMMAND,
+    &failures::hold::COMMAND,
+    &failures::release::COMMAND,
+    &failures::step::COMMAND,
+    &failures::pause::COMMAND,
+    &failures::resume::COMMAND,
+    &failures::faults::COMMAND,
+    // The services.
+    &services::leader::COMMAND,
+    &services::elect::COMMAND,
+    &services::members::COMMAND,
+    &services::create::COMMAND,
+    &services::append::COMMAND,
+    &services::read::COMMAND,
+    &services::delete::COMMAND,
+    &services::ls::COMMAND,
+    &services::files::COMMAND,
+    &services::board::COMMAND,
+    &services::put::COMMAND,
+    &services::get::COMMAND,
+    &services::cas::COMMAND,
+    &services::incr::COMMAND,
+    &services::txn::COMMAND,
+    &services::del::COMMAND,
+    &services::list::COMMAND,
+    &services::limits::COMMAND,
+    &services::compact::COMMAND,
+    &services::watch::COMMAND,
+    &services::unwatch::COMMAND,
+    &services::lock::COMMAND,
+    &services::unlock::COMMAND,
+    &services::locks::COMMAND,
+    &services::queue::COMMAND,
+    &services::election::COMMAND,
+    &services::service::COMMAND,
+    &services::session::COMMAND,
+    &services::outcome::COMMAND,
+    &services::register::COMMAND,
+    &services::clock::COMMAND,
+    &services::mutex::COMMAND,
+    &services::transfer::ACCOUNTS,
+    &services::transfer::TRANSFER,
+    // The overlays.
+    &overlays::dht::COMMAND,
+    &overlays::flood::COMMAND,
+    &overlays::index::COMMAND,
+    // The shell itself.
+    &shell::sleep::COMMAND,
+    &shell::help::COMMAND,
+    &shell::history::COMMAND,
+    &shell::exit::COMMAND,
+];
+
+/// Reads one line. `None` is a line that asks for nothing: blank, or a comment that starts with `#`.
+pub(crate) fn parse(line: &str) -> Result<Option<Command>, UsageError> {
+    let mut words = Words::new(line);
+    let Some(first) = words.next().filter(|first| !first.raw.starts_with('#')) else {
+        return Ok(None);
+    };
+    let definition = find(first.raw).ok_or_else(|| unknown_command(first.raw))?;
+    let mut words = Arguments { words, definition };
+    let command = (definition.parse)(&mut words)?;
+    words.end(&format!("for '{}'", definition.name()))?;
+    Ok(Some(command))
+}
+
+/// The command whose name or alias is `word`, in any case.
+pub(crate) fn find(word: &str) -> Option<&'static Definition> {
+    COMMANDS.iter().copied().find(|definition| definition.names().any(|name| name.eq_ignore_ascii_case(word)))
+}
+
+/// Every name and alias, with the command that it is of.
+pub(crate) fn all_names() -> impl Iterator<Item = (&'static Definition, &'static str)> {
+    COMMANDS.iter().flat_map(|&definition| definition.names().map(move |name| (definition, name)))
+}
+
+/// A word that is no command; the hint is the one that may be meant.
+pub(crate) fn unknown_command(word: &str) -> UsageError {
+    let hint = meant(word).map_or_else(
+        || "'help' lists the commands".to_owned(),
+        |command| format!("did you mean '{}'? usage: {}", command.name(), command.usage),
+    );
+    UsageError::new(format!("there is no command '{}'", shown(word)), hint)
+}
+
+/// What other programs call a command.
+const SYNONYMS: [(&str, &str); 10] = [
+    ("reset", "restart"),
+    ("kill", "crash"),
+    ("stop", "crash"),
+    ("cat", "read"),
+    ("rm", "delete"),
+    ("touch", "create"),
+    ("propose", "set"),
+    ("draw", "diagram"),
+    ("why", "explain"),
+    ("man", "help"),
+];
+
+/// The command that has `word` as its synonym, else the only one that begins so, else the nearest.
+fn meant(word: &str) -> Option<&'static Definition> {
+    if let Some((_, name)) = SYNONYMS.iter().find(|(synonym, _)| synonym.eq_ignore_ascii_case(word)) {
+        return find(name);
+    }
+    let begins =
+        |name: &str| word.len() > 1 && name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
+    let begun: Vec<_> = all_names().filter(|(_, name)| begins(name)).map(|(command, _)| command).collect();
+    match begun[..] {
+        [only] => Some(only),
+        _ => nearest(word).or_else(|| begun.first().copied()),
+    }
+}
+
+/// The command whose name or alias is nearest to `word`, unless it is too far to be a slip of the fingers.
+fn nearest(word: &str) -> Option<&'static Definition> {
+    const LONGEST: usize = 16; // no name is longer, so nothing longer is a slip; it also bounds the work
+    if word.chars().nth(LONGEST).is_some() {
+        return None;
+    }
+    let word = word.to_lowercase();
+    let length = word.chars().count();
+    let allowed = if length <= 3 { 1 } else { 2 };
+    all_names()
+        .map(|(command, name)| (osa_distance(&word, &name.to_lowercase()), command))
+        .filter(|(distance, _)| *distance <= allowed && *distance < length)
+        .min_by_key(|(distance, _)| *distance)
+        .map(|(_, command)| command)
+}

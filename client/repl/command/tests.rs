@@ -1,0 +1,305 @@
+//! The language: [`lines`] has what is understood, [`mistakes`] what is not, [`guide`] what is typed in the guide.
+
+mod guide;
+mod lines;
+mod mistakes;
+
+use proptest::prelude::*;
+
+use super::shell::help::{details, everything, overview, with_ports};
+use super::table::{COMMANDS, find, parse};
+use super::words::quote;
+use super::*;
+
+#[track_caller]
+fn understood(line: &str) -> Command {
+    match parse(line) {
+        Ok(Some(command)) => command,
+        other => panic!("{line:?}: {other:?}"),
+    }
+}
+
+/// The message and the hint about a line that is wrong.
+#[track_caller]
+fn wrong(line: &str) -> (String, String) {
+    let error = parse(line).expect_err(line);
+    (error.message, error.hint)
+}
+
+/// Each line has this canonical spelling, which means the same.
+fn check(lines: &[(&str, &str)]) {
+    for (line, canonical) in lines {
+        let command = understood(line);
+        assert_eq!(command.to_string(), *canonical, "{line:?}");
+        assert_eq!(format!("{:?}", understood(canonical)), format!("{command:?}"), "{line:?}");
+    }
+}
+
+/// Each line is its own canonical spelling.
+fn are_canonical(lines: &[&str]) {
+    lines.iter().for_each(|line| check(&[(line, line)]));
+}
+
+/// Each line is wrong: this is said, and how the command is used.
+fn check_errors(usage: &str, lines: &[(&str, &str)]) {
+    for (line, message) in lines {
+        assert_eq!(wrong(line), ((*message).to_owned(), format!("usage: {usage}")), "{line:?}");
+    }
+}
+
+#[test]
+fn lines_that_ask_for_nothing() {
+    for line in ["", " ", "\t \r\n", "# set value 5 on 8000", "   #x", "\u{a0}"] {
+        assert!(matches!(parse(line), Ok(None)), "{line:?}");
+    }
+}
+
+#[test]
+fn an_error_reads_well() {
+    let error = parse("crash 8O00").unwrap_err();
+    let lines = "the port must be a number such as 8000, not '8O00'\nusage: crash <port>";
+    assert_eq!(error.to_string(), lines);
+    assert_eq!(error.at("demo.synod", 3).to_string(), format!("demo.synod:3: {lines}"));
+}
+
+#[test]
+fn huge_lines_are_answered_briefly() {
+    let long = "x".repeat(1 << 20);
+    for line in [
+        long.clone(),
+        format!("crash {long}"),
+        format!("set value \"{long}"),
+        format!("livelock 1 2 3 4 {long}"),
+        format!("help {}", "\0 ".repeat(1 << 19)),
+    ] {
+        let error = parse(&line).expect_err("huge and wrong");
+        assert!(error.to_string().len() < 400, "{error}");
+    }
+    let value = "x ".repeat(1 << 19);
+    let canonical = understood(&format!("set value {value} on 8000")).to_string();
+    assert!(canonical == format!("set value \"{}\" on 8000", value.trim_end()));
+}
+
+#[test]
+fn every_command_is_explained_with_an_example_that_parses() {
+    for command in COMMANDS {
+        let name = command.name();
+        assert!(overview().contains(name) && everything().contains(command.summary));
+        assert!(details(command).ends_with('\n'));
+        are_canonical(&[&format!("help {name}")]);
+        assert!(command.forms.iter().all(|(form, _)| form.split(' ').next() == Some(name)), "{name}");
+        let (_, examples) = command.help.split_once("Example").expect(name);
+        let lines: Vec<_> = examples.lines().skip(1).collect();
+        assert!(!lines.is_empty(), "{name} has no example");
+        for line in lines {
+            are_canonical(&[&understood(line).to_string()]);
+            let first = line.split_whitespace().next().unwrap();
+            assert_eq!(find(first).map(Definition::name), Some(name), "{line:?}");
+        }
+    }
+}
+
+#[test]
+fn help_fits_a_terminal() {
+    assert!(overview().lines().count() < 24);
+    for text in COMMANDS.iter().map(|command| details(command)).chain([overview(), everything()]) {
+        for line in text.lines() {
+            assert!(line.chars().count() < 80, "{line:?}");
+        }
+    }
+}
+
+#[test]
+fn examples_name_the_nodes_that_there_are() {
+    let ports = [8001, 8002, 9000].map(|port| Port::new(port).unwrap());
+    let text = "partition 8000 8001 | 8002 8003 8004\n  2.8000  18000 ms";
+    assert_eq!(with_ports(text, &ports), "partition 8001 8002 | 9000\n  2.8001  18000 ms");
+}
+
+/// Lines with arguments: `T` is any text, `V` any value, `P` a port, `N` a number, and `S` a number of seconds.
+const PATTERNS: &[&str] = &[
+    "set value V on P",
+    "A_wins P P V V",
+    "B_wins P P V V --diagram",
+    "BB_wins P P V V",
+    "livelock P P V V",
+    "livelock P P V V 50 --diagram",
+    "crash P",
+    "start P",
+    "sleep S",
+    "trace save T",
+    "diagram T --from T",
+    "diagram all T",
+    "explain adopt --from T",
+    "happened-before 8000:1 8001:2 --from T",
+    "xray colour",
+    "partition P | P",
+    "cut P <-> P",
+    "delay 5ms P -> all",
+    "drop 30% all -> P",
+    "hold log.accept P -> P",
+    "pause P",
+    "resume P",
+    "elect P",
+    "leader P",
+    "members add P T",
+    "members learn P T",
+    "members promote P",
+    "members remove P",
+    "create T",
+    "append T T",
+    "read T",
+    "delete T",
+    "files history N",
+    "board post T",
+    "board modify N T",
+    "board delete N",
+    "board eventual post T on P",
+    "board eventual modify T T",
+    "board eventual delete T on P",
+    "put T V",
+    "put --ttl S T V",
+    "get T",
+    "get T at N",
+    "get T within S",
+    "incr T -3",
+    "compact N",
+    "watch T S since N",
+    "session lock N T",
+    "election observe T S",
+    "cas T N V",
+    "del T",
+    "list T",
+    "limits keys N",
+    "watch T",
+    "watch T S",
+    "unwatch T",
+    "lock T",
+    "lock T T",
+    "lock T S",
+    "lock T T S",
+    "lock T T -- T T T",
+    "unlock T T",
+    "election campaign T T S",
+    "election resign T T",
+    "service register T T V N",
+    "outcome T",
+    "register write T V on P",
+    "register read T on P",
+    "register quorum N N",
+    "dht set T V P",
+    "flood get T",
+    "index remove T P",
+    "dht leave P",
+];
+
+/// Any text, and more often one that could be taken for something else.
+fn texts() -> impl Strategy<Value = String> {
+    prop_oneof![
+        any::<String>(),
+        any::<i64>().prop_map(|number| number.to_string()),
+        "[a-z0-9.-]{0,4}",
+        "[ \t\r\n\"'\\\\on#0-9-]{0,8}",
+        prop::sample::select(vec!["--", "all", "--from", "on"]).prop_map(str::to_owned),
+    ]
+}
+
+/// A word of a pattern as it is typed, and how it must stand in the command.
+fn typed(at: usize, word: &'static str) -> BoxedStrategy<(String, String)> {
+    let text = |text: String| (quote(&text), format!("{text:?}"));
+    match word {
+        "T" => texts().prop_map(text).boxed(),
+        "V" => prop_oneof![
+            any::<i64>().prop_map(|number| (number.to_string(), format!("Int({number})"))),
+            texts().prop_map(|text| (quote(&text), format!("Text({text:?})"))),
+        ]
+        .boxed(),
+        // No port stands twice in a line, as races and links do not take that.
+        "P" => (1..=8191usize)
+            .prop_map(move |port| ((8 * port + at % 8).to_string(), format!("Port({})", 8 * port + at % 8)))
+            .boxed(),
+        "N" => any::<u64>().prop_map(|number| (number.to_string(), number.to_string())).boxed(),
+        "S" => (1..86_400u32, 0..1_000_000_000u32)
+            .prop_map(|(seconds, nanos)| (format!("{seconds}.{nanos:09}"), String::new()))
+            .boxed(),
+        word => Just((word.to_owned(), String::new())).boxed(),
+    }
+}
+
+fn lines_with_arguments() -> impl Strategy<Value = Vec<(String, String)>> {
+    prop::sample::select(PATTERNS)
+        .prop_flat_map(|pattern| pattern.split(' ').enumerate().map(|(at, word)| typed(at, word)).collect::<Vec<_>>())
+}
+
+/// Lines that are nearly right, which find more than noise does.
+fn near_misses() -> impl Strategy<Value = String> {
+    let word = prop::sample::select(vec![
+        "set",
+        "value",
+        "on",
+        "8000",
+        "A_wins",
+        "livelock",
+        "help",
+        "sleep",
+        "crash",
+        "lock",
+        "--",
+        "put",
+        "board",
+        "post",
+        "modify",
+        "watch",
+        "5",
+        "\"",
+        "'",
+        "\\",
+        "\"a b\"",
+        "''",
+        "\"a\"b",
+        "#",
+        "\0",
+        "🦀",
+        "on",
+        "0.5",
+        "-1",
+        "\u{a0}",
+        "\n",
+        "99999999999",
+        "",
+        "é\"",
+    ]);
+    (prop::collection::vec(word, 0..9), prop::sample::select(vec![" ", "", "\t", "  "]))
+        .prop_map(|(words, space)| words.join(space))
+}
+
+proptest! {
+    #[test]
+    fn arguments_are_kept_and_the_canonical_form_parses_back(words in lines_with_arguments()) {
+        let line = words.iter().map(|(typed, _)| typed.as_str()).collect::<Vec<_>>().join(" ");
+        let command = understood(&line);
+        let (canonical, kept) = (command.to_string(), format!("{:?}", command.work));
+        for (_, argument) in &words {
+            prop_assert!(kept.contains(argument), "{} is not in {}", argument, kept);
+        }
+        prop_assert!(!canonical.contains(['\n', '\r']));
+        let again = understood(&canonical);
+        prop_assert_eq!((again.to_string(), format!("{:?}", again.work)), (canonical, kept));
+    }
+
+    #[test]
+    fn anything_is_answered(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        let _ = parse(&String::from_utf8_lossy(&bytes)).map_err(|error| error.to_string());
+    }
+
+    #[test]
+    fn near_misses_are_answered(line in near_misses()) {
+        match parse(&line) {
+            Ok(Some(command)) => {
+                prop_assert_eq!(format!("{:?}", understood(&command.to_string())), format!("{command:?}"));
+            }
+            Ok(None) => {}
+            Err(error) => prop_assert!(!error.message.is_empty()),
+        }
+    }
+}

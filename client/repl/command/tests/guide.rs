@@ -1,0 +1,47 @@
+//! What the guide and the README say about commands.
+
+use synod::guide::CHAPTERS;
+
+use super::understood;
+use crate::repl::command::Work;
+use crate::repl::command::shell::help::{details, everything};
+use crate::repl::command::table::find;
+
+#[test]
+fn chapters_can_be_asked_for_where_no_command_has_their_name() {
+    for chapter in CHAPTERS {
+        assert!(everything().contains(chapter.summary));
+        let expected = find(chapter.name).map_or_else(|| chapter.in_terminal(), details);
+        let Work::Say(text) = understood(&format!("help {}", chapter.name)).work else { panic!("{}", chapter.name) };
+        assert_eq!(text, expected);
+    }
+}
+
+/// The chapters of the guide, and the README.
+fn written() -> impl Iterator<Item = &'static str> {
+    CHAPTERS.iter().map(|chapter| chapter.markdown).chain([include_str!("../../../../README.md")])
+}
+
+#[test]
+fn commands_typed_in_the_guide_are_understood() {
+    let typed: Vec<&str> = written().flat_map(str::lines).filter_map(|line| line.strip_prefix("synod> ")).collect();
+    assert!(typed.len() > 20, "{typed:?}");
+    typed.into_iter().for_each(|line| _ = understood(line));
+}
+
+#[test]
+fn commands_in_the_tables_of_the_guide_exist() {
+    let mut looked_at = 0;
+    let mut is_about_commands = false;
+    for line in written().flat_map(str::lines) {
+        is_about_commands = line.starts_with("| command") || is_about_commands && line.starts_with('|');
+        let first_cell = line.strip_prefix("| `").and_then(|rest| rest.split(" | ").next());
+        let Some(cell) = first_cell.filter(|_| is_about_commands) else { continue };
+        for command in cell.split('`').step_by(2) {
+            let name = command.split([' ', '\\']).next().unwrap();
+            assert!(find(name).is_some(), "{line}");
+            looked_at += 1;
+        }
+    }
+    assert!(looked_at > 40, "{looked_at}");
+}

@@ -1,0 +1,247 @@
+//! `diagram`: draws what happened.
+
+use std::fs;
+use std::io;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use serde_json::json;
+use synod::lab::diagram::svg::{self, Theme};
+use synod::lab::diagram::{Picture, Scope, html, mermaid, shiviz, terminal};
+use synod::lab::names::Names;
+use synod::lab::trace::Trace;
+
+use super::{from, from_file, unwritten};
+use crate::repl::command::words::quote;
+use crate::repl::command::{
+    Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, shown, word_of,
+};
+use crate::screen;
+
+/// Rows of a picture in the terminal, and in a file.
+const TERMINAL_ROWS: usize = 400;
+const FILE_ROWS: usize = 4000;
+/// The size of PNG and PDF without `--size`, and the possible lengths of a side, in pixels.
+const SLIDE: (u32, u32) = (1920, 1080);
+const SIDE: RangeInclusive<u32> = 200..=8000;
+/// What the prompt completes.
+const KEYWORDS: [&str; 6] = ["all", "--all", "--dark", "--size ", "--names ", "--from "];
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "diagram [all] [file]",
+    summary: "draw what happened",
+    forms: &[
+        ("diagram", "draw in the terminal"),
+        ("diagram all", "also draw the other protocols"),
+        ("diagram <file>.png", "write a picture that fills a slide"),
+        ("diagram <file>.pdf", "the same, sharp at any size"),
+        ("diagram <file>.svg", "write a picture, for a handout"),
+        ("diagram <file>.html", "write a page to step through"),
+        ("diagram <file>.mmd", "write a diagram for Mermaid"),
+        ("diagram <file>.log", "write a log for ShiViz"),
+        ("diagram <file> --size 1280x720", "fit a PNG, PDF or SVG into that many pixels"),
+        ("diagram <file> --dark", "draw light on dark"),
+        ("diagram --names S1,S2,S3,S4,S5", "call the nodes as your slides do"),
+        ("diagram --all", "go on after the last answer"),
+        ("diagram --from <file>", "draw a saved trace, or a failing seed's"),
+    ],
+    help: "\
+A lane for each node, time runs down, a message is an arrow; what is lost ends
+in a cross. What one node says to several is one row, and so is what several
+answer to one. The picture ends with the last answer to a client.
+
+'set diagram on' draws every race when it has ended, and '--diagram' behind a
+race draws that one.
+
+Examples:
+  diagram
+  diagram B_wins.svg
+  diagram B_wins.png --size 1280x720 --dark --names S1,S2,S3,S4,S5
+  diagram all --from sim-42.jsonl",
+    parse,
+    complete: |typed| typed.first(&KEYWORDS),
+    ..Definition::COMMON
+};
+
+/// What to draw, and how.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Request {
+    scope: Scope,
+    /// The file to write; its ending selects the format.
+    file: Option<String>,
+    /// Whether to go on after the last answer.
+    is_whole: bool,
+    theme: Theme,
+    size: Option<(u32, u32)>,
+    names: Option<String>,
+    /// The file of the trace.
+    source: Option<String>,
+}
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let mut request = Request::default();
+    while let Some(word) = words.peek() {
+        if word.is("--from") {
+            request.source = from(words)?;
+        } else if words.takes("all") {
+            request.scope = Scope::All;
+        } else if words.takes("--all") {
+            request.is_whole = true;
+        } else if words.takes("--dark") {
+            request.theme = Theme::Dark;
+        } else if words.takes("--size") {
+            request.size = Some(size(words)?);
+        } else if words.takes("--names") {
+            request.names = Some(words.text("list behind --names")?);
+        } else if word.raw.starts_with("--") {
+            let known = "--all, --dark, --size, --names and --from";
+            return Err(words.error(&format!("there is no option '{}'; there are {known}", shown(word.raw))));
+        } else if request.file.is_none() {
+            request.file = Some(words.text("file")?);
+        } else {
+            break;
+        }
+    }
+    let is_live = request.source.is_none();
+    Ok(Command::new(request.spelling(), request, run).needing_nodes(is_live))
+}
+
+fn size(words: &mut Arguments<'_>) -> Result<(u32, u32), UsageError> {
+    let text = words.word("size behind --size")?.raw;
+    let side = |text: &str| text.parse().ok().filter(|side| SIDE.contains(side));
+    text.split_once(['x', 'X', '×']).and_then(|(width, height)| side(width).zip(side(height))).ok_or_else(|| {
+        let (least, most) = SIDE.into_inner();
+        words.error(&format!("a size looks like 1280x720, each side from {least} to {most}, not '{}'", shown(text)))
+    })
+}
+
+impl Request {
+    fn spelling(&self) -> String {
+        // Bare, these words would mean something else.
+        let is_keyword = |file: &str| file.eq_ignore_ascii_case("all") || file.starts_with("--");
+        let words = [
+            (self.scope == Scope::All).then(|| "all".to_owned()),
+            self.file.as_deref().map(|file| if is_keyword(file) { quote(file) } else { word_of(file) }),
+            self.is_whole.then(|| "--all".to_owned()),
+            self.size.map(|(width, height)| format!("--size {width}x{height}")),
+            (self.theme == Theme::Dark).then(|| "--dark".to_owned()),
+            self.names.as_deref().map(|names| format!("--names {}", word_of(names))),
+        ];
+        format!("diagram{}{}", words.map(and).concat(), from_file(self.source.as_ref()))
+    }
+
+    /// The file's ending in lower case. An option that its format would ignore is an error.
+    fn format(&self) -> Result<String, Failed> {
+        let ending = self.file.as_ref().and_then(|file| Path::new(file).extension()?.to_str());
+        let ending = ending.unwrap_or_default().to_lowercase();
+        let wrong = match ending.as_str() {
+            "png" | "pdf" | "svg" => return Ok(ending),
+            _ if self.size.is_some() => "--size needs a file that ends in .png, .pdf or .svg",
+            "html" | "htm" => return Ok(ending),
+            _ if self.theme == Theme::Dark => "--dark needs a file that ends in .png, .pdf, .svg or .html",
+            "log" if self.names.is_some() => "a log for ShiViz keeps the nodes' numbers: leave --names out",
+            _ => return Ok(ending),
+        };
+        Err(Failed::usage(wrong))
+    }
+
+    fn picture(&self, trace: &Trace, max_rows: usize) -> Result<Picture, Failed> {
+        let names = self.names.as_ref().map(|list| Names::parse(&trace.header.nodes, list)).transpose();
+        let names = names.map_err(|error| Failed::usage(format!("--names: {error}")))?;
+        let picture = Picture::named(trace, self.scope, max_rows, names.unwrap_or_default());
+        Ok(if self.is_whole || self.scope == Scope::All { picture } else { picture.until_answered() })
+    }
+}
+
+impl Lab {
+    /// Draws a race that has ended, if that was asked for.
+    pub(crate) fn draw_race(&mut self, asked: bool) {
+        if asked || self.trace_cache.draws_races {
+            match self.last_trace().and_then(|trace| Request::default().picture(&trace, TERMINAL_ROWS)) {
+                // No pager here: it would hide what the race has just said.
+                Ok(picture) => lines(self, &picture).into_iter().for_each(|line| self.console.say(line)),
+                // That it cannot be drawn is said, and does not undo the race.
+                Err(failed) => _ = self.fail(&failed),
+            }
+        }
+    }
+}
+
+/// The file, and whether the font lacks some of its characters.
+#[cfg(feature = "slides")]
+fn render(svg: &str, format: &str) -> Result<(Vec<u8>, bool), String> {
+    let drawing = crate::repl::render::Drawing::of(svg)?;
+    Ok((if format == "png" { drawing.png() } else { drawing.pdf() }?, drawing.lacks_characters))
+}
+
+#[cfg(not(feature = "slides"))]
+fn render(_: &str, _: &str) -> Result<(Vec<u8>, bool), String> {
+    Err("this program was built for servers, without PNG and PDF; write .svg or .html, or use the program that cargo \
+         builds"
+        .to_owned())
+}
+
+fn run(lab: &mut Lab, request: &Request) -> Ended {
+    let format = request.format()?;
+    let trace = lab.trace_of(request.source.as_deref())?;
+    let Some(file) = &request.file else {
+        let lines = lines(lab, &request.picture(&trace, TERMINAL_ROWS)?);
+        lab.console.page(lines);
+        return Ok(Status::Done);
+    };
+    // No slide can show more rows than a terminal.
+    let size = request.size.or_else(|| matches!(format.as_str(), "png" | "pdf").then_some(SLIDE));
+    let picture = request.picture(&trace, if size.is_some() { TERMINAL_ROWS } else { FILE_ROWS })?;
+    let slide = size.map(|size| svg::slide(&picture, request.theme, size));
+    let mut lacks_characters = false;
+    let bytes = match (format.as_str(), &slide) {
+        ("png" | "pdf", Some(slide)) => render(&slide.svg, &format).map(|(bytes, lacks)| {
+            lacks_characters = lacks;
+            bytes
+        }),
+        ("svg", Some(slide)) => Ok(slide.svg.clone().into()),
+        ("svg", None) => Ok(svg::themed(&picture, request.theme).into()),
+        ("html" | "htm", _) if request.theme == Theme::Dark => {
+            Ok(html::draw_dark(&trace, &picture, &title(&trace)).into())
+        }
+        ("html" | "htm", _) => Ok(html::draw(&trace, &picture, &title(&trace)).into()),
+        ("mmd", _) => Ok(mermaid::draw(&picture).into()),
+        ("log", _) => Ok(shiviz::draw(&trace).into()),
+        _ => {
+            let endings = ".png, .pdf, .svg, .html, .mmd (Mermaid) or .log (ShiViz)";
+            return Err(Failed::usage(format!("a picture's file ends in {endings}; nothing was written")));
+        }
+    };
+    bytes
+        .map_err(io::Error::other)
+        .and_then(|bytes| fs::write(file, bytes))
+        .map_err(|error| unwritten(file, &error))?;
+    lab.console.put("file", json!(file));
+    lab.console.say(format!("{file} is written."));
+    if lacks_characters {
+        lab.console
+            .tell("The font lacks some of its characters, which are boxes; a file that ends in .svg shows them.");
+    }
+    if slide.is_some_and(|slide| slide.is_crowded) {
+        let rows = picture.rows.len();
+        lab.console
+            .tell(format!("Its {rows} rows make the text small; a file that ends in .html shows them one by one."));
+    }
+    Ok(Status::Done)
+}
+
+/// A picture for the terminal with its legend; the JSON object gets the picture alone.
+fn lines(lab: &mut Lab, picture: &Picture) -> Vec<String> {
+    let text = terminal::draw(picture, screen::width());
+    lab.console.put("diagram", json!(text));
+    let later =
+        (picture.later > 0).then(|| "'diagram --all' also draws the messages after the last answer.".to_owned());
+    text.lines().chain([""]).map(str::to_owned).chain(terminal::legend(picture, screen::width())).chain(later).collect()
+}
+
+fn title(trace: &Trace) -> String {
+    match trace.header.seed {
+        Some(seed) => format!("Simulated run, seed {seed}"),
+        None => format!("What happened at {} nodes", trace.header.nodes.len()),
+    }
+}

@@ -1,0 +1,108 @@
+//! `explain`: tells in words what happened, and answers the questions that every learner asks by it.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use synod::lab::explain::questions::{Question, answer};
+use synod::lab::explain::story::Story;
+use synod::lab::explain::{self, leader, wrap};
+use synod::lab::trace::Trace;
+
+use super::{from, from_file};
+use crate::repl::command::{Arguments, Command, Definition, Ended, Lab, Status, UsageError, and, shown};
+use crate::screen;
+
+/// How long `explain` waits for the end of an election, and how often it looks.
+const ELECTION: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(100);
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "explain [question]",
+    summary: "tell in words what happened, and why",
+    help: "\
+After any command: which ballots ran, who promised what, why a proposer had to
+adopt the value it did, which majority chose it, and how the other value could
+have won, proved by a simulation.
+
+After a leader died: who missed it, why the new one won, and what its epoch had
+to repair. Of the eventual board: what was done to an entry without knowing of
+the rest, and which stamp beat which.
+
+The questions that every learner asks are answered by your own last run:
+roles, adopt, ballots, majority, livelock.
+
+With '--from FILE' at its end it tells of a trace in a file.
+
+Examples:
+  explain
+  explain adopt
+  explain --from run.jsonl",
+    parse,
+    complete: |typed| typed.first(&Question::ALL.map(|(word, _)| word)),
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let question = match words.peek() {
+        Some(word) if !word.is("--from") => {
+            words.words.next();
+            Some(question(words, word.raw)?)
+        }
+        _ => None,
+    };
+    let source = from(words)?;
+    let spelling = format!("explain{}{}", and(question.map(Question::word)), from_file(source.as_ref()));
+    let is_live = source.is_none();
+    Ok(Command::new(spelling, (question, source), explain).needing_nodes(is_live))
+}
+
+fn question(words: &Arguments<'_>, text: &str) -> Result<Question, UsageError> {
+    let found = Question::ALL.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
+    found.map(|(_, question)| *question).ok_or_else(|| {
+        let known: Vec<&str> = Question::ALL.iter().map(|(word, _)| *word).collect();
+        words.error(&format!("what can be explained is {}, not '{}'", known.join(", "), shown(text)))
+    })
+}
+
+fn explain(lab: &mut Lab, (question, file): &(Option<Question>, Option<String>)) -> Ended {
+    let file = file.as_deref();
+    let paragraphs = match question {
+        Some(question) => {
+            // Without nodes that tell, the question has its general answer.
+            let trace = if file.is_some() { Some(lab.trace_of(file)?) } else { last_story(lab) };
+            let story = trace.as_ref().and_then(Story::of);
+            answer(*question, story.as_ref())
+        }
+        None if file.is_some() => explain::paragraphs(&lab.trace_of(file)?).unwrap_or_else(nothing),
+        None => explain::last_run(&lab.trace_of(None)?, || after_election(lab)).unwrap_or_else(nothing),
+    };
+    let wrapped: Vec<Vec<String>> = paragraphs.iter().map(|paragraph| wrap(paragraph, screen::width())).collect();
+    let lines = wrapped.concat();
+    lab.console.put("explanation", json!(lines));
+    // Empty lines separate the ballots; the answer to a question is short, or a list.
+    lab.console.page(if question.is_some() { lines } else { wrapped.join(&String::new()) });
+    Ok(Status::Done)
+}
+
+/// The last run and what came before it. Right after the crash of a leader this waits for the election.
+fn after_election(lab: &Lab) -> Option<Trace> {
+    let began = Instant::now();
+    loop {
+        let trace = lab.fetch_all(lab.trace_cache.ended.clone(), Lab::recent).ok()?;
+        if !leader::is_missing(&trace) || began.elapsed() > ELECTION {
+            return Some(trace);
+        }
+        thread::sleep(POLL);
+    }
+}
+
+/// What a question is answered by: the last run, or if that decided nothing, all that is kept.
+fn last_story(lab: &Lab) -> Option<Trace> {
+    let last = lab.last_trace().ok().filter(|trace| Story::of(trace).is_some());
+    last.or_else(|| lab.whole_trace().ok())
+}
+
+fn nothing() -> Vec<String> {
+    vec!["No ballot and no change of leader is in what the nodes keep: there is nothing to explain.".to_owned()]
+}

@@ -1,0 +1,99 @@
+//! What is typed and kept: ports, values, texts and times, and how each is written again.
+
+use std::fmt;
+use std::time::Duration;
+
+use synod::protocol::types::Value;
+use synod::xmlrpc::{self, to_fragment};
+
+use super::words::quote;
+use crate::cluster::failed::Failed;
+
+/// A value as the shell understands it. Its `Display` is how it is typed, not what it says: text gets quotes if it needs
+/// them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Literal {
+    /// A bare word that is exactly how an `i64` is printed: `5`, `-3`, `0`.
+    Int(i64),
+    /// Everything else, also `007`, `+5`, `-0` and whatever stands in quotes.
+    Text(String),
+}
+
+impl Literal {
+    /// What the bare words `text` mean. Only the canonical decimal is a number, so that printing a value gives back what
+    /// was typed.
+    pub(super) fn bare(text: &str) -> Self {
+        match text.parse::<i64>() {
+            Ok(number) if number.to_string() == text => Self::Int(number),
+            _ => Self::Text(text.to_owned()),
+        }
+    }
+
+    /// What was typed, as a text whatever it looks like.
+    pub(super) fn into_text(self) -> String {
+        match self {
+            Self::Int(number) => number.to_string(),
+            Self::Text(text) => text,
+        }
+    }
+
+    /// The form in which nodes keep it; a text with characters that XML cannot carry has none.
+    pub(crate) fn encoded(&self) -> Result<Value, Failed> {
+        let value = match self {
+            Self::Int(number) => xmlrpc::Value::Int(*number),
+            Self::Text(text) => xmlrpc::Value::String(text.clone()),
+        };
+        let fragment = to_fragment(&value)
+            .map_err(|error| Failed::usage(format!("the value cannot be sent: {error}; nothing was done")))?;
+        Ok(Value::new(&fragment))
+    }
+}
+
+impl fmt::Display for Literal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Int(number) => number.fmt(f),
+            Self::Text(text) if is_bare(text) && matches!(Self::bare(text), Self::Text(_)) => f.write_str(text),
+            Self::Text(text) => f.write_str(&quote(text)),
+        }
+    }
+}
+
+/// Whether `text`, typed without quotes, is one word.
+fn is_bare(text: &str) -> bool {
+    !text.is_empty() && !text.starts_with(['"', '\'']) && !text.contains(|c: char| c.is_whitespace() || c.is_control())
+}
+
+/// `text` as one word that means it, where a word is a text and never a number.
+pub(crate) fn word_of(text: &str) -> String {
+    if is_bare(text) && text != "--" { text.to_owned() } else { quote(text) }
+}
+
+/// `word` behind a space, or nothing.
+pub(super) fn and<T: fmt::Display>(word: Option<T>) -> String {
+    word.map_or_else(String::new, |word| format!(" {word}"))
+}
+
+/// A number of digits only; `parse` alone would take `+5`.
+pub(super) fn whole_number(text: &str) -> Option<u32> {
+    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
+}
+
+/// Decimal seconds to the nanosecond, without the rounding of a float, so that printing gives back what was meant.
+pub(super) fn to_duration(text: &str) -> Option<Duration> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
+    if fraction.is_empty() || fraction.len() > 9 {
+        return None;
+    }
+    let seconds = if whole.is_empty() { 0 } else { whole_number(whole)? };
+    let nanos = whole_number(&format!("{fraction:0<9}"))?;
+    Some(Duration::new(seconds.into(), nanos))
+}
+
+/// The inverse of [`to_duration`].
+pub(super) fn decimal_seconds(duration: Duration) -> String {
+    match duration.subsec_nanos() {
+        0 => duration.as_secs().to_string(),
+        nanos => format!("{}.{nanos:09}", duration.as_secs()).trim_end_matches('0').to_owned(),
+    }
+}

@@ -1,0 +1,244 @@
+//! What the shell's commands work on: a cluster, and what is remembered between two commands.
+
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use rayon::prelude::*;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use synod::api::Status as NodeStatus;
+use synod::protocol::faults::OTHER_CLUSTER;
+use synod::protocol::types::Instance;
+use synod::rpc::client::CallError;
+
+use crate::cluster::caller::{Answered, Caller};
+use crate::cluster::diagnosis::is_absent;
+use crate::cluster::failed::Failed;
+use crate::cluster::wait::Wait;
+use crate::cluster::{Cluster, ClusterError, Member, Refreshed};
+use crate::console::Console;
+use crate::port::{Port, listed};
+use crate::repl::signals::SignalGuard;
+use crate::repl::trace_cache::TraceCache;
+use crate::repl::watches::Watches;
+use crate::status::Status;
+
+/// How often a question looks for Ctrl-C.
+const SLICE: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+
+/// The longest answer, in bytes.
+const MAX_ANSWER: usize = 4096;
+
+/// Everything that commands work on.
+pub(crate) struct Lab {
+    /// Ended before the nodes are, so that they do not complain.
+    pub(crate) watches: Watches,
+    pub(crate) cluster: Cluster,
+    pub(crate) console: Console,
+    /// What it remembers of what happened.
+    pub(crate) trace_cache: TraceCache,
+    pub(crate) interrupted: Arc<AtomicBool>,
+    /// For calls to all nodes at once: they block, so they have threads of their own.
+    pub(crate) pool: rayon::ThreadPool,
+    /// For the services.
+    pub(crate) caller: Caller,
+    /// Whether a script is read from stdin, which no command may read then.
+    pub(crate) script_on_stdin: bool,
+    /// What keeps signals from ending the shell before a program under a lock.
+    pub(crate) guard: Option<SignalGuard>,
+    /// The signal that would have ended the shell meanwhile.
+    pub(crate) ended_by: Option<u8>,
+    /// The tokens of the locks that were taken here, by lock and owner.
+    pub(crate) tokens: BTreeMap<(String, String), u64>,
+}
+
+impl Lab {
+    /// Prepares for commands on a cluster, or prints why there is none and returns the exit status.
+    pub(crate) fn open(
+        cluster: Result<Cluster, ClusterError>,
+        mut console: Console,
+        interrupted: Arc<AtomicBool>,
+        script_on_stdin: bool,
+    ) -> Result<Self, Status> {
+        let opened = cluster.and_then(|mut cluster| {
+            cluster.interrupted = interrupted.clone();
+            // One for each node, and two for nodes that join.
+            let threads = cluster.ports().len() + 2;
+            let pool =
+                rayon::ThreadPoolBuilder::new().num_threads(threads).thread_name(|at| format!("caller {at}")).build();
+            let pool = pool.map_err(|error| ClusterError::NotOurs(format!("cannot start threads: {error}")))?;
+            let caller = Caller::new(&cluster)?.until(&interrupted);
+            Ok((cluster, pool, caller))
+        });
+        match opened {
+            Ok((cluster, pool, caller)) => Ok(Self {
+                watches: Watches::default(),
+                cluster,
+                console,
+                trace_cache: TraceCache::default(),
+                interrupted,
+                pool,
+                caller,
+                script_on_stdin,
+                guard: None,
+                ended_by: None,
+                tokens: BTreeMap::new(),
+            }),
+            Err(error) => {
+                console.error(&error.to_string());
+                let is_usage = matches!(error, ClusterError::Settings(_));
+                Err(console.end("", if is_usage { Status::Usage } else { Status::Unavailable }))
+            }
+        }
+    }
+
+    /// Says why something failed, for a command that goes on or has ended.
+    pub(crate) fn fail(&mut self, failed: &Failed) -> Status {
+        if let Some(node) = failed.node {
+            self.console.put("node", json!(node.number()));
+        }
+        if let Some(code) = failed.code {
+            self.console.put("fault_code", json!(code));
+        }
+        self.console.error(&failed.text);
+        failed.status
+    }
+
+    /// The node with this port.
+    pub(crate) fn member(&self, port: Port) -> Result<&Member, Failed> {
+        self.cluster.member(port).ok_or_else(|| Failed::unknown_node(port, &self.cluster.ports()))
+    }
+
+    /// The status of every node, about the instance `default`.
+    pub(crate) fn statuses(&self) -> Vec<(Port, Result<NodeStatus, CallError>)> {
+        self.ask_all(|member| member.quick.call("status", &(&Instance::default(),)))
+    }
+
+    /// The same of the acceptors.
+    pub(crate) fn statuses_of_acceptors(&self) -> Vec<(Port, Result<NodeStatus, CallError>)> {
+        self.ask_each(&self.cluster.acceptors(), |member| member.quick.call("status", &(&Instance::default(),)))
+    }
+
+    /// Goes by who the members are now.
+    ///
+    /// # Errors
+    /// Another cluster has replaced the one that the command was meant for.
+    pub(crate) fn follow_members(&mut self) -> Result<(), Failed> {
+        let stopped = match self.cluster.refresh_members() {
+            Refreshed::Same { stopped } => stopped,
+            Refreshed::Replaced { at } => return self.switch_cluster(at),
+        };
+        for port in stopped {
+            self.console.say(format!("Node {port} is no member any more, and is stopped. What it had is on its disk."));
+        }
+        self.caller.meet(&self.cluster);
+        Ok(())
+    }
+
+    /// Ends all that belongs to the former cluster, and continues with the one at this node's address.
+    fn switch_cluster(&mut self, at: Port) -> Result<(), Failed> {
+        let former = self.cluster.id().unwrap_or_default().to_owned();
+        let what = format!("another cluster has replaced cluster {former} at these addresses");
+        let refusal = |text| Failed { code: Some(OTHER_CLUSTER.code), ..Failed::refused(text) };
+        self.watches.stop(None);
+        self.tokens.clear();
+        // The token could equal that of an unrelated grant in the new cluster.
+        if self.caller.is_fenced() {
+            return Err(refusal(format!("{what}, so the lock that this shell runs under is lost; nothing was done")));
+        }
+        self.cluster.switch_to(at);
+        self.caller.switch_to(&self.cluster);
+        let what = format!("{what}; its locks, sessions, elections and watches have ended");
+        if self.cluster.is_own() {
+            // The user has emptied the nodes' directories, and started them with this shell.
+            self.console.say_bad(format!("Note: {what}."));
+            return Ok(());
+        }
+        Err(refusal(format!("{what}; nothing was done; later commands use the new cluster")))
+    }
+
+    /// Asks all members at once; the answers come in the order of the ports.
+    pub(crate) fn ask_all<T: Send>(&self, ask: impl Fn(&Member) -> T + Sync) -> Vec<(Port, T)> {
+        self.ask_each(&self.cluster.ports(), ask)
+    }
+
+    /// Asks these nodes at once.
+    pub(crate) fn ask_each<T: Send>(&self, ports: &[Port], ask: impl Fn(&Member) -> T + Sync) -> Vec<(Port, T)> {
+        let members: Vec<_> = ports.iter().filter_map(|&port| Some((port, self.cluster.member(port)?))).collect();
+        let answers: Vec<_> = members.iter().map(|_| Mutex::new(None)).collect();
+        self.in_parallel(members.len(), &|at| *answers[at].lock() = Some(ask(members[at].1)));
+        members.iter().zip(answers).filter_map(|((port, _), answer)| Some((*port, answer.into_inner()?))).collect()
+    }
+
+    /// Runs `job` for each index below `count`. Not generic, because rayon's code is large.
+    fn in_parallel(&self, count: usize, job: &(dyn Fn(usize) + Sync)) {
+        self.pool.install(|| (0..count).into_par_iter().for_each(job));
+    }
+
+    /// Asks one node: this one, or else the first that can be reached. What it took is never sent to another.
+    pub(crate) fn ask_one<P: Serialize, T: DeserializeOwned>(
+        &self,
+        on: Option<Port>,
+        method: &str,
+        params: &P,
+    ) -> Result<Answered<T>, Failed> {
+        let mut last = None;
+        for (port, member) in self.cluster.members().filter(|(port, _)| on.is_none_or(|on| on == *port)) {
+            match self.wait().call((port, &member.service), method, params) {
+                Ok(answer) => return Ok(Answered { node: port, answer }),
+                Err(error) if is_absent(&error) => last = Some(Failed::of(port, &error)),
+                Err(error) => return Err(Failed::of(port, &error)),
+            }
+        }
+        let missing = on.map_or_else(String::new, |on| format!("there is no node {on}; "));
+        Err(last
+            .unwrap_or_else(|| Failed::refused(format!("{missing}the nodes are {}", listed(&self.cluster.ports())))))
+    }
+
+    /// For a call that may take long.
+    pub(crate) fn wait(&self) -> Wait {
+        Wait::until(&self.interrupted)
+    }
+
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.interrupted.load(Ordering::Relaxed)
+    }
+
+    /// Whether a question would be shown, and its answer not taken from a script.
+    pub(super) const fn can_ask(&self) -> bool {
+        !self.script_on_stdin && !self.console.is_json()
+    }
+
+    /// Shows a prompt, and reads a line; `None` at Ctrl-C and at the end of the input.
+    pub(super) fn ask(&mut self, prompt: &str) -> Option<String> {
+        self.console.raw(prompt);
+        let line = self.read_line();
+        // Only a terminal has shown the Enter.
+        if line.is_none() || !io::stdin().is_terminal() {
+            self.console.raw("\n");
+        }
+        line
+    }
+
+    /// Reads byte by byte, so that the lines behind this one are left for the shell's prompt.
+    fn read_line(&self) -> Option<String> {
+        let (stdin, mut line, mut byte) = (io::stdin(), Vec::new(), [0]);
+        while !self.is_interrupted() && line.len() < MAX_ANSWER {
+            if matches!(poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&SLICE)), Ok(0) | Err(Errno::INTR)) {
+                continue;
+            }
+            rustix::io::read(&stdin, &mut byte).ok().filter(|count| *count > 0)?;
+            if byte == *b"\n" {
+                return Some(String::from_utf8_lossy(&line).trim().to_owned());
+            }
+            line.extend(byte);
+        }
+        None
+    }
+}

@@ -1,0 +1,195 @@
+//! The shell: what `synod` runs without a subcommand.
+//!
+//! [`shell`] reads lines from the prompt or a script, [`command`] parses them, and each command runs on a [`Lab`].
+
+pub(crate) mod command;
+pub(crate) mod lab;
+mod names;
+#[cfg(feature = "slides")]
+mod render;
+pub(crate) mod shell;
+mod signals;
+mod trace_cache;
+mod watches;
+
+use std::io::{self, IsTerminal, Write as _};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Instant;
+
+use crate::cluster::Cluster;
+use crate::cluster::args::LocalArgs;
+use crate::connection::{ConnectArgs, Connection};
+use crate::console::{Console, Printer, SourceLocation};
+use crate::data_dir;
+use crate::output::{self, Output};
+use crate::port::Port;
+use crate::status::Status;
+use command::{Command, UsageError, Work, table};
+use lab::Lab;
+use names::Names;
+use shell::{Executor, Source};
+
+/// How the shell runs.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct ShellArgs {
+    /// The cluster that the shell uses if no running one is named.
+    #[command(flatten)]
+    pub(crate) local: LocalArgs,
+
+    /// The running cluster that it uses.
+    #[command(flatten)]
+    pub(crate) connection: ConnectArgs,
+
+    /// Run this command and leave; may be given several times.
+    #[arg(short, long, value_name = "CMD", conflicts_with = "file")]
+    pub(crate) command: Vec<String>,
+
+    /// Run the commands of this file, one on a line, and leave; `-` is stdin.
+    #[arg(short, long, value_name = "FILE")]
+    pub(crate) file: Option<PathBuf>,
+
+    /// Go on after a command that failed; the exit code is still that of the first failure.
+    #[arg(long)]
+    pub(crate) keep_going: bool,
+
+    /// How results are written to stdout.
+    #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
+    pub(crate) output: Output,
+}
+
+/// Runs the shell to its end.
+pub(crate) fn run(args: &ShellArgs) -> Status {
+    let mut console = Console::new(args.output);
+    // Read before any node is started: a script that is not there starts nothing.
+    let source = match Source::choose(&args.command, args.file.as_deref()) {
+        Ok(source) => source,
+        Err(error) => {
+            console.error(&error.to_string());
+            return console.end("", Status::Usage);
+        }
+    };
+    let interrupted = Arc::new(AtomicBool::new(false));
+    if let Err(error) = signal_hook::flag::register(signal_hook::consts::SIGINT, interrupted.clone()) {
+        log::warn!("Ctrl-C will end the shell: {error}");
+    }
+    let connection = Connection::find(&args.connection, true);
+    let context = connection.as_ref().ok().and_then(|connection| connection.context.clone());
+    let cluster = connection.and_then(|connection| match connection.addresses()? {
+        Some(addresses) => Cluster::connect(addresses, &connection.calling()?),
+        None if Source::needs_nodes(&args.command, args.file.as_deref()) => Cluster::open(&args.local),
+        None => Ok(Cluster::unstarted(&args.local)),
+    });
+    let script_on_stdin = matches!(&source, Source::Lines(_, name) if name == Source::STDIN);
+    let mut lab = match Lab::open(cluster, console, interrupted.clone(), script_on_stdin) {
+        Ok(lab) => lab,
+        Err(status) => return status,
+    };
+    if matches!(source, Source::Terminal) {
+        let greeting = greeting(&lab.cluster, context.as_ref().map(|context| &*context.value));
+        lab.console.say(greeting);
+    }
+    shell::run(source, &mut lab, args.keep_going, history_file(), &interrupted)
+}
+
+/// `synod help` about what the shell's `help` knows: its commands, and the chapters of the guide.
+pub(crate) fn help(topic: &str) -> Status {
+    let text = match table::parse(&format!("help {topic}")) {
+        Ok(Some(Command { work: Work::Say(text) | Work::Help(text), .. })) => text,
+        // Only the shell's `help` begins so.
+        Ok(_) => String::new(),
+        Err(error) => {
+            // Nowhere is left to complain if stderr is closed.
+            _ = writeln!(output::stderr(), "error: {error}");
+            return Status::Usage;
+        }
+    };
+    output::print(&text, "")
+}
+
+fn greeting(cluster: &Cluster, context: Option<&str>) -> String {
+    let ports: Vec<String> = cluster.ports().iter().map(ToString::to_string).collect();
+    let whose = match context {
+        _ if cluster.is_own() => "started".to_owned(),
+        Some(context) => format!("of the context '{context}' found running"),
+        None => "found running".to_owned(),
+    };
+    format!(
+        "Synod: {} nodes {whose}, on ports {}. Type help, or try: set value 5 on {}",
+        ports.len(),
+        ports.join(" "),
+        ports.first().map_or("8000", String::as_str)
+    )
+}
+
+/// Where the prompt remembers lines, if there is a prompt and a home.
+fn history_file() -> Option<PathBuf> {
+    let home = data_dir::state_home()?;
+    if !io::stdin().is_terminal() {
+        return None;
+    }
+    if let Err(error) = std::fs::create_dir_all(&home) {
+        log::debug!("no history is kept: {}: {error}", home.display());
+    }
+    Some(home.join("synod_history"))
+}
+
+impl Executor for Lab {
+    fn run(&mut self, command: &Command) -> Status {
+        for port in self.cluster.reap() {
+            self.record_crash(port, Instant::now());
+            self.console.error(&format!("node {port} has ended by itself; 'start {port}' starts it again"));
+        }
+        if command.needs_nodes
+            && let Err(failed) = self.follow_members()
+        {
+            let status = self.fail(&failed);
+            return self.console.end(&command.to_string(), status);
+        }
+        if command.begins_a_run {
+            self.begin_run();
+        }
+        let ended = match &command.work {
+            Work::Lab(work) => work.run(self),
+            // The shell keeps these for itself.
+            Work::Say(_) | Work::Help(_) | Work::Sleep(_) | Work::History | Work::Leave => Ok(Status::Done),
+        };
+        let status = ended.unwrap_or_else(|failed| self.fail(&failed));
+        self.console.end(&command.to_string(), status)
+    }
+
+    fn set_location(&mut self, location: SourceLocation) {
+        self.console.set_location(location);
+    }
+
+    fn ports(&self) -> Vec<Port> {
+        self.cluster.ports()
+    }
+
+    fn names(&self) -> Names {
+        Names::at(self.cluster.members().map(|(_, member)| member.quick.clone()))
+    }
+
+    fn report_usage(&mut self, error: &UsageError) {
+        self.console.error(&error.to_string());
+        self.console.end("", Status::Usage);
+    }
+
+    fn conclude(&mut self, command: &Command, text: &str, status: Status) -> Status {
+        self.console.page(text.lines().map(str::to_owned).collect());
+        self.console.end(&command.to_string(), status)
+    }
+
+    fn set_printer(&mut self, print: Printer) {
+        self.watches.set_printer(print);
+    }
+
+    fn ended_by(&self) -> Option<u8> {
+        self.ended_by
+    }
+
+    fn is_reader_gone(&self) -> bool {
+        self.console.is_reader_gone()
+    }
+}

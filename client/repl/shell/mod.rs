@@ -1,0 +1,254 @@
+//! The shell: takes lines from a prompt or a script, and has each command run.
+//!
+//! What is about the shell itself (`help`, `history`, `sleep`, `exit`) happens here; everything else goes to an
+//! [`Executor`]. At the prompt a failing command is just an answer; in a script it is the end, unless told to go on.
+
+mod completion;
+mod script;
+mod terminal;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::console::{Printer, SourceLocation};
+use crate::port::Port;
+use crate::repl::command::shell::help::with_ports;
+use crate::repl::command::{Command, UsageError, Work, table};
+use crate::repl::names::Names;
+use crate::status::Status;
+
+/// Whoever carries out commands and says what came of them.
+pub(crate) trait Executor {
+    /// Carries out a command; never one of those that the shell keeps for itself.
+    fn run(&mut self, command: &Command) -> Status;
+
+    /// Is told where in a file the next command stands.
+    fn set_location(&mut self, _location: SourceLocation) {}
+
+    /// The ports of the nodes, for completion. Asked before each prompt, so it must not wait for the network.
+    fn ports(&self) -> Vec<Port>;
+
+    /// What looks up names for completion: only then it asks a node.
+    fn names(&self) -> Names {
+        Names::default()
+    }
+
+    /// Says, in the output format, what was wrong with a line.
+    fn report_usage(&mut self, error: &UsageError);
+
+    /// Ends a command that the shell itself carried out; its text for people (help, history) ends in a line feed.
+    fn conclude(&mut self, _command: &Command, text: &str, status: Status) -> Status {
+        let mut stdout = crate::output::stdout();
+        match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
+            Ok(()) => status,
+            Err(error) => {
+                log::error!("cannot write to stdout: {error}");
+                Status::Unwritten
+            }
+        }
+    }
+
+    /// Is given a way to print lines above the prompt while somebody types at it.
+    fn set_printer(&mut self, _print: Printer) {}
+
+    /// The signal that would have ended the shell, had it not had to end something else first.
+    fn ended_by(&self) -> Option<u8> {
+        None
+    }
+
+    /// Whether a write to stdout has met a closed pipe. Nobody reads any more, so the shell then ends quietly.
+    fn is_reader_gone(&self) -> bool {
+        false
+    }
+}
+
+/// Where lines come from.
+pub(crate) enum Source {
+    /// The prompt.
+    Terminal,
+    /// A script, and what to call it in messages.
+    Lines(Box<dyn BufRead>, String),
+}
+
+impl Source {
+    /// What stdin is called.
+    pub(crate) const STDIN: &'static str = "stdin";
+    /// What the commands of the command line are called.
+    const OPTION: &'static str = "-c";
+
+    /// Whether any of these commands needs nodes. Of a prompt and a pipe that cannot be known, so they do.
+    pub(crate) fn needs_nodes(commands: &[String], file: Option<&Path>) -> bool {
+        let script = match file {
+            Some(file) if file != Path::new("-") && file.is_file() => fs::read_to_string(file).ok(),
+            _ => (!commands.is_empty()).then(|| commands.join("\n")),
+        };
+        let needs = |line| matches!(table::parse(line), Ok(Some(command)) if command.needs_nodes);
+        script.as_deref().is_none_or(|script| script.trim_start_matches('\u{feff}').lines().any(needs))
+    }
+
+    /// What the arguments ask for: the commands of `-c`, else the file of `-f` (`-` is stdin), else stdin, which is the
+    /// prompt if it is a terminal.
+    pub(crate) fn choose(commands: &[String], file: Option<&Path>) -> Result<Self, UsageError> {
+        if !commands.is_empty() {
+            let script = io::Cursor::new(commands.join("\n"));
+            return Ok(Self::Lines(Box::new(script), Self::OPTION.to_owned()));
+        }
+        match file {
+            Some(path) if path != Path::new("-") => match File::open(path) {
+                Ok(file) => Ok(Self::Lines(Box::new(BufReader::new(file)), path.display().to_string())),
+                Err(error) => Err(UsageError::new(format!("cannot open the script '{}': {error}", path.display()), "")),
+            },
+            None if io::stdin().is_terminal() => Ok(Self::Terminal),
+            _ => Ok(Self::Lines(Box::new(io::stdin().lock()), Self::STDIN.to_owned())),
+        }
+    }
+}
+
+/// Runs all commands of `source`. A script ends at the first command that is not [`Status::Done`], unless `keep_going`,
+/// and the result is the first status that was not `Done`. At the prompt nothing ends it but leaving, with `Done`.
+///
+/// `history` is the file that the prompt remembers lines in. Whoever handles Ctrl-C sets `interrupted`, which ends a
+/// `sleep` and a script; the prompt clears it before each command.
+pub(crate) fn run(
+    source: Source,
+    executor: &mut dyn Executor,
+    keep_going: bool,
+    history: Option<PathBuf>,
+    interrupted: &AtomicBool,
+) -> Status {
+    let session = Session { executor, interrupted, past: VecDeque::new() };
+    match source {
+        Source::Terminal => terminal::run(session, history.as_deref()),
+        Source::Lines(mut reader, name) => script::run(session, &mut *reader, &name, keep_going),
+    }
+}
+
+/// The longest line that is taken, in bytes.
+const MAX_LINE: usize = 1 << 20;
+
+/// How many lines `history` remembers.
+const MAX_HISTORY: usize = 1000;
+
+/// What running a line leads to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// It was carried out or was wrong; `None` if there was nothing to do.
+    Ran(Option<Status>),
+    /// The session is over: `exit`, or nobody reads the output any more.
+    Leave,
+}
+
+/// What stays from one line to the next.
+struct Session<'a> {
+    executor: &'a mut dyn Executor,
+    interrupted: &'a AtomicBool,
+    past: VecDeque<String>,
+}
+
+impl Session<'_> {
+    /// Runs one line. `location` is the script and the line in it.
+    fn line(&mut self, line: &str, location: Option<(&str, usize)>) -> Step {
+        if line.len() > MAX_LINE {
+            return self.usage(too_long(), location);
+        }
+        self.remember(line);
+        match table::parse(line) {
+            Ok(None) => Step::Ran(None),
+            Ok(Some(command)) => {
+                if let Some((file, line)) = location.filter(|(name, _)| ![Source::STDIN, Source::OPTION].contains(name))
+                {
+                    self.executor.set_location(SourceLocation { source: file.to_owned(), line });
+                }
+                self.command(&command)
+            }
+            Err(error) => self.usage(error, location),
+        }
+    }
+
+    fn command(&mut self, command: &Command) -> Step {
+        let (text, status) = match &command.work {
+            Work::Lab(_) => {
+                let status = self.executor.run(command);
+                return self.ran(status);
+            }
+            Work::Leave => return Step::Leave,
+            Work::Say(text) => (text.clone(), Status::Done),
+            Work::Help(text) => (with_ports(text, &self.executor.ports()), Status::Done),
+            Work::History => (self.numbered_past(), Status::Done),
+            Work::Sleep(duration) => (String::new(), self.sleep(*duration)),
+        };
+        let status = self.executor.conclude(command, &text, status);
+        self.ran(status)
+    }
+
+    fn ran(&self, status: Status) -> Step {
+        if self.executor.is_reader_gone() { Step::Leave } else { Step::Ran(Some(status)) }
+    }
+
+    fn usage(&mut self, error: UsageError, location: Option<(&str, usize)>) -> Step {
+        let error = match location {
+            Some((source, line)) => error.at(source, line),
+            None => error,
+        };
+        self.executor.report_usage(&error);
+        if self.executor.is_reader_gone() {
+            return Step::Leave;
+        }
+        Step::Ran(Some(Status::Usage))
+    }
+
+    /// Waits in slices, because the thread that sleeps is also the one that must notice Ctrl-C.
+    fn sleep(&self, duration: Duration) -> Status {
+        const SLICE: Duration = Duration::from_millis(20);
+        let started = Instant::now();
+        loop {
+            if self.is_interrupted() {
+                return Status::Refused;
+            }
+            let left = duration.saturating_sub(started.elapsed());
+            if left.is_zero() {
+                return Status::Done;
+            }
+            thread::sleep(left.min(SLICE));
+        }
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.interrupted.load(Ordering::Relaxed)
+    }
+
+    fn remember(&mut self, line: &str) {
+        if line.trim().is_empty() {
+            return;
+        }
+        if self.past.len() == MAX_HISTORY {
+            self.past.pop_front();
+        }
+        self.past.push_back(line.trim_end().to_owned());
+    }
+
+    fn numbered_past(&self) -> String {
+        let mut text = String::new();
+        for (index, line) in self.past.iter().enumerate() {
+            // Writing to a String cannot fail.
+            let _ = writeln!(text, "{:>5}  {line}", index + 1);
+        }
+        text
+    }
+}
+
+fn not_utf8() -> UsageError {
+    UsageError::new("the line is not UTF-8 text", "")
+}
+
+fn too_long() -> UsageError {
+    UsageError::new("the line is longer than 1 MiB", "")
+}

@@ -1,0 +1,253 @@
+//! The prompt: rustyline around the pure functions of [`assist`].
+
+use std::borrow::Cow;
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+use anstyle::{AnsiColor, Effects, Style};
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
+use rustyline::completion::Completer;
+use rustyline::config::{ColorMode, CompletionType};
+use rustyline::error::ReadlineError;
+use rustyline::highlight::Highlighter;
+use rustyline::hint::{Hint, Hinter};
+use rustyline::history::DefaultHistory;
+use rustyline::validate::Validator;
+use rustyline::{Config, Context, Editor, ExternalPrinter as _, Helper};
+use synod::protocol::text::escape_controls;
+
+use super::{MAX_HISTORY, Session, Step, completion};
+use crate::output::has_colours;
+use crate::port::Port;
+use crate::repl::command::UsageError;
+use crate::repl::names::Names;
+use crate::status::Status;
+
+const PROMPT: &str = "synod> ";
+const PROMPT_STYLE: Style = AnsiColor::Green.on_default().effects(Effects::BOLD);
+const HINT_STYLE: Style = Style::new().effects(Effects::DIMMED);
+
+/// Asks for lines and runs them until `exit` or Ctrl-D.
+pub(super) fn run(mut session: Session<'_>, history: Option<&Path>) -> Status {
+    let Some(mut editor) = open(&mut session, history) else { return Status::Unavailable };
+    session.past = editor.history().iter().cloned().collect();
+    let styled = format!("{PROMPT_STYLE}{PROMPT}{PROMPT_STYLE:#}");
+    loop {
+        if let Some(assistant) = editor.helper_mut() {
+            (assistant.ports, assistant.names) = (session.executor.ports(), session.executor.names());
+        }
+        let input = match editor.readline(&(PROMPT, &styled)) {
+            Ok(input) => input,
+            // Ctrl-C throws the line away. A signal is a window that changed its size.
+            Err(ReadlineError::Interrupted | ReadlineError::Signal(_)) => continue,
+            Err(ReadlineError::Eof) => return Status::Done,
+            Err(error) if is_broken_pipe(&error) => return Status::Done,
+            Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                if let Err(error) = drop_line() {
+                    log::debug!("cannot throw away what was typed: {error}");
+                }
+                drop(editor);
+                _ = writeln!(io::stdout());
+                let step = session.usage(UsageError::new("the line is not UTF-8 text; it was dropped", ""), None);
+                let Some(reopened) = open(&mut session, history).filter(|_| step != Step::Leave) else {
+                    return Status::Unavailable;
+                };
+                editor = reopened;
+                continue;
+            }
+            Err(error) => {
+                log::error!("cannot read from the terminal: {error}");
+                return Status::Unavailable;
+            }
+        };
+        // What was pasted may be several lines, and each is a command.
+        for line in input.lines() {
+            remember(&mut editor, history, line);
+            // A Ctrl-C from before this command was not meant for it.
+            session.interrupted.store(false, Ordering::Relaxed);
+            if session.line(line, None) == Step::Leave {
+                return Status::Done;
+            }
+            if let Some(signal) = session.executor.ended_by() {
+                return Status::Program(128 | signal);
+            }
+            if session.is_interrupted() {
+                break;
+            }
+        }
+    }
+}
+
+/// Drops what is typed up to the end of the line, or until nothing has come for a second: it must not be taken for a command
+/// of its own. What was typed ahead goes with it, as with Ctrl-C.
+fn drop_line() -> io::Result<()> {
+    let stdin = io::stdin();
+    let before = tcgetattr(&stdin)?;
+    let mut raw = before.clone();
+    raw.local_modes -= LocalModes::ICANON | LocalModes::ECHO;
+    // In tenths of a second.
+    (raw.special_codes[SpecialCodeIndex::VMIN], raw.special_codes[SpecialCodeIndex::VTIME]) = (0, 10);
+    tcsetattr(&stdin, OptionalActions::Now, &raw)?;
+    let mut bytes = [0; 4096];
+    while let Ok(count @ 1..) = rustix::io::read(&stdin, &mut bytes) {
+        if bytes[..count].iter().any(|byte| b"\r\n".contains(byte)) {
+            break;
+        }
+    }
+    tcsetattr(&stdin, OptionalActions::Flush, &before)?;
+    Ok(())
+}
+
+/// Whether the prompt could not be written because nobody reads stdout any more.
+fn is_broken_pipe(error: &ReadlineError) -> bool {
+    let kind = match error {
+        ReadlineError::Io(error) => error.kind(),
+        ReadlineError::Errno(errno) => io::Error::from(*errno).kind(),
+        _ => return false,
+    };
+    kind == io::ErrorKind::BrokenPipe
+}
+
+/// A line editor that remembers, with a way to print above its prompt.
+fn open(session: &mut Session<'_>, history: Option<&Path>) -> Option<LineEditor> {
+    let mut editor = match editor(has_colours()) {
+        Ok(editor) => editor,
+        Err(error) => {
+            log::error!("cannot open the terminal: {error}");
+            return None;
+        }
+    };
+    match editor.create_external_printer() {
+        Ok(mut printer) => session.executor.set_printer(Box::new(move |line| {
+            if let Err(error) = printer.print(format!("{}\n", escape_controls(line))) {
+                log::debug!("cannot print above the prompt: {error}");
+            }
+        })),
+        Err(error) => log::debug!("nothing can be printed above the prompt: {error}"),
+    }
+    load(&mut editor, history);
+    if history.is_none() {
+        session.past.iter().for_each(|line| _ = editor.add_history_entry(line));
+    }
+    Some(editor)
+}
+
+type LineEditor = Editor<Assistant, DefaultHistory>;
+
+fn editor(colours: bool) -> rustyline::Result<LineEditor> {
+    let config = Config::builder()
+        .max_history_size(MAX_HISTORY)?
+        .history_ignore_dups(true)?
+        .completion_type(CompletionType::List)
+        // Rustyline has its own reading of NO_COLOR; forcing makes ours the only one.
+        .color_mode(if colours { ColorMode::Forced } else { ColorMode::Disabled })
+        .build();
+    let mut editor = Editor::with_config(config)?;
+    editor.set_helper(Some(Assistant { ports: Vec::new(), names: Names::default(), colours }));
+    Ok(editor)
+}
+
+/// A history that cannot be kept is no reason to bother anybody.
+fn load(editor: &mut LineEditor, history: Option<&Path>) {
+    if let Some(path) = history
+        && let Err(error) = drop_what_is_no_text(path).map_err(Into::into).and_then(|()| editor.load_history(path))
+    {
+        log::debug!("no history from {}: {error}", path.display());
+    }
+}
+
+/// Takes lines that are no UTF-8 out of a history: the editor would read nothing behind them, and write nothing any more.
+fn drop_what_is_no_text(path: &Path) -> io::Result<()> {
+    let kept = fs::read(path)?;
+    if str::from_utf8(&kept).is_ok() {
+        return Ok(());
+    }
+    let lines: Vec<&[u8]> = kept.split_inclusive(|byte| *byte == b'\n').collect();
+    let text: Vec<&[u8]> = lines.iter().copied().filter(|line| str::from_utf8(line).is_ok()).collect();
+    log::warn!("{} lines of {} are no UTF-8, and were taken out", lines.len() - text.len(), path.display());
+    fs::write(path, text.concat())
+}
+
+/// Keeps a line in the history, at once on disk, so that it survives however the shell ends.
+fn remember(editor: &mut LineEditor, history: Option<&Path>, line: &str) {
+    if line.trim().is_empty() {
+        return;
+    }
+    match editor.add_history_entry(line) {
+        Ok(true) => {}
+        Ok(false) => return, // the same line again
+        Err(error) => return log::debug!("the history does not take a line: {error}"),
+    }
+    if let Some(path) = history
+        && let Err(error) = editor.append_history(path)
+    {
+        log::debug!("cannot keep the history in {}: {error}", path.display());
+    }
+}
+
+/// What rustyline asks while a line is being typed.
+struct Assistant {
+    ports: Vec<Port>,
+    names: Names,
+    colours: bool,
+}
+
+impl Helper for Assistant {}
+
+impl Validator for Assistant {}
+
+impl Completer for Assistant {
+    type Candidate = String;
+
+    fn complete(&self, line: &str, pos: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
+        Ok(completion::complete(line, pos, &self.ports, &|kind, begun| self.names.of(kind, begun)))
+    }
+}
+
+impl Hinter for Assistant {
+    type Hint = UsageHint;
+
+    fn hint(&self, line: &str, pos: usize, _: &Context<'_>) -> Option<UsageHint> {
+        // Without colours a hint would look like something typed.
+        if self.colours { completion::hint(line, pos).map(UsageHint) } else { None }
+    }
+}
+
+impl Highlighter for Assistant {
+    fn highlight_hint<'h>(&self, hint: &'h str) -> Cow<'h, str> {
+        Cow::Owned(format!("{HINT_STYLE}{hint}{HINT_STYLE:#}"))
+    }
+}
+
+/// A hint to read, not to take over: it holds placeholders such as `<port>`.
+struct UsageHint(String);
+
+impl Hint for UsageHint {
+    fn display(&self) -> &str {
+        &self.0
+    }
+
+    fn completion(&self) -> Option<&str> {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_is_no_text_does_not_end_the_history() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("history");
+        fs::write(&path, b"get a\nx\xe4y\nget b\n").unwrap();
+        let mut first = editor(false).unwrap();
+        load(&mut first, Some(&path));
+        remember(&mut first, Some(&path), "get c");
+        let mut second = editor(false).unwrap();
+        load(&mut second, Some(&path));
+        assert_eq!(second.history().iter().collect::<Vec<_>>(), ["get a", "get b", "get c"]);
+    }
+}

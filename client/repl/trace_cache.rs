@@ -1,0 +1,175 @@
+//! Fetches and merges the nodes' traces, and keeps the events of nodes that have crashed.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Instant;
+
+use synod::api::{MAX_EVENTS, TracePage};
+use synod::control::race;
+use synod::lab::trace::merge::{Part, merge};
+use synod::lab::trace::ring::Row;
+use synod::lab::trace::{Kind, Trace};
+use synod::rpc::client::{CallError, Client};
+
+use crate::cluster::failed::Failed;
+use crate::port::Port;
+use crate::repl::lab::Lab;
+use crate::status::Status;
+
+/// Events that are fetched of one node, at most.
+const MAX_FETCHED: usize = 20_000;
+
+/// The most parts of traces that are kept of ended incarnations.
+const MAX_KEPT: usize = 64;
+
+/// Where the last run began, and the events that nodes can no longer return.
+pub(crate) struct TraceCache {
+    started: Instant,
+    /// From which event on each node's belong to the last run.
+    marks: BTreeMap<Port, u64>,
+    /// The events of ended incarnations, including their crashes.
+    pub(super) ended: Vec<Part>,
+    /// Where in them the last run began.
+    pub(super) ended_mark: usize,
+    /// The trace of the last run, if that was a race.
+    pub(super) race: Option<Trace>,
+    /// Whether every race is drawn.
+    pub(super) draws_races: bool,
+}
+
+impl Default for TraceCache {
+    fn default() -> Self {
+        Self {
+            started: Instant::now(),
+            marks: BTreeMap::new(),
+            ended: Vec::new(),
+            ended_mark: 0,
+            race: None,
+            draws_races: false,
+        }
+    }
+}
+
+impl Lab {
+    /// Notes that a run begins here, which `diagram` and `explain` are about from now on.
+    pub(crate) fn begin_run(&mut self) {
+        let pages = self.ask_all(|member| {
+            let page = || member.quick.call::<_, TracePage>("lab.trace", &(0, 0)).ok();
+            if member.is_paused() { None } else { page() }
+        });
+        // A node that does not tell has no events, or keeps none.
+        let mark = |(port, page): (Port, Option<TracePage>)| Some((port, page?.last));
+        self.trace_cache.marks.extend(pages.into_iter().filter_map(mark));
+        self.trace_cache.ended_mark = self.trace_cache.ended.len();
+        self.trace_cache.race = None;
+    }
+
+    /// Keeps what happened at a node that is about to die.
+    pub(crate) fn cache_trace(&mut self, port: Port) {
+        let Some(mut part) = self.fetch(port, self.recent(port)) else { return };
+        // What came before this run is kept too: without a node's votes, an earlier decision cannot be explained.
+        let start = part.rows.partition_point(|row| row.seq < self.mark(port));
+        let of_run = Part { rows: part.rows.split_off(start), ..part };
+        self.trace_cache.ended.insert(self.trace_cache.ended_mark, part);
+        self.trace_cache.ended_mark += 1;
+        self.trace_cache.ended.push(of_run);
+    }
+
+    /// Adds a crash event, which the node cannot record itself.
+    pub(crate) fn record_crash(&mut self, port: Port, when: Instant) {
+        let us = micros(self.trace_cache.started).saturating_sub(micros(when));
+        let row = Row {
+            seq: 0,
+            us,
+            clock: String::new(),
+            kind: Kind::Crash,
+            message: None,
+            peer: None,
+            name: None,
+            about: Default::default(),
+            text: "killed".to_owned(),
+        };
+        self.trace_cache.ended.push(Part { node: port.number(), offset_us: 0, rows: vec![row] });
+        self.trace_cache.marks.insert(port, 0);
+        let too_many = self.trace_cache.ended.len().saturating_sub(MAX_KEPT);
+        self.trace_cache.ended.drain(..too_many);
+        self.trace_cache.ended_mark = self.trace_cache.ended_mark.saturating_sub(too_many);
+    }
+
+    fn mark(&self, port: Port) -> u64 {
+        self.trace_cache.marks.get(&port).copied().unwrap_or(0)
+    }
+
+    /// An event well before the last run, but not so far that fetching would stop short of the run.
+    pub(super) fn recent(&self, port: Port) -> u64 {
+        self.mark(port).saturating_sub(MAX_FETCHED as u64 / 2)
+    }
+
+    /// A file's trace, or the last run's.
+    pub(super) fn trace_of(&self, file: Option<&str>) -> Result<Trace, Failed> {
+        let Some(file) = file else { return self.last_trace() };
+        let read = fs::read_to_string(file).map_err(|error| error.to_string()).and_then(|text| Trace::read(&text));
+        read.map_err(|error| Failed::usage(format!("{file}: {error}")))
+    }
+
+    pub(super) fn last_trace(&self) -> Result<Trace, Failed> {
+        self.race_or(|lab| lab.fetch_all(lab.trace_cache.ended[lab.trace_cache.ended_mark..].to_vec(), Self::mark))
+    }
+
+    /// The race alone, with its own names of events, if the last run was one; else what `fetch` gives.
+    pub(super) fn race_or(&self, fetch: impl FnOnce(&Self) -> Result<Trace, Failed>) -> Result<Trace, Failed> {
+        if let Some(race) = &self.trace_cache.race {
+            return Ok(race.clone());
+        }
+        // A page or another shell may have played it. A write or an election since then has saved something else.
+        let trace = fetch(self)?;
+        let last = trace.events.iter().rfind(|event| matches!(event.kind, Kind::Save | Kind::Crash | Kind::Start));
+        let race = last.filter(|event| event.about.instance.is_some()).and_then(|_| race::trace_in(&trace));
+        Ok(race.unwrap_or(trace))
+    }
+
+    pub(super) fn whole_trace(&self) -> Result<Trace, Failed> {
+        self.fetch_all(self.trace_cache.ended.clone(), |_, _| 0)
+    }
+
+    pub(super) fn fetch_all(&self, mut parts: Vec<Part>, since: impl Fn(&Self, Port) -> u64) -> Result<Trace, Failed> {
+        let ports = self.cluster.all_ports();
+        for &port in &ports {
+            parts.extend(self.fetch(port, since(self, port)));
+        }
+        if parts.iter().all(|part| part.rows.is_empty()) {
+            let text = "no node tells what happened: 'trace on' has them keep it, and nodes that are down cannot tell";
+            return Err(Failed::new(Status::Unavailable, text));
+        }
+        Ok(merge(ports.iter().map(|port| port.number()).collect(), parts))
+    }
+
+    /// The events of one node from this one on; `None` if it does not tell.
+    fn fetch(&self, port: Port, since: u64) -> Option<Part> {
+        let client: &Client = &self.cluster.member(port).filter(|member| !member.is_paused())?.quick;
+        let (mut rows, mut next, mut offset_us) = (Vec::new(), since, 0);
+        // A busy node records events as fast as they are fetched, so the first answer fixes the end.
+        let mut end = None;
+        while rows.len() < MAX_FETCHED && end.is_none_or(|end| next < end) {
+            let page: Result<TracePage, CallError> = client.call("lab.trace", &(next, MAX_EVENTS));
+            let page = page.ok()?;
+            // Both clocks run at one speed; where they differ is found out anew with each answer.
+            offset_us = signed(micros(self.trace_cache.started)) - signed(page.now_us);
+            next = page.next;
+            end = end.or(Some(page.last));
+            if page.events.is_empty() {
+                break;
+            }
+            rows.extend(page.events);
+        }
+        Some(Part { node: port.number(), offset_us, rows })
+    }
+}
+
+fn micros(since: Instant) -> u64 {
+    u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
+}
+
+fn signed(us: u64) -> i64 {
+    i64::try_from(us).unwrap_or(i64::MAX)
+}

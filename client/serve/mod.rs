@@ -1,0 +1,308 @@
+//! `synod serve`, one node in the foreground, and `synod up`, a local cluster for other programs.
+
+pub(crate) mod args;
+mod notify;
+mod running;
+
+use std::collections::BTreeMap;
+use std::env;
+use std::fs;
+use std::io::{self, IsTerminal, Read};
+use std::net::{TcpListener, ToSocketAddrs};
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread;
+use std::time::Duration;
+
+use log::{debug, error};
+use serde::Deserialize;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1};
+use signal_hook::iterator::Signals;
+use synod::lab::parent::Parent;
+use synod::node::NodeError;
+use synod::protocol::types::NodeId;
+use synod::protocol::{paxos, strong};
+use synod::rpc::access::{Access, Secret};
+use synod::rpc::client::{Calling, PEER_TIMEOUT};
+use synod::rpc::http::Certified;
+use synod::server::{LocalSocket, Node, Settings};
+
+use crate::cluster::args::LocalArgs;
+use crate::cluster::{Cluster, Mode};
+use crate::data_dir::{self, DataDir};
+use crate::encoding::{Kind, check_file};
+use crate::output;
+use crate::process::this_program;
+use crate::status::Status;
+use crate::tls::authorities;
+use args::ServeArgs;
+
+/// How often a foreground process looks whether what it runs is still there.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Where glibc's allocator looks how many arenas it may have.
+const ARENAS: &str = "MALLOC_ARENA_MAX";
+
+/// Runs one node until it is told to stop.
+pub(crate) fn serve(args: &ServeArgs) -> Status {
+    begin_with_few_arenas();
+    match try_serve(args) {
+        Ok(()) => Status::Done,
+        Err((status, text)) => {
+            error!("{text}");
+            status
+        }
+    }
+}
+
+/// A node has many threads, and what one takes of the memory another gives back. An arena for every few of them, as glibc
+/// has it, would keep a third more than is in use. It looks only when a process begins; so this one begins once more.
+fn begin_with_few_arenas() {
+    if !cfg!(target_os = "linux") || env::var_os(ARENAS).is_some() {
+        return;
+    }
+    let again = |program| Command::new(program).args(env::args_os().skip(1)).env(ARENAS, "2").exec();
+    let error = this_program().map_or_else(|error| error, again);
+    // It runs as well without.
+    debug!("{ARENAS} could not be set: {error}");
+}
+
+type Failure = (Status, String);
+
+fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
+    let usage = |text: String| (Status::Usage, text);
+    let unavailable = |text: String| (Status::Unavailable, text);
+    #[cfg(debug_assertions)]
+    switch_mutant_on(args).map_err(usage)?;
+    let (listen, members) = who_is_where(args).map_err(usage)?;
+    let id = NodeId::new(args.id).ok_or_else(|| usage(format!("{} is not a node id", args.id)))?;
+    let listener = bind(&listen).map_err(unavailable)?;
+    let signals = [SIGINT, SIGTERM, SIGHUP, SIGUSR1];
+    let requests = requests(&signals, args.until_stdin_closes);
+    let requests = requests.map_err(|error| unavailable(format!("signals: {error}")))?;
+    let data = data_of(args);
+    data_dir::keep_private();
+    data_dir::make(&data, "--data").map_err(unavailable)?;
+    args.seal.as_deref().map_or(Ok(()), |seal| data_dir::make(seal, "--seal")).map_err(unavailable)?;
+    check_files(args).map_err(usage)?;
+    let cluster_secret = args.cluster_secret.as_deref().map(Secret::read).transpose();
+    let cluster_secret = cluster_secret.map_err(|error| usage(error.to_string()))?;
+    let authorization = cluster_secret.as_ref().map(Secret::header);
+    let access = Access::load(args.credentials.as_deref(), cluster_secret).map_err(|error| usage(error.to_string()))?;
+    let authorities = args.tls_ca.as_deref().map(authorities).transpose().map_err(usage)?;
+    let calling = Calling { timeout: PEER_TIMEOUT, authorization, authorities, identity: None };
+    let tls = args.tls_cert.as_deref().zip(args.tls_key.as_deref());
+    let read = |(cert, key): (&Path, &Path)| match &args.tls_clients {
+        None => Certified::read(cert, key),
+        Some(authorities) => Certified::read_for_clients_of(cert, key, authorities),
+    };
+    let tls = tls.map(read).transpose().map_err(|error| usage(error.to_string()))?;
+    // A lab shows the lecture's messages, to all, and none without a client's call; a service saves what it can.
+    let (mut paxos, mut strong) = (paxos::Options::default(), strong::Options::default());
+    if !args.lab {
+        (paxos, strong) = (paxos.for_service(), strong.for_service());
+    }
+    let (listen, certified) = (Some(listen), tls.clone());
+    let (lab, join, new, trace, generation) = (args.lab, args.join, args.new, !args.no_trace, args.generation);
+    let (seal, hosts) = (args.seal.clone(), args.hosts.clone());
+    let local = args.socket().map(|path| LocalSocket::bind(path, args.unix_mode.unwrap_or(0o600)));
+    let local = local.transpose().map_err(|error| unavailable(error.to_string()))?;
+    let settings = Settings {
+        id,
+        members,
+        join,
+        new,
+        generation,
+        data,
+        seal,
+        lab,
+        parent: args
+            .parent_on_stdout
+            .then(parent)
+            .transpose()
+            .map_err(|error| unavailable(format!("stdout: {error}")))?,
+        trace,
+        access,
+        open_metrics: args.open_metrics,
+        tls,
+        listen,
+        hosts,
+        local,
+        calling,
+        paxos,
+        strong,
+    };
+    let node = Node::start(settings, listener).map_err(|error| failure(&error))?;
+    running::run(args, &node, certified, &requests).map_err(|error| failure(&error))
+}
+
+/// Wrong settings have an exit code of their own, at which a service manager does not start the node again.
+fn failure(error: &NodeError) -> Failure {
+    let status = if matches!(error, NodeError::Settings(_)) { Status::Usage } else { Status::Unavailable };
+    (status, error.to_string())
+}
+
+/// Gives a lab node the defect that `SYNOD_MUTANT` names, so that tests can show that the grader finds it.
+#[cfg(debug_assertions)]
+fn switch_mutant_on(args: &ServeArgs) -> Result<(), String> {
+    let Some(name) = env::var("SYNOD_MUTANT").ok().filter(|name| !name.is_empty()) else { return Ok(()) };
+    if !args.lab {
+        return Err("SYNOD_MUTANT is for lab nodes only: add --lab, or unset it".to_owned());
+    }
+    synod::mutants::switch_on(&name).map_err(|why| format!("SYNOD_MUTANT: {why}"))?;
+    log::warn!("this node has a defect on purpose: {name}");
+    Ok(())
+}
+
+fn parent() -> io::Result<Parent> {
+    Ok(Parent::new(io::stdout().as_fd().try_clone_to_owned()?.into()))
+}
+
+/// Where a node keeps its state. Logs the choice if `./data` has state that is not in the default directory.
+pub(crate) fn data_of(args: &ServeArgs) -> PathBuf {
+    args.data.clone().unwrap_or_else(|| DataDir::of_nodes(&[args.id]).announce().join(args.id.to_string()))
+}
+
+/// Looks at how the files of secrets and keys begin, for what their readers would not understand.
+fn check_files(args: &ServeArgs) -> Result<(), String> {
+    let files = [
+        (&args.cluster_secret, Kind::Secret),
+        (&args.credentials, Kind::Toml),
+        (&args.tls_cert, Kind::Pem),
+        (&args.tls_key, Kind::Pem),
+        (&args.tls_clients, Kind::Pem),
+    ];
+    files.into_iter().try_for_each(|(file, kind)| file.as_deref().map_or(Ok(()), |file| check_file(file, kind)))
+}
+
+/// A cluster file.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ClusterFile {
+    /// `[members]`, each `id = "HOST:PORT"`.
+    members: BTreeMap<String, String>,
+}
+
+/// The members that a cluster file lists, and where they listen.
+pub(crate) fn members_in(file: &Path) -> Result<BTreeMap<NodeId, String>, String> {
+    check_file(file, Kind::Toml)?;
+    let text = fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+    let listed: ClusterFile = toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?;
+    let member = |(id, address): (String, String)| match id.parse::<NodeId>() {
+        Ok(id) => Ok((id, address)),
+        Err(error) => Err(error.to_string()),
+    };
+    listed.members.into_iter().map(member).collect()
+}
+
+/// Where this node listens, and where all members do.
+fn who_is_where(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), String> {
+    args.check_listen()?;
+    let mut members = args.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
+    for member in &args.members {
+        let id = NodeId::new(member.id).ok_or_else(|| format!("{} is not a node id", member.id))?;
+        members.insert(id, member.address.clone());
+    }
+    let own = NodeId::new(args.id).and_then(|id| members.get(&id));
+    let listen = args.address().or(own).cloned();
+    let listen = listen.ok_or_else(|| {
+        format!("node {} is not among the members: give --listen HOST:PORT, or its --member", args.id)
+    })?;
+    Ok((listen, members))
+}
+
+fn bind(address: &str) -> Result<TcpListener, String> {
+    let addresses = address.to_socket_addrs().map_err(|error| format!("{address}: {error}"))?;
+    TcpListener::bind(&*addresses.collect::<Vec<_>>()).map_err(|error| match error.kind() {
+        io::ErrorKind::AddrInUse => {
+            format!("{address} is in use by another process; choose another port with --listen (or --base-port)")
+        }
+        _ => format!("cannot listen on {address}: {error}"),
+    })
+}
+
+/// What a process in the foreground is asked to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Request {
+    /// To stop, for this reason.
+    Stop(&'static str),
+    /// The same by SIGTERM, which stops one node while the others go on.
+    Terminate,
+    /// To read its files again.
+    Reload,
+    /// To open its log again.
+    ReopenLog,
+}
+
+/// Yields what the process is asked to do by these signals, and if wanted by the end of stdin.
+fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Request>> {
+    let (sender, requests) = channel();
+    let mut signals = Signals::new(signals)?;
+    let tell = |sender: &Sender<Request>, request| {
+        // If the receiver is gone, the process is stopping already.
+        _ = sender.send(request);
+    };
+    let on_signal = sender.clone();
+    let had_terminal = io::stdin().is_terminal();
+    thread::Builder::new().name("signals".to_owned()).spawn(move || {
+        for signal in signals.forever() {
+            let request = match signal {
+                SIGINT => Request::Stop("SIGINT, or Ctrl-C"),
+                // The system sends this signal also when a terminal is closed, and then no Ctrl-C can stop the process.
+                SIGHUP if had_terminal && !io::stdin().is_terminal() => Request::Stop("its terminal was closed"),
+                SIGHUP => Request::Reload,
+                SIGUSR1 => Request::ReopenLog,
+                _ => Request::Terminate,
+            };
+            tell(&on_signal, request);
+        }
+    })?;
+    if until_stdin_closes {
+        thread::Builder::new().name("stdin".to_owned()).spawn(move || {
+            let mut sink = [0; 64];
+            while io::stdin().read(&mut sink).is_ok_and(|count| count > 0) {}
+            tell(&sender, Request::Stop("its stdin was closed"));
+        })?;
+    }
+    Ok(requests)
+}
+
+/// Runs a local cluster until it is told to stop.
+pub(crate) fn up(local: &LocalArgs) -> Status {
+    match try_up(local) {
+        Ok(status) => status,
+        Err(text) => {
+            error!("{text}");
+            Status::Unavailable
+        }
+    }
+}
+
+fn try_up(local: &LocalArgs) -> Result<Status, String> {
+    let stop = requests(&[SIGINT, SIGTERM], false).map_err(|error| format!("signals: {error}"))?;
+    let (ports, data) = (local.ports(), local.data_dir().announce());
+    let mut cluster = Cluster::start(&ports, &data, Mode::Lab, None).map_err(|error| error.to_string())?;
+    let mut ready = String::new();
+    for (port, member) in cluster.members() {
+        ready.push_str(&format!("node {port} listens on http://{}\n", member.address));
+    }
+    ready.push_str("ready; Ctrl-C stops all\n");
+    // The program that started this may not read its output.
+    if let Err(error) = output::write(&ready) {
+        return Ok(output::failed(&error, "; the nodes are stopped"));
+    }
+    loop {
+        match stop.recv_timeout(POLL_INTERVAL) {
+            Err(RecvTimeoutError::Timeout) => {
+                for port in cluster.reap() {
+                    let log: PathBuf = data.join(port.to_string()).join("node.log");
+                    error!("node {port} has ended; its log is {}", log.display());
+                }
+            }
+            Ok(_) | Err(RecvTimeoutError::Disconnected) => return Ok(Status::Done),
+        }
+    }
+}

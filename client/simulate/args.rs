@@ -1,0 +1,162 @@
+//! The arguments of `synod sim`.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use synod::sim::{Filter, MAX_NODES, Protocol, overlay};
+
+const DEFAULT_SEEDS: u64 = 1000;
+
+/// Which simulated clusters to run.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct SimArgs {
+    /// The protocol whose clients ask, and whose invariants are checked: paxos, log (with election and services),
+    /// eventual, register or overlay (hash table, flooding, index).
+    #[arg(long, value_name = "NAME", default_value_t)]
+    pub(crate) protocol: Protocol,
+
+    /// How many seeds to run, counted from --seed [default: 1 if a seed is given, else 1000].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seeds: Option<u64>,
+
+    /// The first seed; alone, the only one.
+    #[arg(long, value_name = "S")]
+    pub(crate) seed: Option<u64>,
+
+    /// Run only part I of N of the seeds, where I is from 0 to N-1: so N machines share them, and run each seed once.
+    #[arg(long, value_name = "I/N")]
+    pub(crate) shard: Option<Shard>,
+
+    /// How many nodes each cluster has [default: 3, 4, 5 or 7, by the seed]; more than 15, up to 10000, have overlays:
+    /// of these it is measured what they cost.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(overlay::MAX_NODES)))]
+    pub(crate) nodes: Option<u32>,
+
+    /// How many protocol steps things go wrong, before the clusters heal [default: 1500; of the log 6000].
+    #[arg(long, value_name = "K")]
+    pub(crate) steps: Option<u64>,
+
+    /// What may go wrong: all, none, or names with commas between them; crash=2..3 is the third crash only.
+    #[arg(long, value_name = "LIST", default_value_t = Filter::default())]
+    pub(crate) faults: Filter,
+
+    /// Where to write what happened [default: sim-SEED.jsonl, after a violation only].
+    #[arg(long, value_name = "FILE")]
+    pub(crate) trace: Option<PathBuf>,
+}
+
+impl SimArgs {
+    /// The seeds that this process runs.
+    pub(crate) fn own_seeds(&self) -> Range<u64> {
+        let (first, count) = self.all_seeds();
+        let Shard { index, of } = self.shard.unwrap_or(Shard { index: 0, of: 1 });
+        // One formula for both ends: where a shard ends, the next one begins.
+        let start = |index: u64| first + (u128::from(count) * u128::from(index) / u128::from(of)) as u64;
+        start(index)..start(index + 1)
+    }
+
+    /// The first seed of all shards, and how many they are.
+    fn all_seeds(&self) -> (u64, u64) {
+        let count = self.seeds.unwrap_or_else(|| if self.seed.is_some() { 1 } else { DEFAULT_SEEDS });
+        (self.seed.unwrap_or(0), count)
+    }
+}
+
+/// One of several equal parts of the seeds, written `0/4`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Shard {
+    /// Which part, from 0.
+    index: u64,
+    /// How many there are.
+    of: u64,
+}
+
+impl FromStr for Shard {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parts = text.split_once('/').and_then(|(index, of)| Some((index.parse().ok()?, of.parse().ok()?)));
+        let shard = parts.map(|(index, of)| Self { index, of }).filter(|shard| shard.index < shard.of);
+        shard.ok_or("a shard looks like I/N, with I from 0 to N-1: the first of four is 0/4")
+    }
+}
+
+/// Refuses options that contradict each other.
+pub(crate) fn check(sim: &SimArgs) -> Result<(), String> {
+    let (first, count) = sim.all_seeds();
+    if first.checked_add(count).is_none() {
+        return Err(format!("{count} seeds from {first} are too many: the last that there is is {}", u64::MAX - 1));
+    }
+    if let Some(Shard { of, .. }) = sim.shard.filter(|shard| shard.of > count) {
+        return Err(format!("{of} shards need {of} seeds or more, not {count}; say how many with --seeds"));
+    }
+    match sim.nodes {
+        Some(nodes) if nodes > MAX_NODES && sim.protocol != Protocol::Overlay => Err(format!(
+            "a simulated cluster has at most {MAX_NODES} nodes, not {nodes}; only --protocol overlay has more"
+        )),
+        Some(nodes) if nodes > MAX_NODES && is_for_faults(sim) => Err(
+            "so many nodes are measured, with one --seed: --seeds, --shard, --steps and --trace are for clusters in which \
+             everything fails"
+                .to_owned(),
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// Whether an argument is given that only clusters have in which everything fails.
+fn is_for_faults(sim: &SimArgs) -> bool {
+    sim.seeds.or(sim.steps).is_some() || sim.shard.is_some() || sim.trace.is_some()
+}
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  synod sim                                     a thousand clusters
+  synod sim --seeds 100000                      more of them
+  synod sim --seeds 100000 --shard 0/4          the first quarter of them; 3/4 is the last
+  synod sim --protocol log --seeds 20000        the replicated log, its election and its services
+  synod sim --seed 42 --trace run.jsonl         one again, and what happened in it
+  synod sim --nodes 5 --faults loss,crash       with nothing but lost messages and crashes
+  synod sim --faults crash,stale                only crashes, and disks that come back as they were earlier
+  synod sim --protocol overlay --nodes 10000    routes, messages, balance and churn of overlays of 10 to 10000 nodes
+
+Exit codes: 0 all invariants held, 1 one did not, 2 usage.";
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::args::{Action, Args};
+
+    fn own_seeds(line: &str) -> Range<u64> {
+        let args = Args::try_parse_from(format!("synod sim {line}").split_whitespace()).unwrap();
+        let Some(Action::Sim(sim)) = args.action else { panic!("not sim: {line}") };
+        check(&sim).unwrap();
+        sim.own_seeds()
+    }
+
+    #[test]
+    fn shards_have_each_seed_once_and_are_equal() {
+        for (first, count, of) in
+            [(0, 1000, 1), (0, 1000, 16), (7, 7, 7), (5, 100, 99), (3, 12_345, 64), (1, u64::MAX - 2, 9)]
+        {
+            let mut next = first;
+            for index in 0..of {
+                let seeds = own_seeds(&format!("--seed {first} --seeds {count} --shard {index}/{of}"));
+                assert_eq!(seeds.start, next, "{index}/{of} of {count}");
+                let length = seeds.end - seeds.start;
+                assert!((count / of..=count.div_ceil(of)).contains(&length), "{index}/{of} of {count}: {length}");
+                next = seeds.end;
+            }
+            assert_eq!(next, first + count, "{of} shards of {count}");
+        }
+    }
+
+    #[test]
+    fn without_a_shard_all_seeds_are_own() {
+        for (line, seeds) in [("", 0..1000), ("--seed 5", 5..6), ("--seeds 3", 0..3), ("--seed 5 --seeds 3", 5..8)] {
+            assert_eq!(own_seeds(line), seeds, "{line}");
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Exit statuses of commands and subcommands.
+
+use std::process::ExitCode;
+
+/// How a command ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Status {
+    /// It did what it was asked to.
+    Done,
+    /// It was refused, or something else was chosen than asked for.
+    Refused,
+    /// The command itself was wrong.
+    Usage,
+    /// Too few nodes could be reached; nothing happened.
+    Unavailable,
+    /// It may have happened, or may yet.
+    Unknown,
+    /// What there was to say could not be written.
+    Unwritten,
+    /// A program that it ran ended with this code, which is not 0.
+    Program(u8),
+}
+
+impl Status {
+    /// What the exit codes mean; beside these there are those of programs.
+    pub(crate) const MEANINGS: [(Self, &'static str); 6] = [
+        (Self::Done, "done"),
+        (Self::Refused, "refused, or not chosen as asked"),
+        (Self::Usage, "the command was not understood"),
+        (Self::Unavailable, "unavailable: no majority answered, and nothing was done"),
+        (Self::Unknown, "unknown: it may have been done"),
+        (Self::Unwritten, "done, but the output could not be written"),
+    ];
+
+    /// The exit code.
+    pub(crate) const fn code(self) -> u8 {
+        match self {
+            Self::Done => 0,
+            Self::Refused => 1,
+            Self::Usage => 2,
+            Self::Unavailable => 3,
+            Self::Unknown => 4,
+            Self::Unwritten => 5,
+            Self::Program(code) => code,
+        }
+    }
+}
+
+impl From<Status> for ExitCode {
+    fn from(status: Status) -> Self {
+        Self::from(status.code())
+    }
+}

@@ -1,0 +1,39 @@
+//! Reads certificate authorities, and describes the expiry of a certificate.
+
+use std::path::Path;
+
+use synod::rpc::client::Authorities;
+
+use crate::encoding::{Kind, check_file};
+
+pub(crate) const DAY_SECONDS: i64 = 24 * 60 * 60;
+
+/// How many days before its certificate expires the node begins to warn, once a day.
+const WARNING_DAYS: i64 = 30;
+
+/// What to say of a certificate that expires after so many seconds, if that is soon.
+pub(crate) fn expiry(seconds: i64) -> Option<String> {
+    match seconds.div_euclid(DAY_SECONDS) {
+        ..0 => Some("has expired".to_owned()),
+        days @ ..WARNING_DAYS => Some(format!("expires in {days} days")),
+        _ => None,
+    }
+}
+
+/// The authorities in a file.
+pub(crate) fn authorities(path: &Path) -> Result<Authorities, String> {
+    check_file(path, Kind::Pem)?;
+    Authorities::read(path).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificates_are_told_for_thirty_days() {
+        let days = |days: i64| expiry(days * DAY_SECONDS);
+        assert_eq!((days(30), days(29).as_deref()), (None, Some("expires in 29 days")));
+        assert_eq!(expiry(-1).as_deref(), Some("has expired"));
+    }
+}
