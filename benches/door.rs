@@ -12,6 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use synod::rpc::http::{Options, Reply, Request, Server, Service};
+use synod::rpc::raw_connection::{RawConnection, request_head};
 
 /// How long one turn takes; there are as many of each kind.
 const TURN: Duration = Duration::from_millis(700);
@@ -84,10 +85,9 @@ fn new_calls(server: &Server, request: &[u8]) {
 }
 
 fn request() -> Vec<u8> {
-    let head = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:7001\r\nUser-Agent: bench\r\nContent-Type: text/xml\r\n\
-                Content-Length: 180\r\n\r\n";
-    let mut request = head.as_bytes().to_vec();
-    request.resize(head.len() + 180, b'x');
+    let headers = ["Host: 127.0.0.1:7001", "User-Agent: bench", "Content-Type: text/xml", "Content-Length: 180"];
+    let mut request = request_head("POST", "/RPC2", &headers).into_bytes();
+    request.resize(request.len() + 180, b'x');
     assert!(request.len().abs_diff(REQUEST_BYTES) < 20, "{}", request.len());
     request
 }
@@ -100,23 +100,11 @@ fn connect(addr: SocketAddr) -> TcpStream {
 
 /// The size of one reply, which is the same each time.
 fn one_reply(addr: SocketAddr, request: &[u8]) -> usize {
-    let mut stream = connect(addr);
-    stream.write_all(request).expect("a server that takes calls");
-    let mut reply = Vec::new();
-    let mut piece = [0; 1024];
-    loop {
-        let count = stream.read(&mut piece).expect("a reply");
-        assert!(count > 0, "no whole reply");
-        reply.extend_from_slice(&piece[..count]);
-        let Some(head) = reply.windows(4).position(|four| four == b"\r\n\r\n") else { continue };
-        let text = std::str::from_utf8(&reply[..head]).expect("a head in ASCII");
-        assert!(text.starts_with("HTTP/1.1 200"), "{text}");
-        let length = text.lines().find_map(|line| line.strip_prefix("Content-Length: ")).expect("a length");
-        let whole = head + 4 + length.parse::<usize>().expect("a number");
-        if reply.len() == whole {
-            return whole;
-        }
-    }
+    let mut connection = RawConnection::open(addr, Duration::from_secs(30)).expect("a connection");
+    connection.send(request).expect("a server that takes calls");
+    let reply = connection.receive_reply().expect("a whole reply");
+    assert_eq!(reply.status, 200);
+    reply.head.len() + reply.body.len()
 }
 
 /// A server that answers `request_bytes` bytes with `reply_bytes` bytes, whatever they are.

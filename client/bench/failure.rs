@@ -30,3 +30,9 @@ pub(super) enum Failure {
 pub(super) trait Interrupted {
     fn check(&self) -> Result<(), Failure>;
 }
+
+impl Interrupted for AtomicBool {
+    fn check(&self) -> Result<(), Failure> {
+        if self.load(Ordering::Relaxed) { Err(Failure::Interrupted) } else { Ok(()) }
+    }
+}

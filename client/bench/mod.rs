@@ -1,11 +1,10 @@
 //! `synod bench`: load on a cluster, failover under load, and connection floods.
 //!
-//! The clients are threads of this process that call over plain sockets, see [`connection`]: on a machine that clients
+//! The clients are threads of this process that call over plain sockets, see [`synod::rpc::raw_connection`]: on a machine that clients
 //! and nodes share, every microsecond that a client takes is missing where it is measured.
 
 pub(crate) mod args;
 mod client;
-mod connection;
 mod failover;
 mod failure;
 mod flood;
@@ -20,7 +19,7 @@ mod trace;
 mod workload;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use log::{error, warn};
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -29,18 +28,12 @@ use crate::cluster::ClusterError;
 use crate::connection::Connection;
 use crate::status::Status;
 use args::{BenchAction, BenchArgs, LoadArgs};
-use failure::{Failure, Interrupted};
+use failure::Failure;
 use testbed::Testbed;
 use workload::{Plan, run_name};
 
 /// What a multicall may weigh: a node takes 4 MiB.
 const MAX_MULTICALL: u64 = 3 << 20;
-
-impl Interrupted for AtomicBool {
-    fn check(&self) -> Result<(), Failure> {
-        if self.load(Ordering::Relaxed) { Err(Failure::Interrupted) } else { Ok(()) }
-    }
-}
 
 /// Runs a benchmark to its end.
 pub(crate) fn run(args: &BenchArgs) -> Status {

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 
 use memchr::memmem::find_iter;
 use serde::Serialize;
+use synod::rpc::raw_connection::request_head;
 use synod::xmlrpc::{EncodeError, to_call};
 
 /// What is replaced by a number. Nothing else in the arguments may contain it.
@@ -33,11 +34,10 @@ impl Template {
 
     /// Directs the call to a node.
     pub(super) fn address(&mut self, to: SocketAddr, authorization: Option<&str>) {
-        let authorization = authorization.map(|value| format!("Authorization: {value}\r\n")).unwrap_or_default();
-        let length = self.bytes.len() - self.body;
-        let head = format!(
-            "POST /RPC2 HTTP/1.1\r\nHost: {to}\r\n{authorization}Content-Type: text/xml\r\nContent-Length: {length}\r\n\r\n"
-        );
+        let (host, length) = (format!("Host: {to}"), format!("Content-Length: {}", self.bytes.len() - self.body));
+        let authorization = authorization.map(|value| format!("Authorization: {value}"));
+        let headers = [Some(&*host), authorization.as_deref(), Some("Content-Type: text/xml"), Some(&*length)];
+        let head = request_head("POST", "/RPC2", &headers.into_iter().flatten().collect::<Vec<_>>());
         self.bytes.splice(..self.body, head.bytes());
         self.body = head.len();
     }

@@ -16,10 +16,10 @@ use synod::api::{KvLimits, StrongStatus};
 use synod::node::driver::TICK;
 use synod::protocol::types::Ballot;
 use synod::rpc::client::{Calling, Client, UNIX};
+use synod::rpc::raw_connection::RawConnection;
 use tempfile::TempDir;
 
 use super::args::{Target, TestbedArgs};
-use super::connection::Connection;
 use super::failure::{Failure, Interrupted};
 use super::template::Template;
 use crate::cluster::{Cluster, Mode};
@@ -252,7 +252,7 @@ pub(super) struct Caller<'a> {
     node: usize,
     /// The leader that it went to, if it is to follow the leader.
     follows: Option<Option<usize>>,
-    connection: Option<Connection>,
+    connection: Option<RawConnection>,
 }
 
 impl<'a> Caller<'a> {
@@ -280,8 +280,8 @@ impl<'a> Caller<'a> {
         }
         self.connection = None;
         self.connection = Some(match &self.nodes.socket {
-            Some(path) => Connection::open_socket(path, self.timeout)?,
-            None => Connection::open(self.nodes.nodes[self.node].address, self.timeout)?,
+            Some(path) => RawConnection::open_socket(path, self.timeout)?,
+            None => RawConnection::open(self.nodes.nodes[self.node].address, self.timeout)?,
         });
         self.readdress(requests);
         Ok(())

@@ -1,7 +1,9 @@
 //! Plain HTTP, as a browser or curl would speak it: one request a connection.
 
-use std::io::{Read, Write};
+use std::io::Read;
 use std::net::TcpStream;
+
+use synod::rpc::raw_connection::{RawConnection, RawReply, request_head};
 
 use super::PATIENCE;
 
@@ -37,30 +39,28 @@ pub(crate) fn post(port: u16, path: &str, form: &str, headers: &[&str]) -> Respo
 }
 
 fn head(port: u16, method: &str, path: &str, headers: &[&str]) -> String {
+    let host = format!("Host: 127.0.0.1:{port}");
     let has_host = headers.iter().any(|header| header.starts_with("Host: "));
-    let host = if has_host { String::new() } else { format!("Host: 127.0.0.1:{port}\r\n") };
-    let rest: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
-    format!("{method} {path} HTTP/1.1\r\n{host}Connection: close\r\n{rest}\r\n")
+    let own: &[&str] = if has_host { &["Connection: close"] } else { &[&host, "Connection: close"] };
+    request_head(method, path, &[own, headers].concat())
 }
 
-/// Sends a request as it stands, and reads to the end of the connection.
+/// Sends a request byte for byte, reads the reply, and checks that the connection then ends.
 #[track_caller]
 pub(crate) fn exchange(port: u16, request: &str) -> Response {
-    let mut stream = send(port, request);
-    let mut text = Vec::new();
-    stream.read_to_end(&mut text).unwrap();
-    let text = String::from_utf8(text).unwrap();
-    let (head, body) = text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("not an answer: {text:?}"));
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    Response { status, head: head.to_owned(), body: body.to_owned() }
+    let mut connection = send(port, request);
+    let RawReply { status, head, body } = connection.receive_reply().unwrap();
+    let text = |bytes: &[u8]| str::from_utf8(bytes).unwrap().to_owned();
+    let response = Response { status, head: text(head), body: text(body) };
+    assert_eq!(connection.into_stream().read(&mut [0]).unwrap(), 0, "more follows {response:?}");
+    response
 }
 
 #[track_caller]
-fn send(port: u16, request: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    stream.write_all(request.as_bytes()).unwrap();
-    stream
+fn send(port: u16, request: &str) -> RawConnection {
+    let mut connection = RawConnection::open(([127, 0, 0, 1], port).into(), PATIENCE).unwrap();
+    connection.send(request.as_bytes()).unwrap();
+    connection
 }
 
 /// A stream of events that is open.
@@ -81,7 +81,8 @@ impl Events {
     #[track_caller]
     pub(crate) fn open(port: u16, path: &str, headers: &[&str]) -> Self {
         let headers = [&["Accept: text/event-stream"], headers].concat();
-        let mut events = Self { stream: send(port, &head(port, "GET", path, &headers)), read: String::new() };
+        let mut events =
+            Self { stream: send(port, &head(port, "GET", path, &headers)).into_stream(), read: String::new() };
         while !events.read.contains("\r\n\r\n") {
             events.more();
         }

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use synod::rpc::raw_connection::RawConnection;
+
 use crate::bench::client::TIMEOUT;
-use crate::bench::connection::Connection;
 use crate::bench::failure::Failure;
 use crate::bench::measured::Measurements;
 use crate::bench::template::Template;
@@ -87,14 +88,14 @@ fn count(measured: &mut Measurements, call: impl FnOnce() -> io::Result<Verdict>
 
 /// Calls, on a new connection if there is none or the node closes it.
 fn exchange(
-    connection: &mut Option<Connection>,
+    connection: &mut Option<RawConnection>,
     address: SocketAddr,
     request: &Template,
     expected: Expected,
 ) -> io::Result<Verdict> {
     let open = match connection.take().filter(|open| !open.is_closing()) {
         Some(open) => open,
-        None => Connection::open(address, TIMEOUT)?,
+        None => RawConnection::open(address, TIMEOUT)?,
     };
     let open = connection.insert(open);
     open.send(request.bytes())?;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::{ServerConfig, ServerConnection};
 use synod::api::Status as NodeStatus;
+use synod::rpc::access::basic;
 use synod::rpc::client::{Authorities, Client};
 use tempfile::TempDir;
 

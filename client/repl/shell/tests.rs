@@ -305,7 +305,7 @@ fn completion() {
     check_completion("queue ack m|", 10, &["mails "]);
     check_completion("session close 1|", 14, &["12", "17"]);
     check_completion("session put 12 col|", 15, &["color "]);
-    assert_eq!(complete("", 0, &[], &names).1.len(), command::COMMANDS.len());
+    assert_eq!(complete("", 0, &[], &names).1.len(), table::COMMANDS.len());
 }
 
 #[test]

@@ -19,6 +19,8 @@ pub mod node;
 pub(crate) mod openapi;
 pub mod peers;
 pub(crate) mod problem;
+#[doc(hidden)]
+pub mod raw_connection;
 pub mod reply_head;
 mod run;
 pub(crate) mod service;

@@ -44,8 +44,9 @@ impl ReplyHead {
         if field("Transfer-Encoding").is_some() || field("Content-Encoding").is_some() {
             return Err("it is coded in a way that was not asked for".to_owned());
         }
-        // The server always sends a length. Without one, only the end of the connection would end the reply.
+        // The server sends a length with every body. Without one, only the end of the connection would end the reply.
         let length = field("Content-Length").and_then(|length| length.trim().parse().ok());
+        let length = if response.code == Some(204) { Some(0) } else { length };
         let body_bytes = length.filter(|&length| length <= MAX_REPLY_BYTES).ok_or("it has no usable length")?;
         let closes = field("Connection").is_some_and(|value| value.eq_ignore_ascii_case("close"));
         Ok(Some(Self { bytes: head_bytes, body_bytes, status: response.code.unwrap_or_default(), closes }))

@@ -1,39 +1,56 @@
-//! A connection to a node that costs the client next to nothing.
+//! A minimal HTTP client that sends requests byte for byte as they are given, for benchmarks and tests.
 //!
-//! Client and nodes share the machine's cores, so what the client spends is taken from what it measures: one write and
-//! as few reads as the kernel allows for a call, no allocation, and no more of the reply looked at than is needed to
-//! find its end. A node closes a connection only when it stops, so there is no pool and nothing is sent twice.
+//! A benchmark's client shares the cores with the nodes that it measures. So a call takes one write, as few reads as the
+//! kernel allows and no allocation, and only the head of the reply is parsed. There is no pool, and nothing is sent twice.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use synod::rpc::client::open_socket;
-use synod::rpc::reply_head::{MAX_REPLY_BYTES, ReplyHead};
+use crate::rpc::client::open_socket;
+use crate::rpc::reply_head::{MAX_REPLY_BYTES, ReplyHead};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Enough for most replies; it grows for a longer one, and stays so.
 const BUFFER: usize = 4 << 10;
 
-/// A kept connection, with at most one call under way.
-pub(super) struct Connection {
+/// The head of a request, including its empty line. Each header is `Name: value`; none is added.
+pub fn request_head(method: &str, path: &str, headers: &[&str]) -> String {
+    let headers: String = headers.iter().flat_map(|&header| [header, "\r\n"]).collect();
+    format!("{method} {path} HTTP/1.1\r\n{headers}\r\n")
+}
+
+/// A reply, borrowed from its connection's buffer.
+#[derive(Debug)]
+pub struct RawReply<'a> {
+    /// The HTTP status.
+    pub status: u16,
+    /// The status line, the headers and the empty line.
+    pub head: &'a [u8],
+    /// The body.
+    pub body: &'a [u8],
+}
+
+/// A keep-alive connection, with at most one call under way.
+#[derive(Debug)]
+pub struct RawConnection {
     stream: TcpStream,
     buffer: Vec<u8>,
     /// Whether the node said that it closes the connection.
     closing: bool,
 }
 
-impl Connection {
+impl RawConnection {
     /// Connects; no read or write will take longer than `timeout`.
-    pub(super) fn open(address: SocketAddr, timeout: Duration) -> io::Result<Self> {
+    pub fn open(address: SocketAddr, timeout: Duration) -> io::Result<Self> {
         let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT.min(timeout))?;
         stream.set_nodelay(true)?;
         Self::of(stream, timeout)
     }
 
     /// The same through a Unix socket.
-    pub(super) fn open_socket(path: &Path, timeout: Duration) -> io::Result<Self> {
+    pub fn open_socket(path: &Path, timeout: Duration) -> io::Result<Self> {
         Self::of(open_socket(path)?, timeout)
     }
 
@@ -44,7 +61,7 @@ impl Connection {
     }
 
     /// Whether there will be no answer to a further call.
-    pub(super) const fn is_closing(&self) -> bool {
+    pub const fn is_closing(&self) -> bool {
         self.closing
     }
 
@@ -52,12 +69,22 @@ impl Connection {
     ///
     /// After an error, of this or of [`Self::receive`], the connection is of no use: an answer may still come, to the
     /// wrong call.
-    pub(super) fn send(&mut self, request: &[u8]) -> io::Result<()> {
+    pub fn send(&mut self, request: &[u8]) -> io::Result<()> {
         self.stream.write_all(request)
     }
 
-    /// Waits for the whole reply: its body.
-    pub(super) fn receive(&mut self) -> io::Result<&[u8]> {
+    /// Waits for the whole reply, and returns its body. Any status but 200 is an error.
+    pub fn receive(&mut self) -> io::Result<&[u8]> {
+        match self.receive_reply()? {
+            RawReply { status: 200, body, .. } => Ok(body),
+            RawReply { status, body, .. } => {
+                Err(io::Error::other(format!("HTTP {status}: {}", String::from_utf8_lossy(body).trim_end())))
+            }
+        }
+    }
+
+    /// Waits for the whole reply, whatever its status.
+    pub fn receive_reply(&mut self) -> io::Result<RawReply<'_>> {
         let mut filled = 0;
         let head = loop {
             filled += self.read(filled)?;
@@ -76,11 +103,12 @@ impl Connection {
             return Err(io::Error::other("there is more than one reply"));
         }
         self.closing = head.closes;
-        let body = &self.buffer[head.bytes..end];
-        match head.status {
-            200 => Ok(body),
-            status => Err(io::Error::other(format!("HTTP {status}: {}", String::from_utf8_lossy(body).trim_end()))),
-        }
+        Ok(RawReply { status: head.status, head: &self.buffer[..head.bytes], body: &self.buffer[head.bytes..end] })
+    }
+
+    /// The socket, for a reply without a length, such as a stream of events.
+    pub fn into_stream(self) -> TcpStream {
+        self.stream
     }
 
     /// Reads what there is behind what is there already.
@@ -121,7 +149,7 @@ mod tests {
                 // The client may have seen enough before the last part.
                 parts.iter().for_each(|part| _ = stream.write_all(part));
             });
-            let mut connection = Connection::open(address, Duration::from_secs(30)).unwrap();
+            let mut connection = RawConnection::open(address, Duration::from_secs(30)).unwrap();
             let body = connection
                 .send(b"request")
                 .and_then(|()| connection.receive())
@@ -148,6 +176,11 @@ mod tests {
     fn a_node_that_closes_says_so() {
         let reply = b"HTTP/1.1 200 OK\r\nConnection: close\r\ncontent-length: 0\r\n\r\n";
         assert_eq!(exchanged(&[reply]), Ok((Vec::new(), true)));
+    }
+
+    #[test]
+    fn a_204_needs_no_length() {
+        assert_eq!(exchanged(&[b"HTTP/1.1 204 No Content\r\n\r\n"]), Err("HTTP 204: ".to_owned()));
     }
 
     #[test]
