@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::ports::Ports;
-use crate::support::process::{Process, Ran, Running};
+#[cfg(target_os = "linux")]
+use crate::support::process::Running;
+use crate::support::process::{Process, Ran};
 use crate::support::until_so;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/grade");
@@ -70,7 +72,9 @@ impl Class {
     /// Runs the program, which must leave neither a process nor a file.
     fn run(&self, line: &str) -> Ran {
         let output = self.command(line).output().unwrap();
-        assert_eq!((self.processes(), self.files()), (0, 0), "{line}");
+        #[cfg(target_os = "linux")]
+        assert_eq!(self.processes(), 0, "{line}");
+        assert_eq!(self.files(), 0, "{line}");
         let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
         Ran { stdout, stderr, code: output.status.code() }
     }
@@ -81,6 +85,7 @@ impl Class {
     }
 
     /// How many processes work in a copy of a submission.
+    #[cfg(target_os = "linux")]
     fn processes(&self) -> usize {
         let dirs = fs::read_dir("/proc").unwrap().flatten().flat_map(|entry| fs::read_link(entry.path().join("cwd")));
         dirs.filter(|dir| dir.starts_with(self.path("tmp dir"))).count()
@@ -149,6 +154,7 @@ fn boards_are_graded() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_server_that_does_not_run_within_its_limits_is_told_why() {
     let class = Class::new();
     let hog = format!("{} -c 'import time; x = b\"x\" * 40000000; time.sleep(999)'", *PYTHON);
@@ -170,6 +176,7 @@ fn a_server_that_does_not_run_within_its_limits_is_told_why() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn no_signal_leaves_a_process_behind() {
     for (signal, code) in [("INT", Some(130)), ("TERM", Some(130)), ("KILL", None)] {
         let class = Class::new();
@@ -203,6 +210,7 @@ fn with_fixed(addresses: &[String]) -> String {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn fixed_addresses_work_in_namespaces() {
     let probe = Command::new("unshare").args(["-Urn", "ip", "link", "add", "type", "veth"]).output();
     if !probe.is_ok_and(|output| output.status.success()) {

@@ -12,17 +12,17 @@ use indicatif::{ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
 use serde::Deserialize;
 
-use super::args::{GradeArgs, LabKind};
-use super::labs::{self, Board, Bully, TwoPhaseCommit};
-use super::paxos;
-use super::report::printable;
-use super::results::{CaseResult, Graded, Rubric, Verdict};
-use super::servers::{Settings, Stop, Submission, supervisor};
+use crate::args::{GradeArgs, LabKind};
+use crate::engine::{Options, Suite};
+use crate::labs;
+use crate::report::printable;
+use crate::results::{CaseResult, Grade, Rubric};
+use crate::servers::{Settings, Stop, Submission, supervisor};
 
 /// What the files of all labs have in common.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Common {
+struct CommonKeys {
     name: Option<String>,
     lab: Option<LabKind>,
     schedules: Option<NonZeroUsize>,
@@ -30,15 +30,10 @@ struct Common {
     rubric: Rubric,
 }
 
-/// Receives the result of each case as soon as it is known.
-pub(super) type Done<'a> = &'a (dyn Fn(&CaseResult) + Sync);
-/// Plays the cases with the given ids.
-pub(super) type Player = Box<dyn Fn(&Submission, Vec<String>, Done<'_>) -> Result<(), Stop>>;
-
 struct Grader<'a> {
     args: &'a GradeArgs,
     /// The file of `--rubric`.
-    teacher: Option<Common>,
+    teacher: Option<CommonKeys>,
     interrupted: Arc<AtomicBool>,
     /// It counts [`STEPS`] for each submission.
     bar: ProgressBar,
@@ -48,7 +43,7 @@ const STEPS: u64 = 1000;
 
 /// Grades all submissions, and returns their results in the order of the arguments. A submission with a wrong lab file
 /// does not stop the others; only a mistake of the teacher is an error.
-pub(super) fn grade(args: &GradeArgs) -> Result<Vec<Graded>, String> {
+pub(super) fn grade(args: &GradeArgs) -> Result<Vec<Grade>, String> {
     let teacher = args.rubric.as_deref().map(|path| read(&lab_file(path))).transpose()?.map(|(common, _)| common);
     let interrupted = supervisor::stop_flag().map_err(|error| format!("cannot watch for Ctrl-C: {error}"))?;
     let grader = Grader { args, teacher, interrupted, bar: ProgressBar::new(STEPS * args.files.len() as u64) };
@@ -58,18 +53,18 @@ pub(super) fn grade(args: &GradeArgs) -> Result<Vec<Graded>, String> {
     grader.bar.enable_steady_tick(Duration::from_millis(250));
 
     let files: Vec<PathBuf> = args.files.iter().map(|path| lab_file(path)).collect();
-    let ungraded = |name| Graded { name, cases: Vec::new(), stop: Some(Stop::Interrupted), took: Duration::ZERO };
-    let mut class: Vec<Graded> = names(&files).into_iter().map(ungraded).collect();
+    let ungraded = |name| Grade { name, cases: Vec::new(), stop: Some(Stop::Interrupted), duration: Duration::ZERO };
+    let mut class: Vec<Grade> = names(&files).into_iter().map(ungraded).collect();
     let queue = Mutex::new(files.iter().zip(&mut class));
     let next = || queue.lock().next().filter(|_| !grader.interrupted.load(Ordering::Relaxed));
     thread::scope(|scope| {
         for _ in 0..args.jobs.get().min(files.len()) {
             scope.spawn(|| {
                 while let Some((file, graded)) = next() {
-                    let (began, steps) = (Instant::now(), Mutex::new(STEPS));
-                    graded.stop = grader.grade(file, graded, &steps).err();
-                    graded.took = began.elapsed();
-                    grader.bar.inc(steps.into_inner());
+                    let (began, mut steps) = (Instant::now(), STEPS);
+                    graded.stop = grader.grade(file, graded, &mut steps).err();
+                    graded.duration = began.elapsed();
+                    grader.bar.inc(steps);
                 }
             });
         }
@@ -80,7 +75,7 @@ pub(super) fn grade(args: &GradeArgs) -> Result<Vec<Graded>, String> {
 
 impl Grader<'_> {
     /// Fills in the cases of `graded`. `steps` is what remains of the submission's part of the progress bar.
-    fn grade(&self, file: &Path, graded: &mut Graded, steps: &Mutex<u64>) -> Result<(), Stop> {
+    fn grade(&self, file: &Path, graded: &mut Grade, steps: &mut u64) -> Result<(), Stop> {
         let in_file = |why: String| Stop::Setup(format!("{}: {why}", file.display()));
         if let Some(teacher) = &self.teacher {
             graded.cases = self.cases(teacher).map_err(Stop::Setup)?;
@@ -94,49 +89,28 @@ impl Grader<'_> {
         if let Some(name) = common.name.take().filter(|_| !self.args.all) {
             graded.name = name;
         }
-        let play = self.player(self.teacher.as_ref().unwrap_or(&common), &text).map_err(in_file)?;
+        let keys = self.teacher.as_ref().unwrap_or(&common);
+        let options =
+            Options { seed: self.args.seed, schedules: self.args.schedules.or(keys.schedules).map(usize::from) };
+        let lab = (self.suite(keys).load)(&text, options).map_err(in_file)?;
         self.bar.set_message(format!("{}: starting", printable(&graded.name)));
         let submission = Submission::prepare(&common.servers, file.parent().unwrap_or(file), self.interrupted.clone())?;
-        let ids: Vec<String> = graded.cases.iter().map(|case| case.id.clone()).collect();
-        let (share, cases) = (STEPS / ids.len() as u64, Mutex::new(&mut graded.cases));
-        play(&submission, ids, &|result| {
-            if let Some(case) = cases.lock().iter_mut().find(|case| case.id == result.id) {
-                case.verdict = result.verdict.clone();
-                *steps.lock() -= share;
-                self.bar.inc(share);
-                self.bar.set_message(format!("{}: {} {}", printable(&graded.name), case.id, case.verdict.word()));
-            }
+        let share = STEPS / graded.cases.len() as u64;
+        lab.run(&submission, &mut graded.cases, &mut |case| {
+            *steps -= share;
+            self.bar.inc(share);
+            self.bar.set_message(format!("{}: {} {}", printable(&graded.name), case.id, case.verdict.label()));
         })
     }
 
-    fn kind(&self, common: &Common) -> LabKind {
-        self.args.lab.or(common.lab).unwrap_or(LabKind::Paxos)
-    }
-
-    fn player(&self, common: &Common, text: &str) -> Result<Player, String> {
-        match self.kind(common) {
-            LabKind::TwoPhaseCommit => labs::player::<TwoPhaseCommit>(text),
-            LabKind::Bully => labs::player::<Bully>(text),
-            LabKind::Board => labs::player::<Board>(text),
-            LabKind::Paxos => {
-                let lab = paxos::Lab::parse(text)?;
-                let (seed, schedules) = (self.args.seed, self.args.schedules.or(common.schedules).map(usize::from));
-                Ok(Box::new(move |submission, only, done| {
-                    paxos::grade(&lab, submission, &paxos::Options { only, seed, schedules }, done).map(drop)
-                }))
-            }
-        }
+    fn suite(&self, common: &CommonKeys) -> Suite {
+        labs::suite(self.args.lab.or(common.lab).unwrap_or(LabKind::Paxos))
     }
 
     /// The selected cases with the points of the rubric, not played yet. There is at least one.
-    fn cases(&self, common: &Common) -> Result<Vec<CaseResult>, String> {
-        let all = match self.kind(common) {
-            LabKind::Paxos => paxos::CASES.iter().map(|case| (case.id, case.title, case.points)).collect(),
-            LabKind::TwoPhaseCommit => labs::cases::<TwoPhaseCommit>(),
-            LabKind::Bully => labs::cases::<Bully>(),
-            LabKind::Board => labs::cases::<Board>(),
-        };
-        let ids: Vec<&str> = all.iter().map(|(id, ..)| *id).collect();
+    fn cases(&self, common: &CommonKeys) -> Result<Vec<CaseResult>, String> {
+        let mut cases = self.suite(common).cases;
+        let ids: Vec<&str> = cases.iter().map(|case| case.id.as_str()).collect();
         let selects = |word: &String, id: &str| id == word || id.starts_with(&format!("{word}-"));
         let mut unknown = (common.rubric.keys().filter(|id| !ids.contains(&id.as_str())))
             .chain(self.args.cases.iter().filter(|word| !ids.iter().any(|id| selects(word, id))));
@@ -146,14 +120,11 @@ impl Grader<'_> {
         if let Some((id, points)) = common.rubric.iter().find(|(_, points)| !(0.0..=1e6).contains(*points)) {
             return Err(format!("[rubric] gives '{id}' {points} points; give 0 to 1000000"));
         }
-        let is_selected = |id| self.args.cases.is_empty() || self.args.cases.iter().any(|word| selects(word, id));
-        let case = |(id, title, points): (&str, &str, f64)| CaseResult {
-            id: id.to_owned(),
-            title: title.to_owned(),
-            points: common.rubric.get(id).copied().unwrap_or(points),
-            verdict: Verdict::Skipped("grading ended before this case".to_owned()),
-        };
-        Ok(all.into_iter().filter(|(id, ..)| is_selected(*id)).map(case).collect())
+        cases.retain(|case| self.args.cases.is_empty() || self.args.cases.iter().any(|word| selects(word, &case.id)));
+        for case in &mut cases {
+            case.points = common.rubric.get(&case.id).copied().unwrap_or(case.points);
+        }
+        Ok(cases)
     }
 }
 
@@ -161,7 +132,7 @@ fn lab_file(path: &Path) -> PathBuf {
     if path.is_dir() { path.join("lab.toml") } else { path.to_owned() }
 }
 
-fn read(file: &Path) -> Result<(Common, String), String> {
+fn read(file: &Path) -> Result<(CommonKeys, String), String> {
     let text = fs::read_to_string(file).map_err(|error| {
         format!("cannot read {}: {error}; 'synod lab new' and 'synod grade init' write a lab file", file.display())
     })?;

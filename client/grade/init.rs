@@ -3,10 +3,11 @@
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
-use synod::xmlrpc::Value;
+use synod_xmlrpc::Value;
 
-use super::dialect::pattern::Reply;
-use super::dialect::{SAMPLES, decode, default_path, encode};
+use crate::labs::paxos::dialect::SAMPLES;
+use crate::wire::pattern::Reply;
+use crate::wire::{decode, default_path, encode};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Begins the text of the fault that stands for a response without XML-RPC.
@@ -132,14 +133,14 @@ impl Server {
             .send(*address, TIMEOUT)
             .map_err(|error| format!("{address} does not answer: {error}; start the servers first"))?;
         // Some libraries answer an unknown method with an HTTP error instead of a fault.
-        let fault = synod::xmlrpc::Fault { code: 0, string: format!("{NO_XML_RPC} {}", response.status) };
+        let fault = synod_xmlrpc::Fault { code: 0, string: format!("{NO_XML_RPC} {}", response.status) };
         Ok(decode(&response).unwrap_or(Err(fault)))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::grade::dialect::{Dialect, Read};
+    use crate::labs::paxos::dialect::{Dialect, Read};
 
     #[test]
     fn methods_are_recognised_by_their_names() {

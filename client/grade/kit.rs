@@ -3,9 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use super::args::Language;
-use super::paxos::CASES;
-use crate::output::quoted;
+use crate::args::Language;
+use crate::labs::paxos::CASES;
 
 struct Starter {
     /// Names and texts; the first file is the one that students complete.
@@ -61,8 +60,8 @@ const TASKS: [(&str, &str, &[&str]); 5] = [
     ("A bad network", "Messages get lost, come late or come twice. Complete `decided`, too.", &[]),
 ];
 
-/// Writes the kit, and returns what to tell the user.
-pub(super) fn write(dir: &Path, language: Language) -> Result<String, String> {
+/// Writes the kit, and returns the name of the file that students complete.
+pub(super) fn write(dir: &Path, language: Language) -> Result<&'static str, String> {
     let shown = dir.display();
     if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(format!("{shown} is not empty; name a new directory"));
@@ -81,8 +80,7 @@ pub(super) fn write(dir: &Path, language: Language) -> Result<String, String> {
         let written = fs::create_dir_all(path.parent().unwrap_or(dir)).and_then(|()| fs::write(&path, text));
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }
-    let word = quoted(dir);
-    Ok(format!("The lab is in {shown}. Read README.md, complete {source}, and check it with:\n  synod grade {word}\n"))
+    Ok(source)
 }
 
 /// The tasks in Markdown, with the grader's own titles and points.

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod::lab::diagram::Picture;
+use synod_lab::diagram::Picture;
 
-use super::servers::Stop;
+use crate::servers::Stop;
 
 /// The table `[rubric]` of a lab file: the points of cases, by their ids. Other cases keep their usual points.
 pub(crate) type Rubric = BTreeMap<String, f64>;
@@ -61,7 +61,7 @@ impl Verdict {
         Self::Failed(Box::new(Failure { rule: RUNS, evidence, schedule: Vec::new(), seed: None, picture: None }))
     }
 
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Passed => "passed",
             Self::Skipped(_) => "skipped",
@@ -96,15 +96,15 @@ impl CaseResult {
 
 /// The result of one submission.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Graded {
+pub(crate) struct Grade {
     pub(crate) name: String,
     pub(crate) cases: Vec<CaseResult>,
     /// Why grading did not begin or ended early. The cases that were not played are skipped.
     pub(crate) stop: Option<Stop>,
-    pub(crate) took: Duration,
+    pub(crate) duration: Duration,
 }
 
-impl Graded {
+impl Grade {
     pub(crate) fn score(&self) -> f64 {
         sum(self.cases.iter().map(CaseResult::score))
     }
@@ -114,9 +114,9 @@ impl Graded {
         sum(self.cases.iter().map(|case| case.points))
     }
 
-    /// The cases whose verdict has this [word](Verdict::word).
-    pub(crate) fn with(&self, word: &str) -> impl Iterator<Item = &CaseResult> {
-        self.cases.iter().filter(move |case| case.verdict.word() == word)
+    /// The cases whose verdict has this [label](Verdict::label).
+    pub(crate) fn cases_with(&self, label: &str) -> impl Iterator<Item = &CaseResult> {
+        self.cases.iter().filter(move |case| case.verdict.label() == label)
     }
 }
 

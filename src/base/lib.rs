@@ -1,4 +1,5 @@
 //! Small utilities that the crates of Synod share. Not a public interface: depend on `synod`.
 
 pub mod logging;
+pub mod shrink;
 pub mod sync;

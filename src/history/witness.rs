@@ -123,26 +123,18 @@ fn first_too_many<'a, M: Model>(model: &M, operations: &'a [Operation], budget: 
 /// Ignores the outcome of as many operations as possible: first of half of them at a time, then of ever fewer. It
 /// ignores reads before writes, because writes explain more.
 fn shrink<M: Model>(model: &M, lines: &mut [Line<'_>], culprit: &Operation, budget: &mut Budget) {
-    let mut size = lines.len();
-    loop {
-        let mut counting: Vec<usize> =
-            (0..lines.len()).filter(|&at| lines[at].counts && lines[at].operation != culprit).collect();
-        counting.sort_by_key(|&at| !lines[at].only_looks());
-        let mut has_shrunk = false;
-        for some in counting.chunks(size.max(1)) {
-            some.iter().for_each(|&at| lines[at].counts = false);
-            if is_impossible(model, lines, budget) {
-                has_shrunk = true;
-            } else {
-                some.iter().for_each(|&at| lines[at].counts = true);
-            }
-        }
-        match size {
-            0 | 1 if !has_shrunk => return,
-            0 | 1 => {}
-            _ => size /= 2,
-        }
-    }
+    let mut counting: Vec<usize> =
+        (0..lines.len()).filter(|&at| lines[at].counts && lines[at].operation != culprit).collect();
+    counting.sort_by_key(|&at| !lines[at].only_looks());
+    let count_only = |lines: &mut [Line<'_>], kept: &[usize]| {
+        counting.iter().for_each(|&at| lines[at].counts = false);
+        kept.iter().for_each(|&at| lines[at].counts = true);
+    };
+    let needed = synod_base::shrink::shrink(counting.clone(), lines.len(), &mut |kept| {
+        count_only(lines, &kept);
+        is_impossible(model, lines, budget).then_some(kept)
+    });
+    count_only(lines, &needed);
 }
 
 /// Whether there is certainly no order. A single search may use only part of the remaining budget, so that a hard one

@@ -14,43 +14,47 @@ use regex::Regex;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::calls::described;
-use super::cluster::{Cluster, Fate, Ticket};
-use super::{Case, Lab, NotPassed, Outcome, case, require};
-use crate::grade::http::Request;
-use crate::grade::results::Rule;
-use crate::grade::servers::Stop;
+use super::calls::describe;
+use super::script::{Abort, Action, Outcome, Run, Script, Scripts, case, require};
+use crate::engine::{Case, RequestId};
+use crate::results::Rule;
+use crate::servers::Stop;
+use crate::wire::http::Request;
 
 /// The dialect: the paths of the two boards. The cases of a board without a path are skipped.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::grade) struct Board {
+pub(super) struct Board {
     strong: Option<String>,
     eventual: Option<String>,
 }
 
-impl Lab for Board {
-    const CASES: &'static [Case<Self>] = &[
-        case("strong-post", 10.0, "Posts appear on all servers", |lab, on| lab.strong(on)?.posts(on)),
-        case("strong-edit", 10.0, "Posts are changed and deleted", |lab, on| lab.strong(on)?.edits(on)),
-        case("strong-order", 15.0, "Concurrent posts never show two orders", |lab, on| lab.strong(on)?.one_order(on)),
-        case("strong-crash", 15.0, "Any one server may crash", |lab, on| lab.strong(on)?.crashes(on)),
-        case("eventual-post", 10.0, "Posts appear on all servers", |lab, on| lab.eventual(on)?.posts(on)),
-        case("eventual-edit", 10.0, "Posts are changed and deleted", |lab, on| lab.eventual(on)?.edits(on)),
-        case("eventual-order", 10.0, "Concurrent posts end in one order", |lab, on| lab.eventual(on)?.converges(on)),
-        case("eventual-partition", 10.0, "Both sides of a partition work", |lab, on| lab.eventual(on)?.partition(on)),
-        case("eventual-conflict", 5.0, "Two servers change one post", |lab, on| lab.eventual(on)?.conflict(on)),
-        case("eventual-late", 5.0, "Old messages bring no post back", |lab, on| lab.eventual(on)?.late(on)),
+impl Scripts for Board {
+    const CASES: &'static [Case<Script<Self>>] = &[
+        case("strong-post", 10.0, "Posts appear on all servers", |lab, run| lab.strong(run)?.posts(run)),
+        case("strong-edit", 10.0, "Posts are changed and deleted", |lab, run| lab.strong(run)?.edits(run)),
+        case("strong-order", 15.0, "Concurrent posts never show two orders", |lab, run| {
+            lab.strong(run)?.one_order(run)
+        }),
+        case("strong-crash", 15.0, "Any one server may crash", |lab, run| lab.strong(run)?.crashes(run)),
+        case("eventual-post", 10.0, "Posts appear on all servers", |lab, run| lab.eventual(run)?.posts(run)),
+        case("eventual-edit", 10.0, "Posts are changed and deleted", |lab, run| lab.eventual(run)?.edits(run)),
+        case("eventual-order", 10.0, "Concurrent posts end in one order", |lab, run| lab.eventual(run)?.converges(run)),
+        case("eventual-partition", 10.0, "Both sides of a partition work", |lab, run| {
+            lab.eventual(run)?.partition(run)
+        }),
+        case("eventual-conflict", 5.0, "Two servers change one post", |lab, run| lab.eventual(run)?.conflict(run)),
+        case("eventual-late", 5.0, "Old messages bring no post back", |lab, run| lab.eventual(run)?.late(run)),
     ];
 }
 
 impl Board {
-    fn strong(&self, cluster: &mut Cluster) -> Outcome<Client> {
-        Client::open(cluster, self.strong.as_deref(), "strong")
+    fn strong(&self, run: &mut Run) -> Outcome<Client> {
+        Client::open(run, self.strong.as_deref(), "strong")
     }
 
-    fn eventual(&self, cluster: &mut Cluster) -> Outcome<Client> {
-        Client::open(cluster, self.eventual.as_deref(), "eventual")
+    fn eventual(&self, run: &mut Run) -> Outcome<Client> {
+        Client::open(run, self.eventual.as_deref(), "eventual")
     }
 }
 
@@ -70,46 +74,46 @@ struct Post {
 }
 
 impl Client {
-    fn open(cluster: &mut Cluster, path: Option<&str>, key: &str) -> Outcome<Self> {
-        let path = path.ok_or_else(|| NotPassed::Skipped(format!("the lab file has no line {key} = \"/PATH\"")))?;
+    fn open(run: &mut Run, path: Option<&str>, key: &str) -> Outcome<Self> {
+        let path = path.ok_or_else(|| Abort::Skipped(format!("the lab file has no line {key} = \"/PATH\"")))?;
         // Servers that run already still have the posts of earlier cases.
-        let run = cluster.submission.why_no_restarts().and_then(|_| getrandom::u32().ok()).unwrap_or(0);
-        let (prefix, route) = (format!("post{run}"), regex::escape(path.trim_matches('/')));
+        let nonce = run.submission().why_no_restarts().and_then(|_| getrandom::u32().ok()).unwrap_or(0);
+        let (prefix, route) = (format!("post{nonce}"), regex::escape(path.trim_matches('/')));
         let pattern = Regex::new(&format!(r#"action=["']?[^"'\s>]*{route}/(?<id>[^/"'\s>]+)|{prefix}(?<name>[A-Z])"#));
         let pattern = pattern.map_err(|error| Stop::Setup(format!("{key}: {error}")))?;
         let client = Self { path: path.to_owned(), prefix, pattern, probes: Cell::new(0) };
-        cluster.start_all()?;
-        client.await_service(cluster, &REPLICATED)?;
+        run.start_all()?;
+        client.await_service(run, &REPLICATED)?;
         Ok(client)
     }
 
-    fn posts(&self, cluster: &mut Cluster) -> Outcome {
+    fn posts(&self, run: &mut Run) -> Outcome {
         for (node, name, all) in [(3, 'A', "A"), (2, 'B', "AB"), (1, 'C', "ABC")] {
-            self.post(cluster, node, name)?;
-            self.expect(cluster, &[all], &REPLICATED)?;
+            self.post(run, node, name)?;
+            self.expect(run, &[all], &REPLICATED)?;
         }
         Ok(())
     }
 
-    fn edits(&self, cluster: &mut Cluster) -> Outcome {
-        self.posts(cluster)?;
-        self.edit(cluster, 1, 'A', None)?;
-        self.expect(cluster, &["BC"], &REPLICATED)?;
-        self.edit(cluster, 3, 'B', Some('D'))?;
-        self.expect(cluster, &["CD"], &REPLICATED)
+    fn edits(&self, run: &mut Run) -> Outcome {
+        self.posts(run)?;
+        self.edit(run, 1, 'A', None)?;
+        self.expect(run, &["BC"], &REPLICATED)?;
+        self.edit(run, 3, 'B', Some('D'))?;
+        self.expect(run, &["CD"], &REPLICATED)
     }
 
-    fn one_order(&self, cluster: &mut Cluster) -> Outcome {
-        let tickets = self.post_concurrently(cluster)?;
-        cluster.step("Read all boards.");
+    fn one_order(&self, run: &mut Run) -> Outcome {
+        let request_ids = self.post_concurrently(run)?;
+        run.step("Read all boards.");
         // A strong board may make a reader wait for the held messages.
-        let reads = (1..=3).map(|node| cluster.send(node, self.get())).collect::<Outcome<Vec<_>>>()?;
-        cluster.settle()?;
-        cluster.heal()?;
-        self.expect_acknowledged(cluster, tickets, &ONE_ORDER)?;
-        let last = names(&self.read(cluster, 1, &ONE_ORDER)?);
+        let reads = (1..=3).map(|node| run.send(node, self.get())).collect::<Outcome<Vec<_>>>()?;
+        run.settle()?;
+        run.heal()?;
+        self.expect_acknowledged(run, request_ids, &ONE_ORDER)?;
+        let last = names(&self.read(run, 1, &ONE_ORDER)?);
         for (read, node) in reads.into_iter().zip(1..) {
-            let early = cluster.answer(read)?.map(|page| names(&self.parse(&page.body))).unwrap_or_default();
+            let early = run.response(read)?.map(|page| names(&self.parse(&page.body))).unwrap_or_default();
             let evidence = format!("Server {node} showed {}; the final order is {}.", listed(&early), listed(&last));
             require(last.starts_with(&early), &ONE_ORDER, evidence)?;
         }
@@ -117,84 +121,84 @@ impl Client {
     }
 
     /// The grader does not know which server leads, so each crashes once, in a fresh cluster.
-    fn crashes(&self, cluster: &mut Cluster) -> Outcome {
-        for node in (1..=cluster.count()).rev() {
-            if node < cluster.count() {
-                cluster.step("Stop all servers, and delete their files.");
-                cluster.servers.wipe()?;
-                cluster.settle()?;
-                cluster.start_all()?;
-                self.await_service(cluster, &REPLICATED)?;
+    fn crashes(&self, run: &mut Run) -> Outcome {
+        for node in (1..=run.count()).rev() {
+            if node < run.count() {
+                run.step("Stop all servers, and delete their files.");
+                run.cluster.servers.wipe()?;
+                run.settle()?;
+                run.start_all()?;
+                self.await_service(run, &REPLICATED)?;
             }
-            self.post(cluster, node, 'A')?;
-            self.expect(cluster, &["A"], &REPLICATED)?;
-            cluster.kill(node)?;
-            self.await_service(cluster, &SURVIVES)?;
-            self.expect(cluster, &["A"], &SURVIVES)?;
+            self.post(run, node, 'A')?;
+            self.expect(run, &["A"], &REPLICATED)?;
+            run.kill(node)?;
+            self.await_service(run, &SURVIVES)?;
+            self.expect(run, &["A"], &SURVIVES)?;
         }
         Ok(())
     }
 
-    fn converges(&self, cluster: &mut Cluster) -> Outcome {
-        let tickets = self.post_concurrently(cluster)?;
-        cluster.heal()?;
-        self.expect_acknowledged(cluster, tickets, &CONVERGES)
+    fn converges(&self, run: &mut Run) -> Outcome {
+        let request_ids = self.post_concurrently(run)?;
+        run.heal()?;
+        self.expect_acknowledged(run, request_ids, &CONVERGES)
     }
 
-    fn partition(&self, cluster: &mut Cluster) -> Outcome {
-        cluster.network("Lose all messages to and from server 1.", |message| {
-            if message.from == 1 || message.to == 1 { Fate::Lose } else { Fate::Deliver }
+    fn partition(&self, run: &mut Run) -> Outcome {
+        run.set_policy("Lose all messages to and from server 1.", |message| {
+            if message.from == 1 || message.to == 1 { Action::Drop } else { Action::Deliver }
         })?;
         for (node, name) in [(1, 'A'), (2, 'B')] {
-            self.post(cluster, node, name)?;
-            cluster.eventually(|cluster| {
-                let is_shown = names(&self.read(cluster, node, &AVAILABLE)?).contains(name);
+            self.post(run, node, name)?;
+            run.eventually(|run| {
+                let is_shown = names(&self.read(run, node, &AVAILABLE)?).contains(name);
                 require(is_shown, &AVAILABLE, format!("Server {node} does not show its own post {name}."))
             })?;
         }
-        cluster.settle()?;
-        cluster.heal()?;
-        self.expect(cluster, &["AB"], &CONVERGES)
+        run.settle()?;
+        run.heal()?;
+        self.expect(run, &["AB"], &CONVERGES)
     }
 
-    fn conflict(&self, cluster: &mut Cluster) -> Outcome {
-        self.post(cluster, 3, 'A')?;
-        self.expect(cluster, &["A"], &REPLICATED)?;
-        cluster.network("Hold all messages.", |_| Fate::Hold)?;
-        self.edit(cluster, 1, 'A', Some('B'))?;
-        self.edit(cluster, 2, 'A', Some('C'))?;
-        cluster.settle()?;
-        cluster.heal()?;
+    fn conflict(&self, run: &mut Run) -> Outcome {
+        self.post(run, 3, 'A')?;
+        self.expect(run, &["A"], &REPLICATED)?;
+        run.set_policy("Hold all messages.", |_| Action::Hold)?;
+        self.edit(run, 1, 'A', Some('B'))?;
+        self.edit(run, 2, 'A', Some('C'))?;
+        run.settle()?;
+        run.heal()?;
         // Either change may win, or both may stay.
-        self.expect(cluster, &["B", "C", "BC"], &CONVERGES)
+        self.expect(run, &["B", "C", "BC"], &CONVERGES)
     }
 
-    fn late(&self, cluster: &mut Cluster) -> Outcome {
-        cluster.need_links()?;
-        cluster.messages.clear();
-        self.posts(cluster)?;
-        let old = cluster.messages.clone();
-        self.edit(cluster, 1, 'A', None)?;
-        self.expect(cluster, &["BC"], &REPLICATED)?;
-        cluster.step("Deliver all messages from before the deletion again.");
-        old.iter().try_for_each(|message| cluster.repeat(message))?;
-        cluster.settle()?;
-        self.expect(cluster, &["BC"], &IDEMPOTENT)
+    fn late(&self, run: &mut Run) -> Outcome {
+        run.require_links()?;
+        run.messages.clear();
+        self.posts(run)?;
+        let old = run.messages.clone();
+        self.edit(run, 1, 'A', None)?;
+        self.expect(run, &["BC"], &REPLICATED)?;
+        run.step("Deliver all messages from before the deletion again.");
+        old.iter().try_for_each(|message| run.redeliver(message))?;
+        run.settle()?;
+        self.expect(run, &["BC"], &IDEMPOTENT)
     }
 
     /// Posts until a post of each server reaches all. During an election a correct board may refuse or lose posts.
-    fn await_service(&self, cluster: &mut Cluster, rule: &'static Rule) -> Outcome {
-        cluster.step("Wait until each server takes a post and passes it on.");
-        let running = cluster.running();
+    fn await_service(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
+        run.step("Wait until each server takes a post and passes it on.");
+        let running = run.running();
         running.iter().try_for_each(|&from| {
             let text = format!("{}probe{}x", self.prefix, self.probes.replace(self.probes.get() + 1));
-            cluster.eventually(|cluster| {
-                let answer = cluster.ask(from, form(&self.path, format!("entry={text}")))?;
-                let evidence = format!("Given a post, server {from} {}.", described(answer.as_ref()));
+            run.eventually(|run| {
+                let answer = run.request(from, form(&self.path, format!("entry={text}")))?;
+                let evidence = format!("Given a post, server {from} {}.", describe(answer.as_ref()));
                 require(answer.is_some_and(|answer| answer.status < 400), rule, evidence)?;
-                cluster.within(cluster.patience / 5, |cluster| {
+                run.within(run.patience / 5, |run| {
                     running.iter().try_for_each(|&to| {
-                        let is_shown = String::from_utf8_lossy(&self.page(cluster, to, rule)?).contains(&text);
+                        let is_shown = String::from_utf8_lossy(&self.page(run, to, rule)?).contains(&text);
                         require(is_shown, rule, format!("Posts on server {from} do not appear on server {to}."))
                     })
                 })
@@ -203,33 +207,33 @@ impl Client {
     }
 
     /// Posts A, B and C on three servers that do not hear each other yet.
-    fn post_concurrently(&self, cluster: &mut Cluster) -> Outcome<Vec<Ticket>> {
-        cluster.network("Hold all messages.", |_| Fate::Hold)?;
-        let tickets = (1..=3).zip('A'..).map(|(node, name)| self.post(cluster, node, name)).collect();
-        cluster.settle()?;
-        tickets
+    fn post_concurrently(&self, run: &mut Run) -> Outcome<Vec<RequestId>> {
+        run.set_policy("Hold all messages.", |_| Action::Hold)?;
+        let request_ids = (1..=3).zip('A'..).map(|(node, name)| self.post(run, node, name)).collect();
+        run.settle()?;
+        request_ids
     }
 
     /// Expects the concurrent posts. One that was answered with an error, as after a timeout, may be missing.
-    fn expect_acknowledged(&self, cluster: &mut Cluster, tickets: Vec<Ticket>, rule: &'static Rule) -> Outcome {
+    fn expect_acknowledged(&self, run: &mut Run, request_ids: Vec<RequestId>, rule: &'static Rule) -> Outcome {
         let mut allowed = vec!["ABC", "AB", "AC", "BC", "A", "B", "C", ""];
-        for (ticket, name) in tickets.into_iter().zip('A'..) {
-            if cluster.answer(ticket)?.is_some_and(|answer| answer.status < 400) {
+        for (request_id, name) in request_ids.into_iter().zip('A'..) {
+            if run.response(request_id)?.is_some_and(|answer| answer.status < 400) {
                 allowed.retain(|names| names.contains(name));
             }
         }
-        self.await_service(cluster, rule)?;
-        self.expect(cluster, &allowed, rule)
+        self.await_service(run, rule)?;
+        self.expect(run, &allowed, rule)
     }
 
     /// Waits until all servers show the same posts in the same order, and these are one of the `allowed` sets.
-    fn expect(&self, cluster: &mut Cluster, allowed: &[&str], rule: &'static Rule) -> Outcome {
-        cluster.step("Wait until all boards are equal.");
-        cluster.eventually(|cluster| {
+    fn expect(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome {
+        run.step("Wait until all boards are equal.");
+        run.eventually(|run| {
             let (mut boards, mut seen) = (Vec::new(), Vec::new());
-            for node in cluster.running() {
-                let board = names(&self.read(cluster, node, rule)?);
-                cluster.mark(node, &format!("shows {}", listed(&board)));
+            for node in run.running() {
+                let board = names(&self.read(run, node, rule)?);
+                run.mark(node, &format!("shows {}", listed(&board)));
                 seen.push(format!("server {node} shows {}", listed(&board)));
                 boards.push(board);
             }
@@ -240,37 +244,37 @@ impl Client {
         })
     }
 
-    fn post(&self, cluster: &mut Cluster, node: usize, name: char) -> Outcome<Ticket> {
-        cluster.step(&format!("Post {name} on server {node}."));
-        cluster.mark(node, &format!("is given post {name}"));
-        cluster.send(node, form(&self.path, format!("entry={}{name}", self.prefix)))
+    fn post(&self, run: &mut Run, node: usize, name: char) -> Outcome<RequestId> {
+        run.step(&format!("Post {name} on server {node}."));
+        run.mark(node, &format!("is given post {name}"));
+        run.send(node, form(&self.path, format!("entry={}{name}", self.prefix)))
     }
 
     /// Changes a post, or deletes it if there is no `new` one.
-    fn edit(&self, cluster: &mut Cluster, node: usize, old: char, new: Option<char>) -> Outcome {
-        let id = self.read(cluster, node, &REPLICATED)?.into_iter().find(|post| post.name == old);
+    fn edit(&self, run: &mut Run, node: usize, old: char, new: Option<char>) -> Outcome {
+        let id = self.read(run, node, &REPLICATED)?.into_iter().find(|post| post.name == old);
         let Some(id) = id.and_then(|post| post.id) else {
             return require(false, &REPLICATED, format!("Server {node} shows no form and no id for post {old}."));
         };
         let what = new.map_or_else(|| format!("delete {old}"), |new| format!("change {old} to {new}"));
-        cluster.step(&format!("On server {node}, {what}."));
-        cluster.mark(node, &format!("is told to {what}"));
+        run.step(&format!("On server {node}, {what}."));
+        run.mark(node, &format!("is told to {what}"));
         let fields = format!("entry={}{}&delete={}", self.prefix, new.unwrap_or(old), u8::from(new.is_none()));
-        cluster.send(node, form(&format!("{}/{id}/", self.path.trim_end_matches('/')), fields)).map(drop)
+        run.send(node, form(&format!("{}/{id}/", self.path.trim_end_matches('/')), fields)).map(drop)
     }
 
     fn get(&self) -> Request {
         Request { method: "GET".to_owned(), ..form(&self.path, String::new()) }
     }
 
-    fn page(&self, cluster: &mut Cluster, node: usize, rule: &'static Rule) -> Outcome<Vec<u8>> {
-        let answer = cluster.ask(node, self.get())?;
-        let evidence = format!("Asked for {}, server {node} {}.", self.path, described(answer.as_ref()));
-        answer.filter(|page| page.status == 200).map(|page| page.body).ok_or(NotPassed::Broken(rule, evidence))
+    fn page(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<u8>> {
+        let answer = run.request(node, self.get())?;
+        let evidence = format!("Asked for {}, server {node} {}.", self.path, describe(answer.as_ref()));
+        answer.filter(|page| page.status == 200).map(|page| page.body).ok_or(Abort::Violated(rule, evidence))
     }
 
-    fn read(&self, cluster: &mut Cluster, node: usize, rule: &'static Rule) -> Outcome<Vec<Post>> {
-        Ok(self.parse(&self.page(cluster, node, rule)?))
+    fn read(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<Post>> {
+        Ok(self.parse(&self.page(run, node, rule)?))
     }
 
     /// The grader's posts in a page. In HTML, a post's id is in the `action` of the form around its text.

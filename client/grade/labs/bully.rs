@@ -2,27 +2,27 @@
 
 use serde::Deserialize;
 
-use super::calls::{Method, Query, described};
-use super::cluster::{Cluster, Fate};
-use super::{Case, Lab, Outcome, case, require};
-use crate::grade::results::Rule;
+use super::calls::{MessageFilter, Query, describe};
+use super::script::{Action, Outcome, Run, Script, Scripts, case, require};
+use crate::engine::{Case, Driver};
+use crate::results::Rule;
 
 /// The dialect.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::grade) struct Bully {
+pub(super) struct Bully {
     /// Its `value` is the leader that a server follows.
     leader: Query,
     /// How that value names a server, with placeholders; `{id}` if absent.
     id: Option<String>,
     /// For servers that do not watch their leader: the call that begins an election.
     elect: Option<Query>,
-    election: Method,
-    coordinator: Method,
+    election: MessageFilter,
+    coordinator: MessageFilter,
 }
 
-impl Lab for Bully {
-    const CASES: &'static [Case<Self>] = &[
+impl Scripts for Bully {
+    const CASES: &'static [Case<Script<Self>>] = &[
         case("highest", 20.0, "The highest server leads", Self::begin),
         case("leader-down", 20.0, "The leader crashes: the next one leads", Self::leader_down),
         case("leader-returns", 15.0, "The old leader returns and takes over", Self::leader_returns),
@@ -35,95 +35,95 @@ impl Lab for Bully {
 
 impl Bully {
     /// Starts the servers from the top. If all started at once, a late announcement could mislead a correct server.
-    fn begin(&self, cluster: &mut Cluster) -> Outcome {
-        (1..=cluster.count()).rev().try_for_each(|node| cluster.start(node))?;
-        self.elect(cluster, 1, &HIGHEST)
+    fn begin(&self, run: &mut Run) -> Outcome {
+        (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
+        self.elect(run, 1, &HIGHEST)
     }
 
-    fn leader_down(&self, cluster: &mut Cluster) -> Outcome {
-        self.begin(cluster)?;
-        cluster.kill(cluster.count())?;
-        self.elect(cluster, 1, &REPLACES)
+    fn leader_down(&self, run: &mut Run) -> Outcome {
+        self.begin(run)?;
+        run.kill(run.count())?;
+        self.elect(run, 1, &REPLACES)
     }
 
-    fn leader_returns(&self, cluster: &mut Cluster) -> Outcome {
-        self.leader_down(cluster)?;
-        cluster.start(cluster.count())?;
-        self.elect(cluster, cluster.count(), &RECOVERS)
+    fn leader_returns(&self, run: &mut Run) -> Outcome {
+        self.leader_down(run)?;
+        run.start(run.count())?;
+        self.elect(run, run.count(), &RECOVERS)
     }
 
-    fn follower_returns(&self, cluster: &mut Cluster) -> Outcome {
+    fn follower_returns(&self, run: &mut Run) -> Outcome {
         // With the highest server down, a follower cannot guess the leader.
-        self.leader_down(cluster)?;
-        cluster.kill(1)?;
-        cluster.start(1)?;
-        self.elect(cluster, 1, &RECOVERS)
+        self.leader_down(run)?;
+        run.kill(1)?;
+        run.start(1)?;
+        self.elect(run, 1, &RECOVERS)
     }
 
-    fn last_one(&self, cluster: &mut Cluster) -> Outcome {
-        self.begin(cluster)?;
-        (2..=cluster.count()).try_for_each(|node| cluster.kill(node))?;
-        self.elect(cluster, 1, &REPLACES)
+    fn last_one(&self, run: &mut Run) -> Outcome {
+        self.begin(run)?;
+        (2..=run.count()).try_for_each(|node| run.kill(node))?;
+        self.elect(run, 1, &REPLACES)
     }
 
-    fn winner_down(&self, cluster: &mut Cluster) -> Outcome {
-        self.begin(cluster)?;
-        let (winner, coordinator) = (cluster.count() - 1, self.coordinator.clone());
-        cluster.network(&format!("Lose the announcements of server {winner}."), move |message| {
-            if message.from == winner && coordinator.matches(message) { Fate::Lose } else { Fate::Deliver }
+    fn winner_down(&self, run: &mut Run) -> Outcome {
+        self.begin(run)?;
+        let (winner, coordinator) = (run.count() - 1, self.coordinator.clone());
+        run.set_policy(&format!("Lose the announcements of server {winner}."), move |message| {
+            if message.from == winner && coordinator.matches(message) { Action::Drop } else { Action::Deliver }
         })?;
-        cluster.messages.clear();
-        cluster.kill(cluster.count())?;
-        self.trigger(cluster, 1)?;
-        cluster.step(&format!("Wait until server {winner} has answered an election."));
-        cluster.wait(cluster.patience, |cluster| self.election.sent(cluster).any(|message| message.to == winner))?;
-        cluster.settle()?;
-        cluster.kill(winner)?;
-        self.expect_highest(cluster, &RESTARTS)
+        run.messages.clear();
+        run.kill(run.count())?;
+        self.trigger(run, 1)?;
+        run.step(&format!("Wait until server {winner} has answered an election."));
+        run.wait(run.patience, |run| self.election.sent(run).any(|message| message.to == winner))?;
+        run.settle()?;
+        run.kill(winner)?;
+        self.expect_highest(run, &RESTARTS)
     }
 
-    fn messages(&self, cluster: &mut Cluster) -> Outcome {
-        cluster.need_links()?;
-        self.follower_returns(cluster)?;
+    fn messages(&self, run: &mut Run) -> Outcome {
+        run.require_links()?;
+        self.follower_returns(run)?;
         let Self { election, coordinator, .. } = self;
-        let downward = election.sent(cluster).map(|sent| (sent.from, sent.to)).filter(|(from, to)| from > to).min();
+        let downward = election.sent(run).map(|sent| (sent.from, sent.to)).filter(|(from, to)| from > to).min();
         if let Some((from, to)) = downward {
             return require(false, &UPWARD, format!("Server {from} sent {election} to the lower server {to}."));
         }
-        let winner = cluster.count() - 1;
-        cluster.eventually(|cluster| {
-            require(election.sent(cluster).next().is_some(), &UPWARD, format!("No server sent {election}."))?;
-            let is_announced = coordinator.sent(cluster).any(|message| message.from == winner);
+        let winner = run.count() - 1;
+        run.eventually(|run| {
+            require(election.sent(run).next().is_some(), &UPWARD, format!("No server sent {election}."))?;
+            let is_announced = coordinator.sent(run).any(|message| message.from == winner);
             require(is_announced, &UPWARD, format!("Server {winner} leads, and has sent no {coordinator}."))
         })
     }
 
-    fn elect(&self, cluster: &mut Cluster, node: usize, rule: &'static Rule) -> Outcome {
-        self.trigger(cluster, node)?;
-        self.expect_highest(cluster, rule)
+    fn elect(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome {
+        self.trigger(run, node)?;
+        self.expect_highest(run, rule)
     }
 
-    fn trigger(&self, cluster: &mut Cluster, node: usize) -> Outcome {
+    fn trigger(&self, run: &mut Run, node: usize) -> Outcome {
         let Some(elect) = &self.elect else { return Ok(()) };
-        cluster.step(&format!("Ask server {node} to begin an election."));
-        cluster.send(node, elect.request(0)?).map(drop)
+        run.step(&format!("Ask server {node} to begin an election."));
+        run.send(node, elect.request(0)?).map(drop)
     }
 
-    fn expect_highest(&self, cluster: &mut Cluster, rule: &'static Rule) -> Outcome {
-        let running = cluster.running();
+    fn expect_highest(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
+        let running = run.running();
         let highest = running.last().copied().unwrap_or(1);
-        let id = cluster.servers.expand(highest, self.id.as_deref().unwrap_or("{id}"))?;
-        cluster.step(&format!("Wait until all follow server {highest}."));
-        cluster.eventually(|cluster| {
-            cluster.settle()?;
+        let id = run.cluster.servers.expand(highest, self.id.as_deref().unwrap_or("{id}"))?;
+        run.step(&format!("Wait until all follow server {highest}."));
+        run.eventually(|run| {
+            run.settle()?;
             running.iter().try_for_each(|&node| {
-                let answer = cluster.ask(node, self.leader.request(0)?)?;
+                let answer = run.request(node, self.leader.request(0)?)?;
                 let leader = self.leader.read(answer.as_ref());
-                leader.iter().for_each(|leader| cluster.mark(node, &format!("names {leader} as leader")));
+                leader.iter().for_each(|leader| run.mark(node, &format!("names {leader} as leader")));
                 let evidence = format!(
                     "The highest running server is {id}. Asked for the leader after {:?}, server {node} {}.",
-                    cluster.patience,
-                    described(answer.as_ref())
+                    run.patience,
+                    describe(answer.as_ref())
                 );
                 require(leader.as_ref() == Some(&id), rule, evidence)
             })

@@ -1,18 +1,15 @@
-//! The XML-RPC calls that a lab file names, and how messages and answers read in a report.
+//! The XML-RPC calls that the file of a scripted lab names.
 
 use std::fmt;
 
 use serde::Deserialize;
-use synod::xmlrpc::{Call, Limits, Value};
+use synod_xmlrpc::Value;
 
-use super::cluster::{Cluster, Message};
-use crate::grade::dialect::pattern::{Bindings, Pattern, Signature};
-use crate::grade::dialect::{Names, decode, default_path, encode, show, show_reply};
-use crate::grade::http::{Request, Response};
-use crate::grade::servers::Stop;
-
-/// The most characters of a label in a diagram.
-const LONGEST: usize = 36;
+use super::script::{Message, Run};
+use crate::servers::Stop;
+use crate::wire::http::{Request, Response};
+use crate::wire::pattern::{Bindings, MethodPattern, Pattern, Signature};
+use crate::wire::{decode, default_path, encode, show, show_reply};
 
 /// A call that the grader makes as a client, and the form of a positive answer.
 #[derive(Deserialize)]
@@ -43,24 +40,24 @@ impl Query {
     }
 }
 
-/// A kind of message between servers: a regular expression for the method's name, or for the whole [`label`].
+/// A kind of message between servers: a regular expression for the method's name, or for the whole [`Message::label`].
 #[derive(Clone, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) struct Method(String, Names);
+pub(super) struct MessageFilter(String, MethodPattern);
 
-impl Method {
+impl MessageFilter {
     pub(super) fn matches(&self, Message { label, .. }: &Message) -> bool {
-        let Self(_, Names(regex)) = self;
+        let Self(_, MethodPattern(regex)) = self;
         regex.is_match(label) || label.split_once('(').is_some_and(|(name, _)| regex.is_match(name))
     }
 
     /// The messages of this kind so far.
-    pub(super) fn sent<'a>(&self, cluster: &'a Cluster) -> impl Iterator<Item = &'a Message> {
-        cluster.messages.iter().filter(|message| self.matches(message))
+    pub(super) fn sent<'a>(&self, run: &'a Run) -> impl Iterator<Item = &'a Message> {
+        run.messages.iter().filter(|message| self.matches(message))
     }
 }
 
-impl TryFrom<String> for Method {
+impl TryFrom<String> for MessageFilter {
     type Error = regex::Error;
 
     fn try_from(text: String) -> Result<Self, regex::Error> {
@@ -68,35 +65,14 @@ impl TryFrom<String> for Method {
     }
 }
 
-impl fmt::Display for Method {
+impl fmt::Display for MessageFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "'{}'", self.0)
     }
 }
 
-/// `prepare("t1", -1)` for XML-RPC, else `POST /path`.
-pub(super) fn label(request: &Request) -> String {
-    let text = String::from_utf8_lossy(&request.body);
-    let Ok(call) = Call::parse(&text, &Limits::default()) else {
-        return format!("{} {}", request.method, request.path);
-    };
-    let method = call.method().to_owned();
-    let params: Vec<Value> = call.params().unwrap_or_default();
-    format!("{method}({})", params.iter().map(show).collect::<Vec<_>>().join(", "))
-}
-
-/// The label of an answer that is worth an arrow.
-pub(super) fn answer_label(response: &Response) -> Option<String> {
-    let reply = decode(response).filter(|reply| !matches!(reply, Ok(Value::Nil)))?;
-    Some(format!("answer {}", show_reply(Some(&reply))))
-}
-
-pub(super) fn short(label: &str) -> String {
-    label.chars().take(LONGEST).chain(label.chars().nth(LONGEST).map(|_| '…')).collect()
-}
-
 /// What a server did with a request, to follow "server 2".
-pub(super) fn described(response: Option<&Response>) -> String {
+pub(super) fn describe(response: Option<&Response>) -> String {
     match response.map(|response| (decode(response), response.status)) {
         Some((Some(reply), _)) => format!("answers {}", show_reply(Some(&reply))),
         Some((None, status)) => format!("answers with HTTP status {status}"),

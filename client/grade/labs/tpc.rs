@@ -5,10 +5,10 @@
 
 use serde::Deserialize;
 
-use super::calls::{Method, Query, described};
-use super::cluster::{Cluster, Fate, Ticket};
-use super::{Case, Lab, NotPassed, Outcome, case, require};
-use crate::grade::results::Rule;
+use super::calls::{MessageFilter, Query, describe};
+use super::script::{Abort, Action, Outcome, Run, Script, Scripts, case, require};
+use crate::engine::{Case, Driver, RequestId};
+use crate::results::Rule;
 
 const COORDINATOR: usize = 1;
 const PAYER: usize = 2;
@@ -17,16 +17,16 @@ const PAYEE: usize = 3;
 /// The dialect.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::grade) struct TwoPhaseCommit {
+pub(super) struct TwoPhaseCommit {
     /// Its `value` is the amount; any other answer than `yes` reports an abort.
     transfer: Query,
     balance: Query,
-    prepare: Method,
-    commit: Method,
+    prepare: MessageFilter,
+    commit: MessageFilter,
 }
 
-impl Lab for TwoPhaseCommit {
-    const CASES: &'static [Case<Self>] = &[
+impl Scripts for TwoPhaseCommit {
+    const CASES: &'static [Case<Script<Self>>] = &[
         case("commit", 20.0, "All vote yes: the money moves", Self::commits),
         case("abort", 15.0, "One votes no: nothing moves", Self::aborts),
         case("participant-down", 10.0, "A participant is down: abort in time", Self::participant_down),
@@ -45,205 +45,202 @@ impl Lab for TwoPhaseCommit {
 type Balances = [f64; 2];
 
 impl TwoPhaseCommit {
-    fn commits(&self, cluster: &mut Cluster) -> Outcome {
-        let before = self.begin(cluster)?;
-        self.transfer_one(cluster, &COMMITS)?;
-        self.expect(cluster, before, 1, &ATOMIC)
+    fn commits(&self, run: &mut Run) -> Outcome {
+        let before = self.begin(run)?;
+        self.transfer_one(run, &COMMITS)?;
+        self.expect(run, before, 1, &ATOMIC)
     }
 
-    fn aborts(&self, cluster: &mut Cluster) -> Outcome {
-        let before = self.begin(cluster)?;
-        self.expect_abort(cluster, (before[0] as i64).saturating_add(1), "server 2 lacks the money")?;
-        self.expect_no_trace(cluster, before)
+    fn aborts(&self, run: &mut Run) -> Outcome {
+        let before = self.begin(run)?;
+        self.expect_abort(run, (before[0] as i64).saturating_add(1), "server 2 lacks the money")?;
+        self.expect_no_trace(run, before)
     }
 
-    fn participant_down(&self, cluster: &mut Cluster) -> Outcome {
-        let before = self.begin(cluster)?;
-        cluster.kill(PAYEE)?;
-        self.expect_abort(cluster, 2, "server 3 is down")?;
-        cluster.start(PAYEE)?;
-        self.expect_no_trace(cluster, before)
+    fn participant_down(&self, run: &mut Run) -> Outcome {
+        let before = self.begin(run)?;
+        run.kill(PAYEE)?;
+        self.expect_abort(run, 2, "server 3 is down")?;
+        run.start(PAYEE)?;
+        self.expect_no_trace(run, before)
     }
 
-    fn vote_lost(&self, cluster: &mut Cluster) -> Outcome {
-        let before = self.begin(cluster)?;
+    fn vote_lost(&self, run: &mut Run) -> Outcome {
+        let before = self.begin(run)?;
         let prepare = self.prepare.clone();
-        cluster.network("Lose the votes of server 3.", move |message| match (message.from, message.to) {
-            (PAYEE, _) => Fate::Lose,
-            (_, PAYEE) if prepare.matches(message) => Fate::LoseAnswer,
-            _ => Fate::Deliver,
+        run.set_policy("Lose the votes of server 3.", move |message| match (message.from, message.to) {
+            (PAYEE, _) => Action::Drop,
+            (_, PAYEE) if prepare.matches(message) => Action::DropResponse,
+            _ => Action::Deliver,
         })?;
-        self.expect_abort(cluster, 2, "the vote of server 3 was lost")?;
-        cluster.heal()?;
-        self.expect_no_trace(cluster, before)
+        self.expect_abort(run, 2, "the vote of server 3 was lost")?;
+        run.heal()?;
+        self.expect_no_trace(run, before)
     }
 
-    fn decision_lost(&self, cluster: &mut Cluster) -> Outcome {
-        self.with_payee_in_doubt(cluster, &TERMINATES, |_| Ok(()))
+    fn decision_lost(&self, run: &mut Run) -> Outcome {
+        self.with_payee_in_doubt(run, &TERMINATES, |_| Ok(()))
     }
 
-    fn decision_doubled(&self, cluster: &mut Cluster) -> Outcome {
-        cluster.need_links()?;
-        let before = self.begin(cluster)?;
-        self.transfer_until(cluster, &self.commit, 1)?;
-        self.expect(cluster, before, 1, &ATOMIC)?;
-        cluster.step("Deliver each commit again.");
-        for message in cluster.messages.clone().iter().filter(|message| self.commit.matches(message)) {
-            cluster.repeat(message)?;
+    fn decision_doubled(&self, run: &mut Run) -> Outcome {
+        run.require_links()?;
+        let before = self.begin(run)?;
+        self.transfer_until(run, &self.commit, 1)?;
+        self.expect(run, before, 1, &ATOMIC)?;
+        run.step("Deliver each commit again.");
+        for message in run.messages.clone().iter().filter(|message| self.commit.matches(message)) {
+            run.redeliver(message)?;
         }
-        cluster.settle()?;
-        self.expect(cluster, before, 1, &ONCE)
+        run.settle()?;
+        self.expect(run, before, 1, &ONCE)
     }
 
-    fn in_doubt(&self, cluster: &mut Cluster) -> Outcome {
-        self.with_payee_in_doubt(cluster, &BLOCKS, |cluster| {
-            cluster.step(&format!("Wait for {:?}.", cluster.patience / 2));
-            cluster.wait(cluster.patience / 2, |_| false).map(drop)
+    fn in_doubt(&self, run: &mut Run) -> Outcome {
+        self.with_payee_in_doubt(run, &BLOCKS, |run| {
+            run.step(&format!("Wait for {:?}.", run.patience / 2));
+            run.wait(run.patience / 2, |_| false)?;
+            Ok(())
         })
     }
 
-    fn participant_restart(&self, cluster: &mut Cluster) -> Outcome {
-        cluster.need_restarts()?;
-        self.with_payee_in_doubt(cluster, &DURABLE, |cluster| {
-            cluster.kill(PAYEE)?;
-            cluster.start(PAYEE)
+    fn participant_restart(&self, run: &mut Run) -> Outcome {
+        run.require_restarts()?;
+        self.with_payee_in_doubt(run, &DURABLE, |run| {
+            run.kill(PAYEE)?;
+            run.start(PAYEE)
         })
     }
 
-    fn coordinator_early(&self, cluster: &mut Cluster) -> Outcome {
-        let before = self.restart_coordinator_after(cluster, &self.prepare)?;
-        self.expect_no_trace(cluster, before)
+    fn coordinator_early(&self, run: &mut Run) -> Outcome {
+        let before = self.restart_coordinator_after(run, &self.prepare)?;
+        self.expect_no_trace(run, before)
     }
 
-    fn coordinator_late(&self, cluster: &mut Cluster) -> Outcome {
-        let before = self.restart_coordinator_after(cluster, &self.commit)?;
-        self.expect(cluster, before, 2, &DURABLE)
+    fn coordinator_late(&self, run: &mut Run) -> Outcome {
+        let before = self.restart_coordinator_after(run, &self.commit)?;
+        self.expect(run, before, 2, &DURABLE)
     }
 
-    fn overdraft(&self, cluster: &mut Cluster) -> Outcome {
-        let before = self.begin(cluster)?;
+    fn overdraft(&self, run: &mut Run) -> Outcome {
+        let before = self.begin(run)?;
         let (amount, commit) = (before[0] as i64 / 2 + 1, self.commit.clone());
-        cluster.network(
+        run.set_policy(
             "Hold commits.",
-            move |message| if commit.matches(message) { Fate::Hold } else { Fate::Deliver },
+            move |message| if commit.matches(message) { Action::Hold } else { Action::Deliver },
         )?;
-        self.transfer_until(cluster, &self.commit, amount)?;
-        cluster.step("Wait for the first commit.");
-        let second = self.transfer(cluster, amount)?;
-        cluster.settle()?;
-        cluster.heal()?;
-        let is_committed = self.transfer.read(cluster.answer(second)?.as_ref()).is_some();
+        self.transfer_until(run, &self.commit, amount)?;
+        run.step("Wait for the first commit.");
+        let second = self.transfer(run, amount)?;
+        run.settle()?;
+        run.heal()?;
+        let is_committed = self.transfer.read(run.response(second)?.as_ref()).is_some();
         require(!is_committed, &ISOLATED, format!("Two transfers of {amount} committed; server 2 had {}.", before[0]))?;
-        self.expect(cluster, before, amount, &ISOLATED)
+        self.expect(run, before, amount, &ISOLATED)
     }
 
-    /// Commits a transfer of which the payee hears only after `meanwhile`.
-    fn with_payee_in_doubt(
-        &self,
-        cluster: &mut Cluster,
-        rule: &'static Rule,
-        meanwhile: fn(&mut Cluster) -> Outcome,
-    ) -> Outcome {
-        let before = self.begin(cluster)?;
+    /// Commits a transfer; the payee learns the decision only after `meanwhile`.
+    fn with_payee_in_doubt(&self, run: &mut Run, rule: &'static Rule, meanwhile: fn(&mut Run) -> Outcome) -> Outcome {
+        let before = self.begin(run)?;
         let (commit, mut is_decided) = (self.commit.clone(), false);
-        cluster.network("From the first commit on, lose all messages to and from server 3.", move |message| {
+        run.set_policy("From the first commit on, lose all messages to and from server 3.", move |message| {
             is_decided |= commit.matches(message);
-            if is_decided && [message.from, message.to].contains(&PAYEE) { Fate::Lose } else { Fate::Deliver }
+            if is_decided && [message.from, message.to].contains(&PAYEE) { Action::Drop } else { Action::Deliver }
         })?;
-        self.transfer_until(cluster, &self.commit, 1)?;
-        cluster.wait(cluster.patience / 2, |cluster| self.commit.sent(cluster).any(|message| message.to == PAYEE))?;
-        cluster.settle()?;
-        meanwhile(cluster)?;
-        cluster.heal()?;
-        self.expect(cluster, before, 1, rule)
+        self.transfer_until(run, &self.commit, 1)?;
+        run.wait(run.patience / 2, |run| self.commit.sent(run).any(|message| message.to == PAYEE))?;
+        run.settle()?;
+        meanwhile(run)?;
+        run.heal()?;
+        self.expect(run, before, 1, rule)
     }
 
     /// Begins a transfer of 2, and restarts the coordinator when exactly one participant has received `method`.
-    fn restart_coordinator_after(&self, cluster: &mut Cluster, method: &Method) -> Outcome<Balances> {
-        cluster.need_restarts()?;
-        let before = self.begin(cluster)?;
+    fn restart_coordinator_after(&self, run: &mut Run, method: &MessageFilter) -> Outcome<Balances> {
+        run.require_restarts()?;
+        let before = self.begin(run)?;
         let (last, mut is_over) = (method.clone(), false);
-        cluster.network(&format!("Hold all messages after the first {method}."), move |message| {
-            let fate = if is_over { Fate::Hold } else { Fate::Deliver };
+        run.set_policy(&format!("Hold all messages after the first {method}."), move |message| {
+            let action = if is_over { Action::Hold } else { Action::Deliver };
             is_over |= last.matches(message);
-            fate
+            action
         })?;
-        self.transfer_until(cluster, method, 2)?;
-        cluster.settle()?;
-        cluster.kill(COORDINATOR)?;
-        cluster.settle()?;
-        cluster.heal()?;
-        cluster.start(COORDINATOR)?;
+        self.transfer_until(run, method, 2)?;
+        run.settle()?;
+        run.kill(COORDINATOR)?;
+        run.settle()?;
+        run.heal()?;
+        run.start(COORDINATOR)?;
         Ok(before)
     }
 
-    fn begin(&self, cluster: &mut Cluster) -> Outcome<Balances> {
-        cluster.start_all()?;
-        let before = cluster.eventually(|cluster| self.balances(cluster, &COMMITS))?;
+    fn begin(&self, run: &mut Run) -> Outcome<Balances> {
+        run.start_all()?;
+        let before = run.eventually(|run| self.balances(run, &COMMITS))?;
         require(before[0] >= 10.0, &COMMITS, format!("Server 2 starts with {}; the cases need 10.", before[0]))?;
         Ok(before)
     }
 
-    fn balances(&self, cluster: &mut Cluster, rule: &'static Rule) -> Outcome<Balances> {
+    fn balances(&self, run: &mut Run, rule: &'static Rule) -> Outcome<Balances> {
         let mut balance = |node| {
-            let answer = cluster.ask(node, self.balance.request(0)?)?;
+            let answer = run.request(node, self.balance.request(0)?)?;
             let number = self.balance.read(answer.as_ref()).and_then(|text| text.parse().ok());
-            let evidence = format!("Asked for its balance, server {node} {}.", described(answer.as_ref()));
-            number.ok_or(NotPassed::Broken(rule, evidence))
+            let evidence = format!("Asked for its balance, server {node} {}.", describe(answer.as_ref()));
+            number.ok_or(Abort::Violated(rule, evidence))
         };
         Ok([balance(PAYER)?, balance(PAYEE)?])
     }
 
-    fn transfer(&self, cluster: &mut Cluster, amount: i64) -> Outcome<Ticket> {
-        cluster.step(&format!("Ask server 1 to transfer {amount}."));
-        cluster.mark(COORDINATOR, &format!("is asked to transfer {amount}"));
-        cluster.send(COORDINATOR, self.transfer.request(amount)?)
+    fn transfer(&self, run: &mut Run, amount: i64) -> Outcome<RequestId> {
+        run.step(&format!("Ask server 1 to transfer {amount}."));
+        run.mark(COORDINATOR, &format!("is asked to transfer {amount}"));
+        run.send(COORDINATOR, self.transfer.request(amount)?)
     }
 
-    fn transfer_one(&self, cluster: &mut Cluster, rule: &'static Rule) -> Outcome {
-        cluster.eventually(|cluster| {
-            let ticket = self.transfer(cluster, 1)?;
-            let answer = cluster.answer(ticket)?;
-            let evidence = format!("A transfer of 1 does not commit: server 1 {}.", described(answer.as_ref()));
+    fn transfer_one(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
+        run.eventually(|run| {
+            let request_id = self.transfer(run, 1)?;
+            let answer = run.response(request_id)?;
+            let evidence = format!("A transfer of 1 does not commit: server 1 {}.", describe(answer.as_ref()));
             require(self.transfer.read(answer.as_ref()).is_some(), rule, evidence)
         })
     }
 
     /// Begins a transfer, and returns as soon as a server sends `method`.
-    fn transfer_until(&self, cluster: &mut Cluster, method: &Method, amount: i64) -> Outcome {
-        let is_sent = |cluster: &Cluster| method.sent(cluster).next().is_some();
-        cluster.eventually(|cluster| {
-            let ticket = self.transfer(cluster, amount)?;
-            cluster.wait(cluster.patience, |cluster| is_sent(cluster) || cluster.has_ended(ticket))?;
+    fn transfer_until(&self, run: &mut Run, method: &MessageFilter, amount: i64) -> Outcome {
+        let is_sent = |run: &Run| method.sent(run).next().is_some();
+        run.eventually(|run| {
+            let request_id = self.transfer(run, amount)?;
+            run.wait(run.patience, |run| is_sent(run) || run.cluster.is_completed(request_id))?;
             // A coordinator may answer its client first.
-            if cluster.has_ended(ticket) && self.transfer.read(cluster.answer(ticket)?.as_ref()).is_some() {
-                cluster.wait(cluster.patience, is_sent)?;
+            if run.cluster.is_completed(request_id) && self.transfer.read(run.response(request_id)?.as_ref()).is_some()
+            {
+                run.wait(run.patience, is_sent)?;
             }
-            require(is_sent(cluster), &COMMITS, format!("Server 1 sends no {method}."))
+            require(is_sent(run), &COMMITS, format!("Server 1 sends no {method}."))
         })
     }
 
-    fn expect_abort(&self, cluster: &mut Cluster, amount: i64, reason: &str) -> Outcome {
-        let ticket = self.transfer(cluster, amount)?;
-        let answer = cluster.answer(ticket)?;
-        let is_committed = self.transfer.read(answer.as_ref()).is_some() || self.commit.sent(cluster).next().is_some();
+    fn expect_abort(&self, run: &mut Run, amount: i64, reason: &str) -> Outcome {
+        let request_id = self.transfer(run, amount)?;
+        let answer = run.response(request_id)?;
+        let is_committed = self.transfer.read(answer.as_ref()).is_some() || self.commit.sent(run).next().is_some();
         require(!is_committed, &UNANIMOUS, format!("Server 1 committed the transfer, although {reason}."))?;
-        require(answer.is_some(), &TERMINATES, format!("Server 1 gave no answer within {:?}.", cluster.patience))
+        require(answer.is_some(), &TERMINATES, format!("Server 1 gave no answer within {:?}.", run.patience))
     }
 
     /// Shows that an aborted transfer has moved nothing and holds no lock: the next one commits, and only it counts.
-    fn expect_no_trace(&self, cluster: &mut Cluster, before: Balances) -> Outcome {
-        self.transfer_one(cluster, &TERMINATES)?;
-        self.expect(cluster, before, 1, &ATOMIC)
+    fn expect_no_trace(&self, run: &mut Run, before: Balances) -> Outcome {
+        self.transfer_one(run, &TERMINATES)?;
+        self.expect(run, before, 1, &ATOMIC)
     }
 
-    fn expect(&self, cluster: &mut Cluster, before: Balances, moved: i64, rule: &'static Rule) -> Outcome {
+    fn expect(&self, run: &mut Run, before: Balances, moved: i64, rule: &'static Rule) -> Outcome {
         let [payer, payee] = [before[0] - moved as f64, before[1] + moved as f64];
-        cluster.step("Read the balances.");
-        cluster.eventually(|cluster| {
-            let [two, three] = self.balances(cluster, rule)?;
-            cluster.mark(PAYER, &format!("has {two}"));
-            cluster.mark(PAYEE, &format!("has {three}"));
+        run.step("Read the balances.");
+        run.eventually(|run| {
+            let [two, three] = self.balances(run, rule)?;
+            run.mark(PAYER, &format!("has {two}"));
+            run.mark(PAYEE, &format!("has {three}"));
             let evidence = format!(
                 "One transfer of {moved} is committed, so servers 2 and 3 should have {payer} and {payee}. They have \
                  {two} and {three}."

@@ -2,20 +2,20 @@
 //!
 //! Names and evidence come from the groups, so every format escapes them.
 
-mod data;
+mod export;
 mod html;
 mod text;
 
 use std::path::{Path, PathBuf};
 use std::{fs, slice};
 
-use super::args::GradeArgs;
-use super::results::{Failure, Graded, Rule};
+use crate::args::GradeArgs;
+use crate::results::{Failure, Grade, Rule};
 
 /// Results, and how to show them.
 #[derive(Clone, Copy)]
 pub(super) struct Report<'a> {
-    pub(super) class: &'a [Graded],
+    pub(super) class: &'a [Grade],
     /// Whether to report a class, even if it has a single submission.
     pub(super) is_class: bool,
     /// The level of `--hints`.
@@ -55,7 +55,7 @@ impl Report<'_> {
     pub(super) fn write_files(&self, args: &GradeArgs) -> Result<(), String> {
         let mut texts: Vec<_> = files(args).map(|(path, format)| (path.clone(), format(self))).collect();
         if let Some(dir) = &args.reports {
-            // If this fails, writing the files tells why.
+            // If this fails, writing the files reports the error.
             _ = fs::create_dir_all(dir);
             for graded in self.class {
                 let own = Report { class: slice::from_ref(graded), is_class: false, ..*self };
@@ -90,17 +90,17 @@ impl Report<'_> {
 }
 
 /// `20 passed, 2 failed, 1 skipped`.
-fn counts(graded: &Graded) -> String {
-    ["passed", "failed", "skipped"].map(|word| format!("{} {word}", graded.with(word).count())).join(", ")
+fn counts(graded: &Grade) -> String {
+    ["passed", "failed", "skipped"].map(|word| format!("{} {word}", graded.cases_with(word).count())).join(", ")
 }
 
 /// Why a submission has lost points, in one line.
-fn remark(graded: &Graded) -> String {
+fn remark(graded: &Grade) -> String {
     const NAMED: usize = 3;
     if let Some(stop) = &graded.stop {
         return format!("stopped: {}", stop.to_string().lines().next().unwrap_or_default());
     }
-    let list = |word| match &graded.with(word).map(|case| &*case.id).collect::<Vec<_>>()[..] {
+    let list = |word| match &graded.cases_with(word).map(|case| &*case.id).collect::<Vec<_>>()[..] {
         [] => None,
         ids if ids.len() <= NAMED => Some(format!("{word}: {}", ids.join(", "))),
         ids => Some(format!("{word}: {} and {} more", ids[..NAMED].join(", "), ids.len() - NAMED)),
@@ -111,9 +111,4 @@ fn remark(graded: &Graded) -> String {
 /// Replaces the characters that steer a terminal or are illegal in XML.
 pub(super) fn printable(text: &str) -> String {
     text.replace(|c: char| (c.is_control() && !matches!(c, '\n' | '\t')) || matches!(c, '\u{fffe}' | '\u{ffff}'), "·")
-}
-
-/// A text for HTML or XML.
-fn escaped(text: &str) -> String {
-    quick_xml::escape::escape(printable(text)).into_owned()
 }

@@ -1,11 +1,11 @@
 //! The report in a terminal. The table comes last, so that it stays on the screen.
 
 use anstyle::{AnsiColor, Style};
-use synod::lab::diagram::terminal::{self, WIDTH};
-use synod::lab::explain::wrap;
+use synod_lab::diagram::terminal::{self, WIDTH};
+use synod_lab::explain::wrap;
 
 use super::{Report, counts, printable, remark};
-use crate::grade::results::{Failure, Graded, Verdict};
+use crate::results::{Failure, Grade, Verdict};
 
 /// How many failures get their schedule and diagram. Early in a lab all cases fail, mostly for one reason.
 const IN_FULL: usize = 3;
@@ -13,7 +13,7 @@ const IN_FULL: usize = 3;
 const INDENT: usize = 9;
 
 impl Report<'_> {
-    pub(in crate::grade) fn text(&self, colours: bool) -> String {
+    pub(crate) fn text(&self, colours: bool) -> String {
         let lines = match self.class {
             [graded] if !self.is_class => self.submission_lines(graded, colours),
             _ => self.class_lines(),
@@ -21,7 +21,7 @@ impl Report<'_> {
         lines.iter().flat_map(|line| [line.trim_end(), "\n"]).collect()
     }
 
-    fn submission_lines(&self, graded: &Graded, colours: bool) -> Vec<String> {
+    fn submission_lines(&self, graded: &Grade, colours: bool) -> Vec<String> {
         let paint = |style: Style, text: String| if colours { format!("{style}{text}{style:#}") } else { text };
         let mut lines = Vec::new();
         let failures: Vec<_> = graded.cases.iter().filter_map(|case| Some((case, case.failure()?))).collect();
@@ -36,7 +36,7 @@ impl Report<'_> {
                 Verdict::Skipped(_) => AnsiColor::Yellow,
                 Verdict::Failed(_) => AnsiColor::Red,
             };
-            let word = paint(colour.on_default(), format!("{:7}", case.verdict.word()));
+            let word = paint(colour.on_default(), format!("{:7}", case.verdict.label()));
             lines.push(format!("{word} {:>3}/{:<3} {:width$}  {}", case.score(), case.points, case.id, case.title));
             // Neighbours with the same reason share it.
             if let Verdict::Skipped(why) = &case.verdict
@@ -48,7 +48,7 @@ impl Report<'_> {
         lines.push(String::new());
         lines.extend(graded.stop.iter().map(|stop| format!("Stopped: {}", printable(&stop.to_string()))));
         let total = format!("{}: {} of {} points", printable(&graded.name), graded.score(), graded.possible());
-        let seconds = graded.took.as_secs_f64();
+        let seconds = graded.duration.as_secs_f64();
         lines.push(format!("{} ({}; {seconds:.1} s)", paint(Style::new().bold(), total), counts(graded)));
         if let Some((next, _)) = failures.get(IN_FULL) {
             lines.push(format!("{IN_FULL} failures are explained above. For more: --case {}, or --html FILE", next.id));
@@ -70,8 +70,8 @@ impl Report<'_> {
 
     fn class_lines(&self) -> Vec<String> {
         let width = self.class.iter().map(|graded| graded.name.chars().count()).max().unwrap_or(0);
-        let line = |graded: &Graded| {
-            let (score, possible, seconds) = (graded.score(), graded.possible(), graded.took.as_secs());
+        let line = |graded: &Grade| {
+            let (score, possible, seconds) = (graded.score(), graded.possible(), graded.duration.as_secs());
             printable(&format!("{:width$}  {score:>4}/{possible:<4} {seconds:>3} s  {}", graded.name, remark(graded)))
         };
         self.class.iter().map(line).chain([String::new(), self.summary()]).collect()
@@ -79,7 +79,7 @@ impl Report<'_> {
 
     /// A class in one sentence.
     pub(super) fn summary(&self) -> String {
-        let mean = self.class.iter().map(Graded::score).sum::<f64>() / self.class.len() as f64;
+        let mean = self.class.iter().map(Grade::score).sum::<f64>() / self.class.len() as f64;
         let full = self.class.iter().filter(|graded| remark(graded).is_empty()).count();
         format!("{} graded, {full} passed every case; the mean is {mean:.1} points.", self.class.len())
     }

@@ -36,19 +36,19 @@ pub(super) fn command(program: &Path) -> Command {
 
 /// Tries whether this machine can give servers these addresses.
 pub(super) fn probe(addresses: &[SocketAddr]) -> Result<(), String> {
-    let cable = if needs_cable(addresses) { "ip link add type veth; nsenter --version" } else { "" };
-    let script = format!("ip link set lo up; {cable}");
-    succeed(command(Path::new("sh")).args(["-ec", &script])).map_err(|error| error.to_string())
+    let veth = if needs_veth(addresses) { "ip link add type veth; nsenter --version" } else { "" };
+    let script = format!("ip link set lo up; {veth}");
+    run_checked(command(Path::new("sh")).args(["-ec", &script])).map_err(|error| error.to_string())
 }
 
 /// Whether servers have the same port on different hosts. Such a server usually listens on all its addresses, so the
-/// others' addresses must lie in a second namespace, behind a virtual cable.
-fn needs_cable(addresses: &[SocketAddr]) -> bool {
+/// others' addresses must lie in a second namespace, behind a veth pair.
+fn needs_veth(addresses: &[SocketAddr]) -> bool {
     let shares_port = |one: &SocketAddr| addresses.iter().any(|other| other != one && other.port() == one.port());
     addresses.iter().any(|one| !one.ip().is_loopback() && shares_port(one))
 }
 
-fn succeed(command: &mut Command) -> io::Result<()> {
+fn run_checked(command: &mut Command) -> io::Result<()> {
     match command.output() {
         Ok(output) if output.status.success() => Ok(()),
         Ok(output) => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
@@ -80,10 +80,10 @@ impl Network {
     /// The supervisor's half, which also sets up the addresses.
     pub(super) fn bridge_inside(&self) -> io::Result<Vec<Bridge>> {
         let own = self.addresses[self.node - 1];
-        succeed(Command::new("ip").args(["link", "set", "lo", "up"]))?;
+        run_checked(Command::new("ip").args(["link", "set", "lo", "up"]))?;
         for ip in self.addresses.iter().map(SocketAddr::ip).filter(|ip| !ip.is_loopback()) {
-            if ip != own.ip() || !needs_cable(&self.addresses) {
-                succeed(Command::new("ip").args(["address", "replace", &ip.to_string(), "dev", "lo"]))?;
+            if ip != own.ip() || !needs_veth(&self.addresses) {
+                run_checked(Command::new("ip").args(["address", "replace", &ip.to_string(), "dev", "lo"]))?;
             }
         }
         let outgoing = self.others().map(|to| Bridge::to_unix(self.addresses[to - 1], self.socket(to)));
@@ -92,7 +92,7 @@ impl Network {
 
     /// The shell with which the supervisor runs the server.
     pub(super) fn shell(&self) -> Command {
-        if !needs_cable(&self.addresses) {
+        if !needs_veth(&self.addresses) {
             return Command::new("sh");
         }
         let (supervisor, ip) = (process::id(), self.addresses[self.node - 1].ip());

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::supervisor::{Job, News};
+use super::supervisor::{Job, Notification};
 use super::{Stop, namespaces, procfs};
 
 /// How much of a command's output a report shows.
@@ -21,7 +21,7 @@ const TAIL_LINES: usize = 12;
 /// A command that runs. Dropping it kills all its processes and waits for their end.
 pub(super) struct Process {
     supervisor: Child,
-    news: Mutex<Receiver<News>>,
+    notifications: Mutex<Receiver<Notification>>,
     /// The end of the output, once it is complete.
     output: Mutex<Receiver<Vec<u8>>>,
 }
@@ -39,24 +39,26 @@ impl Process {
         for (name, _) in env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"SYNOD_")) {
             command.env_remove(name);
         }
-        let ((news_reader, news_writer), (output_reader, output_writer)) = (io::pipe()?, io::pipe()?);
-        let ((news_sender, news), (output_sender, output)) = (mpsc::channel(), mpsc::channel());
+        let ((notification_reader, notification_writer), (output_reader, output_writer)) = (io::pipe()?, io::pipe()?);
+        let ((notification_sender, notifications), (output_sender, output)) = (mpsc::channel(), mpsc::channel());
         thread::Builder::new().spawn(move || {
-            let lines = BufReader::new(news_reader).lines().map_while(Result::ok);
-            lines.filter_map(|line| serde_json::from_str(&line).ok()).try_for_each(|news| news_sender.send(news))
+            let lines = BufReader::new(notification_reader).lines().map_while(Result::ok);
+            lines
+                .filter_map(|line| serde_json::from_str(&line).ok())
+                .try_for_each(|notification| notification_sender.send(notification))
         })?;
         thread::Builder::new().spawn(move || output_sender.send(tail(output_reader)))?;
         // In a group of its own, the supervisor outlives a Ctrl-C and can clean up.
-        command.process_group(0).stdin(Stdio::piped()).stdout(news_writer).stderr(output_writer);
-        Ok(Self { supervisor: command.spawn()?, news: Mutex::new(news), output: Mutex::new(output) })
+        command.process_group(0).stdin(Stdio::piped()).stdout(notification_writer).stderr(output_writer);
+        Ok(Self { supervisor: command.spawn()?, notifications: Mutex::new(notifications), output: Mutex::new(output) })
     }
 
     /// The next message of the supervisor, if one comes in time.
-    pub(super) fn news(&self, wait: Duration) -> Option<News> {
-        match self.news.lock().recv_timeout(wait) {
-            Ok(news) => Some(news),
+    pub(super) fn next_notification(&self, wait: Duration) -> Option<Notification> {
+        match self.notifications.lock().recv_timeout(wait) {
+            Ok(notification) => Some(notification),
             Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => Some(News::failure("has ended".to_owned())),
+            Err(RecvTimeoutError::Disconnected) => Some(Notification::failure("has ended".to_owned())),
         }
     }
 
@@ -65,13 +67,13 @@ impl Process {
         procfs::descendants(id).into_iter().chain([id]).any(procfs::is_busy)
     }
 
-    pub(super) fn begin_to_kill(&mut self) {
+    pub(super) fn request_kill(&mut self) {
         self.supervisor.stdin = None;
     }
 
     /// Kills the command, and returns the end of its output as a text to append to a sentence.
     pub(super) fn last_output(mut self) -> String {
-        self.begin_to_kill();
+        self.request_kill();
         let bytes = self.output.lock().recv_timeout(Duration::from_secs(10)).unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);
         let lines: Vec<&str> = text.trim_end().lines().collect();
@@ -84,7 +86,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.begin_to_kill();
+        self.request_kill();
         _ = self.supervisor.wait();
     }
 }

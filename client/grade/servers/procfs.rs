@@ -1,4 +1,4 @@
-//! What Linux tells of a tree of processes. Without `/proc` a process seems to have no threads and no children.
+//! Process trees, read from Linux's procfs. Without `/proc` a process seems to have no threads and no children.
 
 use std::fs;
 use std::path::PathBuf;

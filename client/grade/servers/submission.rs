@@ -12,7 +12,7 @@ use std::{env, io, thread};
 use tempfile::TempDir;
 
 use super::process::Process;
-use super::supervisor::{Job, Limits, MB, News};
+use super::supervisor::{Job, Limits, MB, Notification};
 use super::{POLL, Settings, Stop, namespaces};
 
 /// Directories of libraries and compiled code. They are large and hold no state, so servers share them.
@@ -20,7 +20,7 @@ const SHARED: [&str; 5] = ["node_modules", "target", "venv", ".venv", "vendor"];
 /// A build may use this many times the limits of a server.
 const BUILD_FACTOR: u8 = 8;
 
-/// A submission that is ready to run. Its files vanish with the last clone.
+/// A submission that is ready to run. Its files are deleted with the last clone.
 #[derive(Clone)]
 pub(crate) struct Submission(Arc<Prepared>);
 
@@ -30,7 +30,7 @@ struct Prepared {
     root: TempDir,
     /// For servers that start at fixed addresses: whether namespaces work here, or why not.
     namespaces: Option<Result<(), String>>,
-    _turn: Option<File>,
+    _port_lock: Option<File>,
     interrupted: Arc<AtomicBool>,
     began: Instant,
 }
@@ -44,7 +44,7 @@ impl Submission {
         let addresses: Vec<_> = settings.addresses.iter().map(|address| address.0).collect();
         let namespaces = (settings.start.is_some() && !addresses.is_empty()).then(|| namespaces::probe(&addresses));
         let shares_ports = matches!(namespaces, Some(Err(_)));
-        let _turn = shares_ports.then(|| take_turn(&interrupted)).transpose()?;
+        let _port_lock = shares_ports.then(|| lock_fixed_ports(&interrupted)).transpose()?;
         let listens = |address| TcpStream::connect_timeout(address, Duration::from_secs(5)).is_ok();
         for address in &addresses {
             if shares_ports && listens(address) {
@@ -54,7 +54,7 @@ impl Submission {
             }
         }
         let (settings, began) = (settings.clone(), Instant::now());
-        let this = Self(Arc::new(Prepared { settings, source, root, namespaces, _turn, interrupted, began }));
+        let this = Self(Arc::new(Prepared { settings, source, root, namespaces, _port_lock, interrupted, began }));
         if this.settings().start.is_some() {
             this.build()?;
         }
@@ -76,9 +76,9 @@ impl Submission {
         let process = Process::spawn(&Job { command, listen: None, limits, network: None }, &self.built())?;
         loop {
             self.check()?;
-            match process.news(10 * POLL) {
-                Some(News::Ended { is_success: true, .. }) => return Ok(()),
-                Some(News::Ended { how, .. }) => {
+            match process.next_notification(10 * POLL) {
+                Some(Notification::Ended { is_success: true, .. }) => return Ok(()),
+                Some(Notification::Ended { how, .. }) => {
                     return Err(Stop::Server(format!("The build {how}.{}", process.last_output())));
                 }
                 _ => {}
@@ -150,12 +150,12 @@ impl Submission {
 
     /// Makes the working directory of a server.
     pub(super) fn copy_to(&self, dir: &Path) -> Result<(), Stop> {
-        let mut room = self.settings().limits().disk_mb.saturating_mul(MB);
-        self.copy(&self.built(), dir, true, &mut room).map_err(Stop::cannot("copy the submission"))
+        let mut remaining_bytes = self.settings().limits().disk_mb.saturating_mul(MB);
+        self.copy(&self.built(), dir, true, &mut remaining_bytes).map_err(Stop::cannot("copy the submission"))
     }
 
-    /// Copies a tree of at most `room` bytes. With `links`, the [`SHARED`] directories become symbolic links.
-    fn copy(&self, from: &Path, to: &Path, links: bool, room: &mut u64) -> io::Result<()> {
+    /// Copies a tree of at most `remaining_bytes`. With `links`, the [`SHARED`] directories become symbolic links.
+    fn copy(&self, from: &Path, to: &Path, links: bool, remaining_bytes: &mut u64) -> io::Result<()> {
         fs::create_dir(to)?;
         for entry in fs::read_dir(from)? {
             let entry = entry?;
@@ -172,9 +172,10 @@ impl Submission {
             } else if about.is_dir() && links && SHARED.iter().any(|shared| name == *shared) {
                 symlink(from, to)?;
             } else if about.is_dir() {
-                self.copy(&from, &to, links, room)?;
+                self.copy(&from, &to, links, remaining_bytes)?;
             } else if about.is_file() {
-                *room = room.checked_sub(about.len()).ok_or_else(|| io::Error::other("it exceeds disk_mb"))?;
+                *remaining_bytes =
+                    remaining_bytes.checked_sub(about.len()).ok_or_else(|| io::Error::other("it exceeds disk_mb"))?;
                 // Build tools compare these times.
                 fs::copy(from, &to)?;
                 File::open(to)?.set_modified(about.modified()?)?;
@@ -185,7 +186,7 @@ impl Submission {
 }
 
 /// Waits until no other submission of this user runs on the machine's own ports. A class mostly uses the same ones.
-fn take_turn(interrupted: &AtomicBool) -> Result<File, Stop> {
+fn lock_fixed_ports(interrupted: &AtomicBool) -> Result<File, Stop> {
     let path = env::temp_dir().join(format!("synod-grade-{}.lock", rustix::process::getuid().as_raw()));
     let file = File::options().create(true).append(true).open(path).map_err(Stop::cannot("make a lock file"))?;
     loop {

@@ -2,7 +2,7 @@
 //!
 //! The supervisor runs a command, watches its limits, and kills all its processes when stdin closes. The system closes
 //! that pipe however the grader ends, even by SIGKILL. On Linux the supervisor also adopts orphans, so it finds daemons
-//! that have left their process group. It writes [`News`] to stdout; the command's output goes to stderr.
+//! that have left their process group. It writes [`Notification`] to stdout; the command's output goes to stderr.
 
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -16,7 +16,7 @@ use std::{env, fs, thread};
 
 use rustix::process::{
     Pid, Resource, Rlimit, Signal, WaitOptions, WaitStatus, getrlimit, kill_process, kill_process_group, setrlimit,
-    wait,
+    test_kill_process_group, wait,
 };
 use serde::{Deserialize, Serialize};
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -51,9 +51,9 @@ pub(super) struct Limits {
     pub(super) processes: usize,
 }
 
-/// What the supervisor tells the grader, as a line of JSON.
+/// A message from the supervisor to the grader, sent as a line of JSON.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum News {
+pub(super) enum Notification {
     Listens,
     /// `how` continues a sentence that begins with "Server 2".
     Ended {
@@ -62,7 +62,7 @@ pub(super) enum News {
     },
 }
 
-impl News {
+impl Notification {
     pub(super) fn failure(how: String) -> Self {
         Self::Ended { how, is_success: false }
     }
@@ -75,14 +75,14 @@ impl News {
     }
 
     fn send(&self) {
-        // If the grader is gone, stdin tells so.
+        // If the grader is gone, stdin closes too.
         _ = writeln!(io::stdout(), "{}", serde_json::to_string(self).unwrap_or_default());
     }
 }
 
 /// Runs a job, given as JSON, until it ends or stdin closes.
 pub(crate) fn run(job: &str) {
-    supervise(job).unwrap_or_else(|error| News::failure(format!("could not be started: {error}"))).send();
+    supervise(job).unwrap_or_else(|error| Notification::failure(format!("could not be started: {error}"))).send();
 }
 
 /// A flag that Ctrl-C and SIGTERM set, in place of ending this process. SIGHUP is left alone, for `nohup`.
@@ -94,7 +94,7 @@ pub(crate) fn stop_flag() -> io::Result<Arc<AtomicBool>> {
     Ok(flag)
 }
 
-fn supervise(job: &str) -> io::Result<News> {
+fn supervise(job: &str) -> io::Result<Notification> {
     let job: Job = serde_json::from_str(job)?;
     #[cfg(target_os = "linux")]
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
@@ -118,12 +118,12 @@ fn supervise(job: &str) -> io::Result<News> {
         command.env("TMPDIR", env::current_dir()?).env("no_proxy", "*").env("NO_PROXY", "*");
     }
     let shell = Pid::from_child(&command.spawn()?);
-    let news = watch(&job, shell, &stop);
+    let notification = watch(&job, shell, &stop);
     kill_all(shell);
-    Ok(news)
+    Ok(notification)
 }
 
-fn watch(job: &Job, shell: Pid, stop: &AtomicBool) -> News {
+fn watch(job: &Job, shell: Pid, stop: &AtomicBool) -> Notification {
     let mut awaited = job.listen;
     let (began, mut measured) = (Instant::now(), Instant::now());
     while !stop.load(Ordering::SeqCst) {
@@ -131,25 +131,27 @@ fn watch(job: &Job, shell: Pid, stop: &AtomicBool) -> News {
             match wait(WaitOptions::NOHANG) {
                 // A start script may end with success and leave its server in the background.
                 Ok(Some((id, status))) if id == shell && (job.listen.is_none() || status.exit_status() != Some(0)) => {
-                    return job.limits.exceeded().map_or_else(|| News::of_exit(status), News::failure);
+                    return job.limits.exceeded().map_or_else(|| Notification::of_exit(status), Notification::failure);
                 }
                 Ok(Some(_)) => {}
                 Ok(None) => break,
-                Err(_) => return News::failure("has ended".to_owned()),
+                // Without a subreaper, a server in the background is no child, but it stays in the process group.
+                Err(_) if test_kill_process_group(shell).is_ok() => break,
+                Err(_) => return Notification::failure("has ended".to_owned()),
             }
         }
         if awaited.take_if(|address| TcpStream::connect_timeout(address, INTERVAL).is_ok()).is_some() {
-            News::Listens.send();
+            Notification::Listens.send();
         }
         if measured.elapsed() >= INTERVAL {
             if let Some(how) = job.limits.exceeded() {
-                return News::failure(how);
+                return Notification::failure(how);
             }
             measured = Instant::now();
         }
         thread::park_timeout(if awaited.is_some() { (began.elapsed() / 16).clamp(POLL, INTERVAL) } else { INTERVAL });
     }
-    News::failure("was stopped".to_owned())
+    Notification::failure("was stopped".to_owned())
 }
 
 /// Kills until no child is left: a process may start another just before it dies.
@@ -161,6 +163,10 @@ fn kill_all(shell: Pid) {
             left.filter_map(|id| Pid::from_raw(id.cast_signed())).for_each(|id| _ = kill_process(id, Signal::KILL));
             thread::sleep(Duration::from_millis(1));
         }
+    }
+    // Without a subreaper, the rest of the group cannot be awaited. A restart needs its ports to be free.
+    while !cfg!(target_os = "linux") && kill_process_group(shell, Signal::KILL).is_ok() {
+        thread::sleep(Duration::from_millis(1));
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
+use synod_base::shrink::shrink;
 
 use super::{Choice, Handling, Request, Session, State};
 use crate::protocol::types::Value;
@@ -182,7 +183,7 @@ impl Search {
     fn walks(&mut self) -> Option<Vec<Choice>> {
         let (mut rng, mut ways) = (Pcg64Mcg::seed_from_u64(0), Vec::new());
         while ways.len() < WAYS && self.effort < if ways.is_empty() { WALK_EFFORT } else { BETTER_EFFORT } {
-            ways.extend(self.walk(&mut rng).map(|way| self.shrink(way)));
+            ways.extend(self.walk(&mut rng).map(|way| shrink(way, 1, &mut |choices| self.repeat(&choices))));
         }
         ways.into_iter().min_by_key(Vec::len)
     }
@@ -214,21 +215,8 @@ impl Search {
         None
     }
 
-    /// Removes choices until each one is needed.
-    fn shrink(&mut self, mut way: Vec<Choice>) -> Vec<Choice> {
-        let (mut at, mut needed) = (0, 0);
-        while needed < way.len() {
-            at %= way.len();
-            match self.repeat(way[..at].iter().chain(&way[at + 1..])) {
-                Some(shorter) => (way, needed) = (shorter, 0),
-                None => (at, needed) = (at + 1, needed + 1),
-            }
-        }
-        way
-    }
-
     /// Those of the choices that are possible, up to the goal; `None` if they do not reach it.
-    fn repeat<'a>(&mut self, choices: impl Iterator<Item = &'a Choice>) -> Option<Vec<Choice>> {
+    fn repeat(&mut self, choices: &[Choice]) -> Option<Vec<Choice>> {
         let (mut state, mut way) = (self.start.clone(), Vec::new());
         for choice in choices {
             if self.apply(&mut state, choice) {

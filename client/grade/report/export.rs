@@ -2,18 +2,18 @@
 
 use serde_json::{Value, json};
 
-use super::{Report, counts, escaped, printable, remark};
-use crate::grade::results::{CaseResult, Graded, Verdict};
+use super::{Report, counts, printable, remark};
+use crate::results::{CaseResult, Grade, Verdict};
 
 impl Report<'_> {
     /// One line with an object for a submission, or with an array of them for a class.
-    pub(in crate::grade) fn json(&self) -> String {
-        let object = |graded: &Graded| {
+    pub(crate) fn json(&self) -> String {
+        let object = |graded: &Grade| {
             json!({
                 "name": graded.name,
                 "score": graded.score(),
                 "possible": graded.possible(),
-                "seconds": graded.took.as_secs_f64(),
+                "seconds": graded.duration.as_secs_f64(),
                 "error": graded.stop.as_ref().map(ToString::to_string),
                 "cases": graded.cases.iter().map(|case| self.case_json(case)).collect::<Value>(),
             })
@@ -25,7 +25,7 @@ impl Report<'_> {
     fn case_json(&self, case: &CaseResult) -> Value {
         let CaseResult { id, title, points, verdict } = case;
         let mut object =
-            json!({"id": id, "title": title, "verdict": verdict.word(), "points": points, "score": case.score()});
+            json!({"id": id, "title": title, "verdict": verdict.label(), "points": points, "score": case.score()});
         match verdict {
             Verdict::Passed => {}
             Verdict::Skipped(why) => object["reason"] = json!(why),
@@ -56,7 +56,7 @@ impl Report<'_> {
         let results = self.class.first().map(|graded| {
             json!({
                 "score": graded.score(),
-                "execution_time": graded.took.as_secs(),
+                "execution_time": graded.duration.as_secs(),
                 "output": graded.stop.as_ref().map_or_else(|| counts(graded), ToString::to_string),
                 "output_format": "text",
                 "test_output_format": "text",
@@ -71,8 +71,8 @@ impl Report<'_> {
         let mut xml = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n".to_owned();
         for graded in self.class {
             let (name, errors) = (escaped(&graded.name), graded.stop.iter().count());
-            let [failures, skipped] = ["failed", "skipped"].map(|word| graded.with(word).count());
-            let (tests, time) = (graded.cases.len() + errors, graded.took.as_secs_f64());
+            let [failures, skipped] = ["failed", "skipped"].map(|word| graded.cases_with(word).count());
+            let (tests, time) = (graded.cases.len() + errors, graded.duration.as_secs_f64());
             xml += &format!(
                 "  <testsuite name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" \
                  skipped=\"{skipped}\" time=\"{time:.3}\">\n"
@@ -111,7 +111,7 @@ impl Report<'_> {
         _ = table.write_record(["submission", "score", "possible"].iter().chain(&ids).chain(&["remark"]));
         for graded in self.class {
             let score = |id: &&str| {
-                let case = graded.with("passed").chain(graded.with("failed")).find(|case| case.id == *id);
+                let case = graded.cases_with("passed").chain(graded.cases_with("failed")).find(|case| case.id == *id);
                 case.map(|case| case.score().to_string()).unwrap_or_default()
             };
             let first = [cell(&graded.name), graded.score().to_string(), graded.possible().to_string()];
@@ -125,4 +125,9 @@ impl Report<'_> {
 fn cell(text: &str) -> String {
     let guard = if text.trim_start().starts_with(['=', '+', '-', '@']) { "'" } else { "" };
     format!("{guard}{}", printable(text))
+}
+
+/// Escapes a string for XML.
+fn escaped(text: &str) -> String {
+    quick_xml::escape::escape(printable(text)).into_owned()
 }

@@ -1,4 +1,9 @@
 //! The HTTP of the proxies: whole requests and responses, with their headers and bodies as the servers wrote them.
+//!
+//! `httparse` parses heads and chunk sizes. The rest is not left to an HTTP library, because students' servers often
+//! parse HTTP by hand and the proxies must be transparent to them. Header names keep their case, and a message leaves in
+//! one write; `ureq` lowercases names and writes the body separately. A proxy must also close a connection without a
+//! response and stop listening for a while, which `tiny_http` cannot do.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -163,4 +168,27 @@ fn header<'a>(headers: &'a Headers, name: &str) -> Option<&'a str> {
 
 fn has(headers: &Headers, name: &str, word: &str) -> bool {
     header(headers, name).is_some_and(|value| value.to_ascii_lowercase().contains(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::thread;
+
+    use super::*;
+
+    #[test]
+    fn a_server_may_read_once_match_header_case_and_omit_the_length() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let server = thread::spawn(move || {
+            let (mut stream, mut buffer) = (listener.accept().unwrap().0, [0; 1024]);
+            let length = stream.read(&mut buffer).unwrap();
+            stream.write_all(b"HTTP/1.0 200 OK\n\npong").unwrap();
+            String::from_utf8_lossy(&buffer[..length]).into_owned()
+        });
+        let response = Request::new("POST", "/", "text/xml", b"ping".into()).send(address, Duration::from_secs(60));
+        assert_eq!(response.unwrap().body, b"pong");
+        assert!(server.join().unwrap().ends_with("Content-Type: text/xml\r\nContent-Length: 4\r\n\r\nping"));
+    }
 }

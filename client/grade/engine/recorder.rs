@@ -1,6 +1,6 @@
 //! Records what the proxies see as a [`Trace`], with the vector clocks that the servers do not send.
 
-use synod::lab::trace::{Event, Facts, Header, Kind, Trace};
+use synod_lab::trace::{Event, Facts, Header, Kind, Trace};
 
 /// The distance between two events. Real times would make two reports of the same schedule differ.
 const STEP_US: u64 = 1000;

@@ -4,18 +4,20 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::grade::dialect::Dialect;
-use crate::grade::servers::Settings;
+use super::dialect::Dialect;
+use crate::engine::{DEFAULT_PATIENCE_MS, Options};
+use crate::servers::Settings;
 
-/// A lab file whose keys fit together.
+/// A validated lab file.
 #[derive(Clone)]
-pub(crate) struct Lab {
+pub(crate) struct Paxos {
     /// The number of servers.
     pub(super) count: usize,
-    pub(crate) servers: Settings,
     pub(super) dialect: Dialect,
     /// The number of random schedules.
     pub(super) schedules: usize,
+    /// The seed of the first random schedule.
+    pub(super) seed: u64,
     /// How long a server may do nothing while the grader waits for it.
     pub(super) patience: Duration,
     /// How often each of two proposers pre-empts the other before the grader releases them.
@@ -33,15 +35,14 @@ struct Keys {
     livelock_rounds: Option<u8>,
     pair: Option<usize>,
     #[serde(flatten)]
-    of_dialect: toml::Table,
+    dialect_keys: toml::Table,
 }
 
-impl Lab {
-    /// Reads the text of a lab file. An error names the key that is wrong.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+impl Paxos {
+    pub(super) fn new(text: &str, options: Options) -> Result<Self, String> {
         let mut keys: Keys = toml::from_str(text).map_err(|error| error.to_string())?;
         // These belong to the report, and mean the same in every lab.
-        keys.of_dialect.retain(|key, _| !["lab", "name", "rubric"].contains(&key));
+        keys.dialect_keys.retain(|key, _| !["lab", "name", "rubric"].contains(&key));
         let count = keys.servers.count();
         if ![3, 5].contains(&count) {
             return Err(format!("a Paxos lab has 3 or 5 servers, not {count}"));
@@ -54,10 +55,10 @@ impl Lab {
         }
         Ok(Self {
             count,
-            dialect: Dialect::new(keys.dialect.as_deref(), keys.of_dialect)?,
-            servers: keys.servers,
-            schedules: keys.schedules.unwrap_or(200).into(),
-            patience: Duration::from_millis(keys.patience_ms.unwrap_or(10_000).into()),
+            dialect: Dialect::new(keys.dialect.as_deref(), keys.dialect_keys)?,
+            schedules: options.schedules.unwrap_or_else(|| keys.schedules.unwrap_or(200).into()),
+            seed: options.seed,
+            patience: Duration::from_millis(keys.patience_ms.unwrap_or(DEFAULT_PATIENCE_MS).into()),
             livelock_rounds: keys.livelock_rounds.unwrap_or(3).into(),
             pair: keys.pair,
         })

@@ -1,14 +1,14 @@
-//! A proxy on every directed link between the servers. It knows HTTP, and nothing of the protocol that is graded.
+//! A proxy on a directed link between two servers. It knows HTTP, and nothing of the protocol that is graded.
 //!
 //! Each request becomes a [`Call`], and its owner decides what happens:
 //!
-//! | fate | how |
+//! | action | how |
 //! |---|---|
-//! | held | keep the call |
-//! | delivered | send [`Call::request`] to the server, and pass the response to [`Call::answer`] |
-//! | lost | drop the call: the caller sees its connection close |
-//! | answer lost | send the request, then drop the call |
-//! | doubled, late | send a copy of the request, at any time |
+//! | hold | keep the call |
+//! | deliver | send [`Call::request`] to the server, and pass the response to [`Call::respond`] |
+//! | drop | drop the call: the caller sees its connection close |
+//! | drop the response | send the request, then drop the call |
+//! | duplicate, delay | send a copy of the request, at any time |
 
 use std::io::{self, BufReader};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -20,7 +20,6 @@ use std::time::Duration;
 use rustix::net::{Shutdown, listen, shutdown};
 
 use super::http::{Request, Response};
-use super::servers::{Servers, Settings, Stop};
 
 /// The most open connections of one link; each has a thread.
 const MAX_CONNECTIONS: usize = 128;
@@ -34,48 +33,23 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Sends the response to the caller, if that still waits.
-    pub(crate) fn answer(self, response: Response) {
+    /// A call, and the receiver of its response. The receiver disconnects if the call is dropped.
+    pub(crate) fn new(from: usize, to: usize, request: Request) -> (Self, oneshot::Receiver<Response>) {
+        let (response, receiver) = oneshot::channel();
+        (Self { from, to, request, response }, receiver)
+    }
+
+    /// Sends the response to the caller, if it still waits.
+    pub(crate) fn respond(self, response: Response) {
         _ = self.response.send(response);
     }
 }
 
-type Handler = Arc<dyn Fn(Call) + Send + Sync>;
+/// Receives each call, on the thread of the caller's connection.
+pub(crate) type Handler = Arc<dyn Fn(Call) + Send + Sync>;
 
-/// The proxies of a cluster. They stop listening when this is dropped.
-pub(crate) struct Proxies(Vec<Proxy>);
-
-impl Proxies {
-    /// Routes the links between `count` servers, which must not have started yet. A server's calls to itself stay
-    /// direct. `handle` runs on the thread of the caller's connection, so it may block.
-    pub(crate) fn open(
-        servers: &mut Servers,
-        settings: &Settings,
-        count: usize,
-        handle: impl Fn(Call) + Send + Sync + 'static,
-    ) -> Result<Self, Stop> {
-        let (handle, mut proxies): (Handler, _) = (Arc::new(handle), Vec::new());
-        for from in 1..=count {
-            for to in (1..=count).filter(|&to| to != from) {
-                let address = settings.proxy_address(from, to);
-                let proxy = Proxy::open(from, to, address, handle.clone()).map_err(|error| {
-                    Stop::Setup(format!("the proxy from server {from} to {to} cannot listen at {address}: {error}"))
-                })?;
-                servers.route(from, to, proxy.address);
-                proxies.push(proxy);
-            }
-        }
-        Ok(Self(proxies))
-    }
-
-    /// Sets whether new connections to a server are refused, like those to a process that has ended. Calls on open
-    /// connections still arrive, and on other systems than Linux all calls do: the handler must lose them.
-    pub(crate) fn set_down(&self, node: usize, is_down: bool) {
-        self.0.iter().filter(|proxy| proxy.link.to == node).for_each(|proxy| proxy.set_down(is_down));
-    }
-}
-
-struct Proxy {
+/// The proxy of one link. It stops listening when dropped.
+pub(crate) struct Proxy {
     address: SocketAddr,
     link: Arc<Link>,
     accepting: Thread,
@@ -91,7 +65,7 @@ struct Link {
 }
 
 impl Proxy {
-    fn open(from: usize, to: usize, address: SocketAddr, handle: Handler) -> io::Result<Self> {
+    pub(crate) fn open(from: usize, to: usize, address: SocketAddr, handle: Handler) -> io::Result<Self> {
         let listener = bind(address)?;
         let address = listener.local_addr()?;
         let link = Arc::new(Link { from, to, listener, is_closed: AtomicBool::new(false), handle });
@@ -100,9 +74,20 @@ impl Proxy {
         Ok(Self { address, link, accepting })
     }
 
-    fn set_down(&self, is_down: bool) {
+    pub(crate) const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// The server that receives this link's calls.
+    pub(crate) fn target(&self) -> usize {
+        self.link.to
+    }
+
+    /// Sets whether new connections are refused, like those to a process that has ended. Calls on open connections
+    /// still arrive, and on other systems than Linux all calls do: the handler must drop them.
+    pub(crate) fn set_refusing(&self, is_refusing: bool) {
         let listener = &self.link.listener;
-        _ = if is_down { shutdown(listener, Shutdown::Read) } else { listen(listener, MAX_CONNECTIONS as i32) };
+        _ = if is_refusing { shutdown(listener, Shutdown::Read) } else { listen(listener, MAX_CONNECTIONS as i32) };
         self.accepting.unpark();
     }
 }
@@ -112,7 +97,7 @@ impl Drop for Proxy {
         self.link.is_closed.store(true, Ordering::SeqCst);
         // Not every system wakes a thread in `accept` when its socket is shut down.
         _ = TcpStream::connect_timeout(&self.address, Duration::from_millis(100));
-        self.set_down(true);
+        self.set_refusing(true);
     }
 }
 
@@ -145,9 +130,9 @@ impl Link {
         let mut reader = BufReader::new(stream);
         loop {
             let (request, keeps_alive) = Request::read(&mut reader)?;
-            let (response, answered) = oneshot::channel();
-            (self.handle)(Call { from: self.from, to: self.to, request, response });
-            let Ok(response) = answered.recv() else { return Ok(()) };
+            let (call, response) = Call::new(self.from, self.to, request);
+            (self.handle)(call);
+            let Ok(response) = response.recv() else { return Ok(()) };
             response.write(stream, keeps_alive)?;
             if !keeps_alive {
                 return Ok(());
@@ -167,7 +152,7 @@ mod tests {
         let handle = |call: Call| {
             if call.request.path != "/lose" {
                 let body = [call.request.path.as_bytes(), &call.request.body].concat();
-                call.answer(Response::xml(body));
+                call.respond(Response::xml(body));
             }
         };
         Proxy::open(1, 2, ([127, 0, 0, 1], 0).into(), Arc::new(handle)).unwrap()
@@ -193,9 +178,9 @@ mod tests {
         let proxy = echo();
         let send = |path| Request::new("POST", path, "text/xml", vec![]).send(proxy.address, Duration::from_secs(60));
         assert_eq!(send("/lose").unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
-        proxy.set_down(true);
+        proxy.set_refusing(true);
         assert_eq!(send("/").unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
-        proxy.set_down(false);
+        proxy.set_refusing(false);
         assert_eq!(send("/").unwrap().body, b"/");
     }
 }

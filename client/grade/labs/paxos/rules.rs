@@ -1,6 +1,6 @@
 //! The rules that a server can break. The first hint of each asks a question; the second says where to look.
 
-use crate::grade::results::Rule;
+use crate::results::Rule;
 
 pub(super) const DIALECT: &Rule = &Rule {
     name: "dialect",

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use regex::Regex;
 use serde::Deserialize;
-use synod::xmlrpc::{Fault, Value};
+use synod_xmlrpc::{Fault, Value};
 
 /// The names that a pattern may give to parts of a value.
 const NAMES: [&str; 11] = [
@@ -70,6 +70,11 @@ pub(crate) struct Signature {
     /// A [`Pattern::Array`].
     pub(crate) params: Pattern,
 }
+
+/// A regular expression for whole names of methods.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct MethodPattern(pub(crate) Regex);
 
 impl Pattern {
     /// `known` and the names of this pattern, if the reply has this form.
@@ -153,6 +158,14 @@ impl TryFrom<String> for Signature {
             parser.expect('(')?;
             Ok(Self { method, params: Pattern::Array(parser.list(')', Parser::pattern)?) })
         })
+    }
+}
+
+impl TryFrom<String> for MethodPattern {
+    type Error = regex::Error;
+
+    fn try_from(text: String) -> Result<Self, regex::Error> {
+        Regex::new(&format!("^(?:{text})$")).map(Self)
     }
 }
 
@@ -247,4 +260,32 @@ fn meaning(word: &str) -> Result<Pattern, String> {
             )
         },
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_xmlrpc::{Limits, from_json};
+
+    use super::*;
+    use crate::wire::show;
+
+    #[test]
+    fn patterns_recognise_values() {
+        for (pattern, value, expected) in [
+            ("[_, value, true]", r#"[1, "a", true, 4]"#, Some(r#""a""#)),
+            ("[_, value, true]", r#"[1, "a", false]"#, None),
+            ("[_, value, true]", r#"[1, "a"]"#, None),
+            ("{ok: 1, last?: value}", r#"{"ok": 1}"#, Some("")),
+            ("{ok: 1, last: value}", r#"{"ok": 1}"#, None),
+            ("[value, 'no'] | [_, value]", "[1, 2]", Some("2")),
+            (r"/chose (?<value>\w+)/", r#""we chose a.""#, Some(r#""a""#)),
+            ("[ballot, ballot]", "[1, 2]", None),
+            ("fault", "false", None),
+        ] {
+            let parsed = from_json(value.as_bytes(), &Limits::default()).unwrap();
+            let found = Pattern::try_from(pattern.to_owned()).unwrap().read(&Ok(parsed), Bindings::new());
+            let found = found.map(|names| names.get("value").map(show).unwrap_or_default());
+            assert_eq!(found.as_deref(), expected, "{pattern} on {value}");
+        }
+    }
 }

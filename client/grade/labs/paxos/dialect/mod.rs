@@ -2,17 +2,15 @@
 //! the keys.
 
 pub(crate) mod ballot;
-pub(crate) mod pattern;
-#[cfg(test)]
-mod tests;
 
 use regex::Regex;
 use serde::Deserialize;
-use synod::xmlrpc::{self, Limits, Value};
+use synod_xmlrpc::Value;
 
 use self::ballot::Order;
-use self::pattern::{Bindings, Pattern, Reply, Signature};
-use super::http::{Request, Response};
+use crate::wire::http::Request;
+use crate::wire::pattern::{Bindings, MethodPattern, Pattern, Reply, Signature};
+use crate::wire::{default_path, encode};
 
 /// The dialects that a lab file can start from, by name.
 pub(crate) const SAMPLES: [(&str, &str); 3] = [
@@ -34,9 +32,9 @@ pub(crate) struct Dialect {
     pub(crate) read: Read,
     pub(crate) reset: Option<Signature>,
     /// The methods by which servers ask each other for a decision that they missed.
-    pub(crate) learn: Option<Names>,
+    pub(crate) learn: Option<MethodPattern>,
     /// The methods between servers that the proxies answer with a fault.
-    pub(crate) blocked: Option<Names>,
+    pub(crate) blocked: Option<MethodPattern>,
     pub(crate) ballots: Order,
     /// The kinds of values that the servers take. All cases but one use the first.
     #[serde(default = "strings")]
@@ -48,10 +46,6 @@ pub(crate) struct Dialect {
 
 fn strings() -> Vec<ValueKind> {
     vec![ValueKind::String]
-}
-
-pub(crate) fn default_path() -> String {
-    "/RPC2".to_owned()
 }
 
 /// A call, and the forms of its answers.
@@ -80,11 +74,6 @@ pub(crate) struct File {
     /// A regular expression whose first group is the value; it may contain `{instance}`.
     line: String,
 }
-
-/// A regular expression for whole names of methods.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(try_from = "String")]
-pub(crate) struct Names(pub(crate) Regex);
 
 /// A type of XML-RPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -184,7 +173,7 @@ impl Dialect {
 }
 
 impl Method {
-    /// What an answer says, if it says yes. `known` holds the names of the call.
+    /// The bindings of a positive reply. `known` holds the names of the call.
     pub(crate) fn granted(&self, reply: &Reply, known: &Bindings) -> Option<Bindings> {
         let is_refusal = self.no.as_ref().is_some_and(|no| no.read(reply, known.clone()).is_some());
         self.yes.read(reply, known.clone()).filter(|_| !is_refusal)
@@ -224,14 +213,6 @@ impl TryFrom<toml::Table> for Read {
     }
 }
 
-impl TryFrom<String> for Names {
-    type Error = regex::Error;
-
-    fn try_from(text: String) -> Result<Self, regex::Error> {
-        Regex::new(&format!("^(?:{text})$")).map(Self)
-    }
-}
-
 impl ValueKind {
     /// A value of this kind. Zero and false are chosen because careless code takes them for "no value".
     pub(crate) fn sample(self) -> Value {
@@ -253,28 +234,24 @@ pub(crate) fn instance_names(instance: u32) -> Bindings {
     [("instance", instance.to_string().into()), ("slot", Value::Int(instance.into()))].into()
 }
 
-/// An XML-RPC call with an array of parameters; `None` if it cannot be written.
-pub(crate) fn encode(path: &str, method: &str, params: &Value) -> Option<Request> {
-    let mut body = Vec::new();
-    xmlrpc::to_call(method, params, &mut body).ok()?;
-    Some(Request::new("POST", path, "text/xml", body))
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// `None` if the response is no XML-RPC.
-pub(crate) fn decode(response: &Response) -> Option<Reply> {
-    xmlrpc::from_response(&response.body, &Limits::default()).ok()
-}
-
-/// A value as JSON, for people and for comparisons; a long one is cut.
-pub(crate) fn show(value: &Value) -> String {
-    String::from_utf8_lossy(&xmlrpc::to_json(value)).trim_end().chars().take(200).collect()
-}
-
-/// What a server answered, for people.
-pub(crate) fn show_reply(reply: Option<&Reply>) -> String {
-    match reply {
-        Some(Ok(value)) => show(value),
-        Some(Err(fault)) => format!("the fault {}", show(&fault.string.as_str().into())),
-        None => "nothing that is XML-RPC".to_owned(),
+    #[test]
+    fn a_wrong_key_is_explained() {
+        for (keys, expected) in [
+            ("comit = 'c(value)'", "unknown field `comit`"),
+            ("commit = 'c(v)'", "v is no known name"),
+            ("commit = 'c(value'", "expected ',' or ')' at the end"),
+            ("accept = { call = 'a(round, value)', yes = 'true' }", "accept.call must contain the name ballot"),
+            ("reset = 'wipe(_)'", "the grader calls wipe"),
+            ("read = { file = 'f', line = '.*' }", "line needs parentheses"),
+            ("kinds = []", "kinds must begin with"),
+            ("prepare = false", "missing field `prepare`"),
+        ] {
+            let error = Dialect::new(Some("course"), keys.parse().unwrap()).unwrap_err();
+            assert!(error.contains(expected), "{keys}: {error}");
+        }
     }
 }

@@ -10,10 +10,10 @@ use std::fmt;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use synod::xmlrpc::Value;
+use synod_xmlrpc::Value;
 
-use super::Lab;
-use crate::grade::dialect::show;
+use super::config::Paxos;
+use crate::wire::show;
 
 /// One in so many random schedules restarts a process, which takes as long as several schedules.
 const RESTART_EVERY: u64 = 20;
@@ -28,18 +28,18 @@ pub(super) enum Phase {
 
 /// What happens to a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Delivery {
     Delivered,
-    Doubled,
-    AnswerLost,
+    Duplicated,
+    ResponseLost,
     Lost,
 }
 
-/// The sender of a broadcast, and the fate of its call to each other server.
+/// The sender of a broadcast, and the delivery of its call to each other server.
 #[derive(Clone, Debug)]
 pub(super) struct Route {
     pub(super) from: usize,
-    pub(super) fates: Vec<(usize, Fate)>,
+    pub(super) deliveries: Vec<(usize, Delivery)>,
 }
 
 /// One step. Servers count from 1.
@@ -74,17 +74,19 @@ pub(super) enum Step {
 }
 
 impl Route {
-    pub(super) fn fate(&self, to: usize) -> Fate {
-        self.fates.iter().find(|(node, _)| *node == to).map_or(Fate::Lost, |(_, fate)| *fate)
+    pub(super) fn delivery(&self, to: usize) -> Delivery {
+        self.deliveries.iter().find(|(node, _)| *node == to).map_or(Delivery::Lost, |(_, delivery)| *delivery)
     }
 }
 
-impl Lab {
-    /// The calls to the servers `to` have this fate, and the others are lost.
-    pub(super) fn route(&self, from: usize, to: &[usize], fate: Fate) -> Route {
-        let fates =
-            self.except(&[from]).into_iter().map(|node| (node, if to.contains(&node) { fate } else { Fate::Lost }));
-        Route { from, fates: fates.collect() }
+impl Paxos {
+    /// Applies `delivery` to the calls to the servers `to`; the others are lost.
+    pub(super) fn route(&self, from: usize, to: &[usize], delivery: Delivery) -> Route {
+        let deliveries = self
+            .except(&[from])
+            .into_iter()
+            .map(|node| (node, if to.contains(&node) { delivery } else { Delivery::Lost }));
+        Route { from, deliveries: deliveries.collect() }
     }
 
     /// All servers but these.
@@ -94,7 +96,7 @@ impl Lab {
 
     /// The server runs undisturbed to its decision.
     pub(super) fn finish(&self, node: usize) -> Step {
-        Step::Finish(self.route(node, &self.except(&[]), Fate::Delivered))
+        Step::Finish(self.route(node, &self.except(&[]), Delivery::Delivered))
     }
 }
 
@@ -112,18 +114,19 @@ impl Step {
             Self::Restart(node) | Self::Down(node) => next(node),
             Self::Send(_, route) | Self::Prepare(route) | Self::Finish(route) => {
                 next(&mut route.from);
-                route.fates.iter_mut().for_each(|(node, _)| next(node));
-                route.fates.sort_by_key(|(node, _)| *node);
+                route.deliveries.iter_mut().for_each(|(node, _)| next(node));
+                route.deliveries.sort_by_key(|(node, _)| *node);
             }
             Self::Release | Self::Read | Self::Learn | Self::Reset | Self::NextInstance => {}
         }
     }
 }
 
-/// The schedule of a seed: two or three proposers take turns while calls are lost, doubled and late.
-pub(super) fn random(lab: &Lab, seed: u64) -> Vec<Step> {
-    use Fate::{AnswerLost, Delivered, Doubled, Lost};
-    const FATES: [Fate; 8] = [Delivered, Delivered, Delivered, Delivered, Doubled, AnswerLost, Lost, Lost];
+/// The schedule of a seed: two or three proposers take turns while calls are lost, duplicated and delayed.
+pub(super) fn random(lab: &Paxos, seed: u64) -> Vec<Step> {
+    use Delivery::{Delivered, Duplicated, Lost, ResponseLost};
+    const DELIVERIES: [Delivery; 8] =
+        [Delivered, Delivered, Delivered, Delivered, Duplicated, ResponseLost, Lost, Lost];
     let mut rng = Pcg64Mcg::seed_from_u64(seed);
     let mut proposers = lab.except(&[]);
     proposers.shuffle(&mut rng);
@@ -141,8 +144,9 @@ pub(super) fn random(lab: &Lab, seed: u64) -> Vec<Step> {
         } else if rng.random_ratio(1, 5) {
             steps.push(Step::Late(from, [Phase::Prepare, Phase::Accept, Phase::Commit][rng.random_range(0..3)]));
         }
-        let fates = lab.except(&[from]).into_iter().map(|to| (to, FATES[rng.random_range(0..FATES.len())]));
-        steps.push(Step::Send(None, Route { from, fates: fates.collect() }));
+        let deliveries =
+            lab.except(&[from]).into_iter().map(|to| (to, DELIVERIES[rng.random_range(0..DELIVERIES.len())]));
+        steps.push(Step::Send(None, Route { from, deliveries: deliveries.collect() }));
     }
     steps.extend(proposers[..started].iter().rev().map(|&node| lab.finish(node)));
     steps.push(Step::Read);
@@ -175,13 +179,14 @@ impl fmt::Display for Step {
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words = [
-            (Fate::Delivered, "delivered to", ""),
-            (Fate::Doubled, "delivered twice to", ""),
-            (Fate::AnswerLost, "delivered to", ", but the answer is lost"),
-            (Fate::Lost, "lost on the way to", ""),
+            (Delivery::Delivered, "delivered to", ""),
+            (Delivery::Duplicated, "delivered twice to", ""),
+            (Delivery::ResponseLost, "delivered to", ", but the answer is lost"),
+            (Delivery::Lost, "lost on the way to", ""),
         ];
-        let parts = words.into_iter().filter_map(|(fate, before, after)| {
-            let nodes: Vec<_> = self.fates.iter().filter(|to| to.1 == fate).map(|to| to.0.to_string()).collect();
+        let parts = words.into_iter().filter_map(|(delivery, before, after)| {
+            let nodes: Vec<_> =
+                self.deliveries.iter().filter(|to| to.1 == delivery).map(|to| to.0.to_string()).collect();
             (!nodes.is_empty()).then(|| format!("{before} {}{after}", nodes.join(", ")))
         });
         f.write_str(&parts.collect::<Vec<_>>().join("; "))

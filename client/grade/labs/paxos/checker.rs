@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::dialect::ballot::Ballot;
 use super::rules;
-use crate::grade::dialect::ballot::Ballot;
-use crate::grade::results::Rule;
+use crate::results::Rule;
 
 /// A broken rule, and the observation that shows it.
 #[derive(Clone)]
@@ -17,7 +17,7 @@ pub(super) struct Violation {
     pub(super) evidence: String,
 }
 
-/// A ballot and its value, as [`crate::grade::dialect::show`] writes it.
+/// A ballot and its value, as [`crate::wire::show`] writes it.
 pub(super) type Proposal = (Ballot, String);
 
 pub(super) struct Checker {
@@ -25,13 +25,13 @@ pub(super) struct Checker {
     /// The rule that a value breaks which no client has proposed in this instance.
     pub(super) validity: &'static Rule,
     /// Whether ballots must be unique even where that does no harm.
-    pub(super) demands_unique_ballots: bool,
+    pub(super) requires_unique_ballots: bool,
     /// Whether the dialect can refuse a Prepare. If not, an answer to a low ballot is no promise.
     pub(super) has_refusals: bool,
     /// Whether every acceptance that could complete a majority was seen.
     pub(super) sees_all: bool,
     pub(super) proposed: BTreeSet<String>,
-    /// The first value that a server took for chosen, and the sentence that says so.
+    /// The first value that a server took for chosen, and the evidence.
     pub(super) decision: Option<(String, String)>,
     pub(super) violations: Vec<Violation>,
     acceptors: BTreeMap<usize, Acceptor>,
@@ -70,7 +70,7 @@ impl Checker {
         Self {
             majority,
             validity: rules::VALIDITY,
-            demands_unique_ballots: false,
+            requires_unique_ballots: false,
             has_refusals: true,
             sees_all: true,
             proposed: BTreeSet::new(),
@@ -89,7 +89,7 @@ impl Checker {
 
     pub(super) fn sends_prepare(&mut self, node: usize, ballot: &Ballot) {
         let is_spent = self.attempt(node, ballot).is_spent;
-        if !self.demands_unique_ballots {
+        if !self.requires_unique_ballots {
             return;
         }
         if is_spent {
@@ -99,7 +99,13 @@ impl Checker {
         }
     }
 
-    pub(super) fn hears_promise(&mut self, node: usize, ballot: &Ballot, acceptor: usize, reported: Option<Proposal>) {
+    pub(super) fn receives_promise(
+        &mut self,
+        node: usize,
+        ballot: &Ballot,
+        acceptor: usize,
+        reported: Option<Proposal>,
+    ) {
         self.attempt(node, ballot).promises.insert((acceptor, reported));
     }
 
@@ -158,15 +164,15 @@ impl Checker {
     // The acceptor. It may answer anything that leads to the decided value.
 
     pub(super) fn promises(&mut self, node: usize, ballot: &Ballot, reported: Option<&Proposal>) {
-        let tells_decision = reported.is_some_and(|(_, value)| self.is_decided(value));
-        if self.has_refusals && !tells_decision {
+        let reports_decision = reported.is_some_and(|(_, value)| self.is_decided(value));
+        if self.has_refusals && !reports_decision {
             self.check_promise_kept(node, ballot, rules::PROMISE, "promised");
         }
         let acceptor = self.acceptors.entry(node).or_default();
         acceptor.promised = acceptor.promised.take().max(Some(ballot.clone()));
         let Some(last @ (highest, value)) = acceptor.accepted.last() else { return };
         let is_right = |told: &Proposal| told.0 > *highest || told.0 == *highest && acceptor.accepted.contains(told);
-        if !tells_decision && !reported.is_some_and(is_right) {
+        if !reports_decision && !reported.is_some_and(is_right) {
             let (rule, when) = blame(acceptor.before_restart.1.as_ref() == Some(last), rules::REPORT);
             let told =
                 reported.map_or_else(|| "nothing".to_owned(), |(ballot, value)| format!("{value} in ballot {ballot}"));
@@ -207,7 +213,7 @@ impl Checker {
 
     // The learner.
 
-    /// A server says that a value is chosen, perhaps without naming it. `did` says how: "committed".
+    /// A server reports that a value is chosen, perhaps without naming it. `did` says how: "committed".
     pub(super) fn decides(&mut self, node: usize, did: &str, value: Option<&str>) {
         let said = format!("Server {node} {did} {}", value.unwrap_or("a decision"));
         if value.is_some_and(|value| !self.proposed.contains(value)) {
@@ -256,7 +262,7 @@ const fn blame(has_restarted: bool, rule: &'static Rule) -> (&'static Rule, &'st
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grade::dialect::ballot::Order;
+    use crate::labs::paxos::dialect::ballot::Order;
 
     fn proposal(ballot: i64, value: &str) -> Proposal {
         (Order::Int.read(&ballot.into()).unwrap(), value.to_owned())
@@ -285,7 +291,7 @@ mod tests {
                 reports
                     .iter()
                     .zip(2..)
-                    .for_each(|(report, from)| checker.hears_promise(1, &sent.0, from, report.clone()));
+                    .for_each(|(report, from)| checker.receives_promise(1, &sent.0, from, report.clone()));
                 checker.sends_accept(1, &sent);
                 checker.violations.is_empty()
             };
@@ -306,10 +312,10 @@ mod tests {
 
     #[test]
     fn a_ballot_of_two_servers_fails_only_the_case_that_asks() {
-        for demands_unique_ballots in [false, true] {
-            let mut checker = Checker { demands_unique_ballots, ..checker() };
+        for requires_unique_ballots in [false, true] {
+            let mut checker = Checker { requires_unique_ballots, ..checker() };
             [1, 1, 2].into_iter().for_each(|node| checker.sends_prepare(node, &proposal(1, "").0));
-            assert_eq!(checker.violations.len(), usize::from(demands_unique_ballots));
+            assert_eq!(checker.violations.len(), usize::from(requires_unique_ballots));
         }
     }
 }

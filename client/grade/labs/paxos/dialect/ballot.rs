@@ -3,9 +3,9 @@
 use std::fmt;
 
 use serde::Deserialize;
-use synod::xmlrpc::Value;
+use synod_xmlrpc::Value;
 
-use super::pattern::Bindings;
+use crate::wire::pattern::Bindings;
 
 /// How ballots compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -73,5 +73,27 @@ fn scalar(value: &Value) -> Option<String> {
         Value::Double(number) => Some(number.to_string()),
         Value::String(text) => Some(text.clone()),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_xmlrpc::{Limits, from_json};
+
+    use super::*;
+
+    #[test]
+    fn ballots_compare_by_their_order() {
+        for (order, rising) in [
+            (Order::Int, r#"[-1, 9, "10"]"#),
+            (Order::Float, "[-2.5, -1, 0, 1.10, 1.9, 10]"),
+            (Order::Pair, r#"["1.9", "1.10", [2, 1], [10, "a"], [10, "b"]]"#),
+            (Order::String, r#"["10", "9"]"#),
+        ] {
+            let Value::Array(values) = &from_json(rising.as_bytes(), &Limits::default()).unwrap() else {
+                panic!("{rising}")
+            };
+            assert!(values.iter().map(|value| order.read(value).unwrap()).is_sorted_by(|a, b| a < b), "{rising}");
+        }
     }
 }

@@ -30,9 +30,9 @@ use ports::Reservation;
 use process::Process;
 pub(crate) use settings::Settings;
 pub(crate) use submission::Submission;
-use supervisor::{Job, News};
+use supervisor::{Job, Notification};
 
-/// How long a loop that waits sleeps between two looks.
+/// The polling interval.
 pub(crate) const POLL: Duration = Duration::from_millis(5);
 /// The empty directory that `{data}` names, inside a server's working directory.
 const DATA: &str = "synod-data";
@@ -63,7 +63,7 @@ impl Stop {
 pub(crate) struct Stopwatch {
     last: Instant,
     counted: Duration,
-    /// The time between two looks at the servers.
+    /// The time between two samples of the servers' CPU use.
     interval: Duration,
 }
 
@@ -77,7 +77,7 @@ impl Stopwatch {
     /// While a server wants the processor or the disk, time counts a tenth: not zero, because an endless loop must
     /// time out, too. A long gap between two calls means that the grader itself did not run, and counts little.
     pub(crate) fn read(&mut self, servers: &Servers) -> Duration {
-        // A look at all threads is expensive, so the looks get rarer while the servers need the processor.
+        // Sampling all threads is expensive, so it backs off while the servers are busy.
         if self.last.elapsed() >= self.interval {
             let is_busy = servers.is_busy();
             let gap = std::mem::replace(&mut self.last, Instant::now()).elapsed();
@@ -133,6 +133,10 @@ impl Servers {
         Ok(servers)
     }
 
+    pub(crate) const fn submission(&self) -> &Submission {
+        &self.submission
+    }
+
     pub(crate) fn nodes(&self) -> Vec<usize> {
         (1..=self.members.len()).collect()
     }
@@ -185,7 +189,7 @@ impl Servers {
         let limit = self.submission.settings().start_seconds;
         match self.members.iter().position(|member| member.process.is_some() && !member.listens) {
             Some(at) if waited.as_secs() >= limit => {
-                Err(self.give_up(at + 1, &format!("does not listen at its address after {limit} s")))
+                Err(self.fail(at + 1, &format!("does not listen at its address after {limit} s")))
             }
             starting => Ok(starting.is_none()),
         }
@@ -233,7 +237,7 @@ impl Servers {
     }
 
     pub(crate) fn kill_all(&mut self) {
-        self.members.iter_mut().filter_map(|member| member.process.as_mut()).for_each(Process::begin_to_kill);
+        self.members.iter_mut().filter_map(|member| member.process.as_mut()).for_each(Process::request_kill);
         self.nodes().into_iter().for_each(|node| self.kill(node));
     }
 
@@ -260,10 +264,11 @@ impl Servers {
     pub(crate) fn check(&mut self) -> Result<(), Stop> {
         self.submission.check()?;
         for node in self.nodes() {
-            let news = self.members[node - 1].process.as_ref().and_then(|process| process.news(Duration::ZERO));
-            match news {
-                Some(News::Listens) => self.members[node - 1].listens = true,
-                Some(News::Ended { how, .. }) => return Err(self.give_up(node, &how)),
+            let notification =
+                self.members[node - 1].process.as_ref().and_then(|process| process.next_notification(Duration::ZERO));
+            match notification {
+                Some(Notification::Listens) => self.members[node - 1].listens = true,
+                Some(Notification::Ended { how, .. }) => return Err(self.fail(node, &how)),
                 None => {}
             }
         }
@@ -275,7 +280,7 @@ impl Servers {
         self.members.iter().filter_map(|member| member.process.as_ref()).any(Process::is_busy)
     }
 
-    fn give_up(&mut self, node: usize, what: &str) -> Stop {
+    fn fail(&mut self, node: usize, what: &str) -> Stop {
         let output = self.members[node - 1].process.take().map(Process::last_output).unwrap_or_default();
         self.kill(node);
         // Tracebacks name the copy, which is gone when a student reads them.

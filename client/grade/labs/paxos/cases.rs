@@ -3,34 +3,31 @@
 //! Server 1 is proposer A, and the last server is proposer B. The two mostly call the servers between them, so that the
 //! races also work with servers that answer no call while they propose.
 
-use super::Lab;
-use super::schedule::Fate::{AnswerLost, Delivered, Doubled, Lost};
+use super::config::Paxos;
+use super::dialect::{self, WORDS};
+use super::schedule::Delivery::{Delivered, Duplicated, Lost, ResponseLost};
 use super::schedule::Phase::{Accept, Commit, Prepare};
 use super::schedule::Step::{self, Down, Late, Learn, NextInstance, Read, Release, Reset, Restart};
-use super::schedule::{Fate, Phase};
-use crate::grade::dialect::{self, WORDS};
+use super::schedule::{Delivery, Phase};
+use crate::engine::Case;
 
 const A: usize = 1;
 
 /// The schedules of a case, or why the lab has none. The case is skipped if the servers cannot play the first.
 type Schedules = Result<Vec<Vec<Step>>, &'static str>;
 
-pub(crate) struct Case {
-    /// Its name in the rubric and on the command line.
-    pub(crate) id: &'static str,
-    pub(crate) title: &'static str,
-    /// Its points, unless the rubric gives others.
-    pub(crate) points: f64,
+#[derive(Clone, Copy)]
+pub(crate) struct Plan {
     /// `None` stands for the random schedules.
-    pub(super) schedules: Option<fn(&Lab) -> Schedules>,
-    pub(super) demand: Option<Demand>,
+    pub(super) schedules: Option<fn(&Paxos) -> Schedules>,
+    pub(super) requirement: Option<Requirement>,
     /// Whether three servers are too few for it.
     pub(super) needs_five: bool,
 }
 
 /// What a case demands beyond the common rules. One such defect would otherwise cost the points of all cases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Demand {
+pub(super) enum Requirement {
     /// The client's first call succeeds.
     Success,
     /// A proposer that is refused tries again.
@@ -39,61 +36,61 @@ pub(super) enum Demand {
     UniqueBallots,
 }
 
-const fn case(id: &'static str, points: f64, title: &'static str, schedules: fn(&Lab) -> Schedules) -> Case {
-    Case { id, title, points, schedules: Some(schedules), demand: None, needs_five: false }
+impl Plan {
+    const RANDOM: Self = Self { schedules: None, requirement: None, needs_five: false };
 }
 
-impl Case {
-    const fn demands(self, demand: Demand) -> Self {
-        Self { demand: Some(demand), ..self }
+const fn case(id: &'static str, points: f64, title: &'static str, schedules: fn(&Paxos) -> Schedules) -> Case<Plan> {
+    Case { id, title, points, plan: Plan { schedules: Some(schedules), ..Plan::RANDOM } }
+}
+
+impl Case<Plan> {
+    const fn requires(self, requirement: Requirement) -> Self {
+        Self { plan: Plan { requirement: Some(requirement), ..self.plan }, ..self }
+    }
+
+    const fn with_five_servers(self) -> Self {
+        Self { plan: Plan { needs_five: true, ..self.plan }, ..self }
     }
 }
 
 /// All cases, in the order of the report. Their points add up to 100.
-pub(crate) const CASES: [Case; 23] = [
+pub(crate) const CASES: [Case<Plan>; 23] = [
     case("file", 10.0, "The agreed value is on all servers", file),
-    case("single", 10.0, "A single proposer", single).demands(Demand::Success),
+    case("single", 10.0, "A single proposer", single).requires(Requirement::Success),
     case("kinds", 2.0, "A value of each kind", kinds),
     case("a-wins", 10.0, "A wins: its value is chosen before B begins", a_wins),
     case("b-wins-seen", 10.0, "B wins, and has seen A's value", b_wins_seen),
     case("b-wins-unseen", 10.0, "B wins, and has not seen A's value", b_wins_unseen),
     case("highest", 4.0, "The promises report two values", highest),
-    case("preempted", 4.0, "Pre-empted twice, then decides", preempted).demands(Demand::Retries),
-    case("livelock", 10.0, "A livelock ends when it is released", livelock).demands(Demand::Retries),
+    case("preempted", 4.0, "Pre-empted twice, then decides", preempted).requires(Requirement::Retries),
+    case("livelock", 10.0, "A livelock ends when it is released", livelock).requires(Requirement::Retries),
     case("one-down", 3.0, "One server is down", one_down),
-    Case { needs_five: true, ..case("two-down", 2.0, "Two of five servers are down", two_down) },
+    case("two-down", 2.0, "Two of five servers are down", two_down).with_five_servers(),
     case("majority-down", 2.0, "A majority is down: the client is refused in time", majority_down),
     case("promise-kept", 2.0, "A promise survives a restart", promise_kept),
     case("acceptance-kept", 2.0, "An acceptance survives a restart", acceptance_kept),
     case("old-messages", 3.0, "Late, doubled and reordered calls of an old ballot", old_messages),
     case("answer-lost", 2.0, "A call is executed, and its answer is lost", answer_lost),
-    Case {
-        id: "random",
-        points: 4.0,
-        title: "Never two values, in random schedules",
-        schedules: None,
-        demand: None,
-        needs_five: false,
-    },
+    Case { id: "random", points: 4.0, title: "Never two values, in random schedules", plan: Plan::RANDOM },
     case("commit-missed", 2.0, "A missed commit is learned later", commit_missed),
     case("counts-once", 2.0, "A proposer counts itself once", counts_once),
-    case("unique-ballots", 2.0, "Ballots are unique", unique_ballots).demands(Demand::UniqueBallots),
+    case("unique-ballots", 2.0, "Ballots are unique", unique_ballots).requires(Requirement::UniqueBallots),
     case("five-clients", 2.0, "Five concurrent clients", five_clients),
     case("instances", 1.0, "Two instances have two values", instances),
     case("reset", 1.0, "A reset gives a clean slate", reset),
 ];
 
-/// Writes a schedule.
 #[derive(Clone)]
-struct Script<'a> {
-    lab: &'a Lab,
+struct ScheduleBuilder<'a> {
+    lab: &'a Paxos,
     steps: Vec<Step>,
     /// The servers that clients have called, in order.
     proposers: Vec<usize>,
 }
 
-impl<'a> Script<'a> {
-    const fn new(lab: &'a Lab) -> Self {
+impl<'a> ScheduleBuilder<'a> {
+    const fn new(lab: &'a Paxos) -> Self {
         Self { lab, steps: Vec::new(), proposers: Vec::new() }
     }
 
@@ -114,8 +111,8 @@ impl<'a> Script<'a> {
         self
     }
 
-    fn send(mut self, node: usize, phase: Phase, to: &[usize], fate: Fate) -> Self {
-        self.steps.push(Step::Send(Some(phase), self.lab.route(node, to, fate)));
+    fn send(mut self, node: usize, phase: Phase, to: &[usize], delivery: Delivery) -> Self {
+        self.steps.push(Step::Send(Some(phase), self.lab.route(node, to, delivery)));
         self
     }
 
@@ -135,62 +132,62 @@ impl<'a> Script<'a> {
 }
 
 /// B, the servers between A and B, and a script in which those have promised A's ballot.
-fn race(lab: &Lab) -> (usize, Vec<usize>, Script<'_>) {
+fn race(lab: &Paxos) -> (usize, Vec<usize>, ScheduleBuilder<'_>) {
     let between = lab.except(&[A, lab.count]);
-    let script = Script::new(lab).propose(A).prepare(A, &between);
+    let script = ScheduleBuilder::new(lab).propose(A).prepare(A, &between);
     (lab.count, between, script)
 }
 
-fn decided(lab: &Lab) -> Script<'_> {
-    Script::new(lab).propose(A).finish(A)
+fn decided(lab: &Paxos) -> ScheduleBuilder<'_> {
+    ScheduleBuilder::new(lab).propose(A).finish(A)
 }
 
-fn file(lab: &Lab) -> Schedules {
+fn file(lab: &Paxos) -> Schedules {
     Ok(vec![decided(lab).then([Learn]).steps])
 }
 
-fn single(lab: &Lab) -> Schedules {
-    Ok((1..=lab.count).map(|node| Script::new(lab).propose(node).end()).collect())
+fn single(lab: &Paxos) -> Schedules {
+    Ok((1..=lab.count).map(|node| ScheduleBuilder::new(lab).propose(node).end()).collect())
 }
 
-fn kinds(lab: &Lab) -> Schedules {
+fn kinds(lab: &Paxos) -> Schedules {
     // Each language writes dates and arrays to a file in its own way; then only the calls show the value.
     let check = if matches!(lab.dialect.read, dialect::Read::Method(_)) { Learn } else { Read };
     let (b, between, _) = race(lab);
     let both = |kind: &dialect::ValueKind| {
-        let script = Script::new(lab).then([Step::Propose(A, kind.sample())]);
+        let script = ScheduleBuilder::new(lab).then([Step::Propose(A, kind.sample())]);
         let adopted = script.clone().prepare(A, &between).send(A, Accept, &between, Delivered).propose(b);
         [script.finish(A).then([check.clone()]).steps, adopted.prepare(b, &between).finish(b).finish(A).steps]
     };
     Ok(lab.dialect.kinds.iter().flat_map(both).collect())
 }
 
-fn a_wins(lab: &Lab) -> Schedules {
+fn a_wins(lab: &Paxos) -> Schedules {
     let (b, between, script) = race(lab);
     Ok(vec![script.send(A, Accept, &between, Delivered).propose(b).prepare(b, &between).end()])
 }
 
-fn b_wins_seen(lab: &Lab) -> Schedules {
+fn b_wins_seen(lab: &Paxos) -> Schedules {
     let (b, between, script) = race(lab);
     let majority = &between[..lab.majority() - 1];
-    Ok(vec![script.send(A, Accept, &[2], AnswerLost).propose(b).prepare(b, majority).end()])
+    Ok(vec![script.send(A, Accept, &[2], ResponseLost).propose(b).prepare(b, majority).end()])
 }
 
-fn b_wins_unseen(lab: &Lab) -> Schedules {
+fn b_wins_unseen(lab: &Paxos) -> Schedules {
     let (b, between, script) = race(lab);
     let (of_a, of_b) = between.split_at(lab.majority() - 2);
     let script = script.send(A, Accept, of_a, Delivered).propose(b).prepare(b, of_b);
     Ok(vec![script.then([Late(A, Accept)]).send(b, Accept, of_b, Delivered).end()])
 }
 
-/// One server has accepted an old value and one a new value. A proposer hears exactly a majority with both, so it has no
+/// One server has accepted an old value and one a new value. A proposer reaches exactly a majority with both, so it has no
 /// choice. Each of them comes first once, and each is the proposer once.
-fn highest(lab: &Lab) -> Schedules {
+fn highest(lab: &Paxos) -> Schedules {
     let mut schedules = Vec::new();
     for (old, new) in [(1, 3), (3, 1)] {
         let others = lab.except(&[old, 2]);
-        let script = Script::new(lab).propose(old).prepare(old, &others).lose(old, Accept);
-        let script = script.propose(2).prepare(2, &others).send(2, Accept, &[new], AnswerLost);
+        let script = ScheduleBuilder::new(lab).propose(old).prepare(old, &others).lose(old, Accept);
+        let script = script.propose(2).prepare(2, &others).send(2, Accept, &[new], ResponseLost);
         let majority = &[old, new, 4][..lab.majority()];
         for &proposer in majority {
             let script = if proposer == old { script.clone() } else { script.clone().propose(proposer) };
@@ -201,97 +198,97 @@ fn highest(lab: &Lab) -> Schedules {
 }
 
 /// In each round B pre-empts A, and then A pre-empts B.
-fn duel(lab: &Lab, rounds: usize) -> Script<'_> {
+fn duel(lab: &Paxos, rounds: usize) -> ScheduleBuilder<'_> {
     let (b, between, script) = race(lab);
     (0..rounds).flat_map(|_| [(b, A), (A, b)]).fold(script.propose(b), |script, (winner, loser)| {
         script.prepare(winner, &between).send(loser, Accept, &between, Delivered)
     })
 }
 
-fn preempted(lab: &Lab) -> Schedules {
+fn preempted(lab: &Paxos) -> Schedules {
     Ok(vec![duel(lab, 2).finish(A).end()])
 }
 
-fn livelock(lab: &Lab) -> Schedules {
+fn livelock(lab: &Paxos) -> Schedules {
     Ok(vec![duel(lab, lab.livelock_rounds).then([Release]).end()])
 }
 
-fn one_down(lab: &Lab) -> Schedules {
+fn one_down(lab: &Paxos) -> Schedules {
     Ok([(2, A), (A, lab.count)]
-        .map(|(down, node)| Script::new(lab).then([Down(down)]).propose(node).finish(node).then([Learn]).steps)
+        .map(|(down, node)| ScheduleBuilder::new(lab).then([Down(down)]).propose(node).finish(node).then([Learn]).steps)
         .into())
 }
 
-fn two_down(lab: &Lab) -> Schedules {
-    Ok(vec![Script::new(lab).then([Down(2), Down(4)]).propose(A).finish(A).then([Learn]).steps])
+fn two_down(lab: &Paxos) -> Schedules {
+    Ok(vec![ScheduleBuilder::new(lab).then([Down(2), Down(4)]).propose(A).finish(A).then([Learn]).steps])
 }
 
 /// The second schedule keeps a server that refuses every client from passing.
-fn majority_down(lab: &Lab) -> Schedules {
-    let down = Script::new(lab).then((2..=lab.majority() + 1).map(Down));
+fn majority_down(lab: &Paxos) -> Schedules {
+    let down = ScheduleBuilder::new(lab).then((2..=lab.majority() + 1).map(Down));
     Ok(vec![down.propose(A).then([Release, Read]).steps, decided(lab).steps])
 }
 
-fn promise_kept(lab: &Lab) -> Schedules {
+fn promise_kept(lab: &Paxos) -> Schedules {
     let (b, between, script) = race(lab);
     Ok(vec![script.lose(A, Accept).propose(b).prepare(b, &between).then([Restart(2), Late(A, Accept)]).end()])
 }
 
-fn acceptance_kept(lab: &Lab) -> Schedules {
+fn acceptance_kept(lab: &Paxos) -> Schedules {
     let (b, between, script) = race(lab);
-    Ok(vec![script.send(A, Accept, &between, AnswerLost).then([Restart(2)]).propose(b).prepare(b, &between).end()])
+    Ok(vec![script.send(A, Accept, &between, ResponseLost).then([Restart(2)]).propose(b).prepare(b, &between).end()])
 }
 
-fn old_messages(lab: &Lab) -> Schedules {
+fn old_messages(lab: &Paxos) -> Schedules {
     let (b, between, script) = race(lab);
     let old = [Commit, Accept, Prepare, Accept, Commit].map(|phase| Late(A, phase));
     let lost = script.clone().lose(A, Accept).propose(b);
     // Server 2 gets B's Accept without B's Prepare, and then A's Accept.
-    let overtaken = lost.clone().prepare(b, &lab.except(&[2])).send(b, Accept, &[2], AnswerLost);
+    let overtaken = lost.clone().prepare(b, &lab.except(&[2])).send(b, Accept, &[2], ResponseLost);
     Ok(vec![
         lost.prepare(b, &between).then(old.clone()).finish(b).then(old.clone()).end(),
         overtaken.then([Late(A, Accept)]).prepare(b, &between).end(),
-        script.send(A, Accept, &between, Doubled).lose(A, Commit).propose(b).finish(b).then(old).end(),
+        script.send(A, Accept, &between, Duplicated).lose(A, Commit).propose(b).finish(b).then(old).end(),
     ])
 }
 
-fn answer_lost(lab: &Lab) -> Schedules {
+fn answer_lost(lab: &Paxos) -> Schedules {
     let (b, all) = (lab.count, lab.except(&[]));
-    let prepared = Script::new(lab).propose(A).prepare(A, &all);
+    let prepared = ScheduleBuilder::new(lab).propose(A).prepare(A, &all);
     Ok(vec![
-        Script::new(lab).propose(A).send(A, Prepare, &all, AnswerLost).end(),
-        prepared.clone().send(A, Accept, &all, AnswerLost).propose(b).end(),
-        prepared.send(A, Accept, &all, Delivered).send(A, Commit, &all, AnswerLost).end(),
+        ScheduleBuilder::new(lab).propose(A).send(A, Prepare, &all, ResponseLost).end(),
+        prepared.clone().send(A, Accept, &all, ResponseLost).propose(b).end(),
+        prepared.send(A, Accept, &all, Delivered).send(A, Commit, &all, ResponseLost).end(),
     ])
 }
 
-fn commit_missed(lab: &Lab) -> Schedules {
+fn commit_missed(lab: &Paxos) -> Schedules {
     let (all, others) = (lab.except(&[]), lab.except(&[lab.count]));
-    let chosen = Script::new(lab).propose(A).prepare(A, &all).send(A, Accept, &all, Delivered);
+    let chosen = ScheduleBuilder::new(lab).propose(A).prepare(A, &all).send(A, Accept, &all, Delivered);
     Ok(vec![chosen.send(A, Commit, &others, Delivered).then([Learn]).steps])
 }
 
-fn counts_once(lab: &Lab) -> Schedules {
+fn counts_once(lab: &Paxos) -> Schedules {
     let enough: Vec<usize> = (2..=lab.majority()).collect();
     let too_few = &enough[1..];
-    let script = Script::new(lab).propose(A).send(A, Prepare, too_few, Delivered).prepare(A, &enough);
+    let script = ScheduleBuilder::new(lab).propose(A).send(A, Prepare, too_few, Delivered).prepare(A, &enough);
     // The majorities of A and B share only A, whose own acceptor promises B's ballot.
     let (b, of_b) = (lab.count, lab.except(&enough));
-    let crossed = Script::new(lab).propose(A).propose(b).prepare(b, &of_b).prepare(A, &enough);
+    let crossed = ScheduleBuilder::new(lab).propose(A).propose(b).prepare(b, &of_b).prepare(A, &enough);
     Ok(vec![
         script.send(A, Accept, too_few, Delivered).then([Read, Step::Finish(lab.route(A, &enough, Delivered))]).steps,
         crossed.send(A, Accept, &enough, Delivered).send(b, Accept, &of_b, Delivered).end(),
     ])
 }
 
-fn unique_ballots(lab: &Lab) -> Schedules {
-    let all = (1..=lab.count).fold(Script::new(lab), |script, node| script.propose(node).lose(node, Prepare));
-    let restarted = Script::new(lab).propose(A).lose(A, Prepare).then([Restart(A)]).propose(A);
+fn unique_ballots(lab: &Paxos) -> Schedules {
+    let all = (1..=lab.count).fold(ScheduleBuilder::new(lab), |script, node| script.propose(node).lose(node, Prepare));
+    let restarted = ScheduleBuilder::new(lab).propose(A).lose(A, Prepare).then([Restart(A)]).propose(A);
     Ok(vec![all.end(), duel(lab, 1).end(), restarted.end()])
 }
 
 /// All clients call before any call is delivered, so two of three servers have two clients. The proposers take turns.
-fn five_clients(lab: &Lab) -> Schedules {
+fn five_clients(lab: &Paxos) -> Schedules {
     let all = lab.except(&[]);
     let turns = all.iter().chain(&all).map(|&node| Step::Send(None, lab.route(node, &all, Delivered)));
     let further = lab.count..WORDS.len();
@@ -299,17 +296,24 @@ fn five_clients(lab: &Lab) -> Schedules {
         further.clone().zip(all.iter().rev()).map(|(client, &node)| Step::Join(node, lab.dialect.value(client)));
     // Both ballots of B go first, so that both reach phase 2.
     let of_b = further.map(|_| Step::Send(Some(Prepare), lab.route(lab.count, &all, Delivered)));
-    Ok(vec![(1..=lab.count).fold(Script::new(lab), Script::propose).then(joins).then(of_b).then(turns).end()])
+    Ok(vec![
+        (1..=lab.count)
+            .fold(ScheduleBuilder::new(lab), ScheduleBuilder::propose)
+            .then(joins)
+            .then(of_b)
+            .then(turns)
+            .end(),
+    ])
 }
 
-pub(super) fn instances(lab: &Lab) -> Schedules {
+pub(super) fn instances(lab: &Paxos) -> Schedules {
     if !lab.dialect.has_instances() {
         return Err("propose takes no instance in this dialect");
     }
     Ok(vec![decided(lab).then([NextInstance, Read]).propose(2).end()])
 }
 
-pub(super) fn reset(lab: &Lab) -> Schedules {
+pub(super) fn reset(lab: &Paxos) -> Schedules {
     lab.dialect.reset.as_ref().ok_or("the lab file names no reset method")?;
     let script = decided(lab).then([Reset]);
     Ok(vec![script.clone().then([Read]).propose(2).end(), script.then([Restart(A), Read]).propose(A).end()])

@@ -1,0 +1,234 @@
+//! A submission's servers with a proxy on every link.
+//!
+//! Intercepted calls and the responses to the grader's requests arrive in one queue. One thread, the [`Driver`], takes
+//! them from it, so a case is sequential code.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::servers::{POLL, Servers, Stop, Stopwatch, Submission};
+use crate::wire::http::{Request, Response};
+use crate::wire::proxy::{Call, Handler, Proxy};
+
+/// Frees the thread of a request that gets no response. No verdict depends on it: cases use [`Cluster::now`].
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Runs a case on a cluster, and reacts to its events.
+pub(crate) trait Driver: Sized {
+    /// The form in which the lab's interceptor queues a call.
+    type Message: Send + 'static;
+
+    fn cluster(&mut self) -> &mut Cluster<Self::Message>;
+
+    fn handle(&mut self, event: Event<Self::Message>) -> Result<(), Stop>;
+
+    /// Handles the next event, if one arrives within [`POLL`].
+    fn poll(&mut self) -> Result<(), Stop> {
+        self.cluster().next_event()?.map_or(Ok(()), |event| self.handle(event))
+    }
+
+    /// Handles events until `is_done`. Returns `false` if `limit` passes first, on the cluster's clock.
+    fn wait(&mut self, limit: Duration, is_done: impl Fn(&Self) -> bool) -> Result<bool, Stop> {
+        let deadline = self.cluster().now() + limit;
+        while !is_done(self) {
+            if self.cluster().now() >= deadline {
+                return Ok(false);
+            }
+            self.poll()?;
+        }
+        Ok(true)
+    }
+}
+
+pub(crate) enum Event<M> {
+    /// The interceptor queued a call between servers.
+    Intercepted(M),
+    /// A request of the grader ended; see [`Cluster::take_response`].
+    Completed(RequestId),
+}
+
+/// Identifies a request that the grader sent.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RequestId(u64);
+
+/// An [`Event`] on its way to the driver's thread.
+enum Queued<M> {
+    Intercepted(M),
+    Completed(RequestId, Option<Response>),
+}
+
+/// Servers are numbered from 1. `M` is the [`Driver::Message`].
+pub(crate) struct Cluster<M> {
+    pub(crate) servers: Servers,
+    pub(crate) network: Arc<Network<M>>,
+    /// Empty if the servers call each other directly.
+    proxies: Vec<Proxy>,
+    queue: Receiver<Queued<M>>,
+    /// `None` for a request whose connection failed.
+    responses: BTreeMap<RequestId, Option<Response>>,
+    requests_sent: u64,
+    stopwatch: Stopwatch,
+    now: Duration,
+    check_interval: Duration,
+    last_check: Instant,
+}
+
+impl<M: Send + 'static> Cluster<M> {
+    /// Creates `count` servers without starting them.
+    ///
+    /// `intercept` receives every call from one server to another. It runs on the thread of the caller's connection,
+    /// so it may block. The processes are checked and the clock advances at most once per `check_interval`.
+    pub(crate) fn new(
+        submission: &Submission,
+        count: usize,
+        check_interval: Duration,
+        intercept: impl Fn(&Network<M>, Call) + Send + Sync + 'static,
+    ) -> Result<Self, Stop> {
+        let mut servers = Servers::new(submission, count)?;
+        let (sender, queue) = mpsc::channel();
+        let addresses = (1..=count).map(|node| servers.address(node)).collect();
+        let network = Arc::new(Network { addresses, down: Mutex::default(), queue: sender });
+        let shared = network.clone();
+        let proxies = open_proxies(&mut servers, &(Arc::new(move |call| intercept(&shared, call)) as Handler))?;
+        Ok(Self {
+            servers,
+            network,
+            proxies,
+            queue,
+            responses: BTreeMap::new(),
+            requests_sent: 0,
+            stopwatch: Stopwatch::start(),
+            now: Duration::ZERO,
+            check_interval,
+            last_check: Instant::now(),
+        })
+    }
+
+    /// The cluster's clock. It runs slowly while servers are busy, so that timeouts do not depend on the machine's load.
+    pub(crate) const fn now(&self) -> Duration {
+        self.now
+    }
+
+    pub(crate) const fn has_proxies(&self) -> bool {
+        !self.proxies.is_empty()
+    }
+
+    /// Sends a request to a server without waiting. [`Event::Completed`] follows.
+    pub(crate) fn send(&mut self, node: usize, request: Request) -> Result<RequestId, Stop> {
+        self.requests_sent += 1;
+        let (id, network) = (RequestId(self.requests_sent), self.network.clone());
+        let send = move || {
+            let response = request.send(network.addresses[node - 1], SOCKET_TIMEOUT).ok();
+            _ = network.queue.send(Queued::Completed(id, response));
+        };
+        thread::Builder::new().spawn(send).map_err(Stop::cannot("start a thread"))?;
+        Ok(id)
+    }
+
+    /// Whether the request has ended, and its response was not taken yet.
+    pub(crate) fn is_completed(&self, id: RequestId) -> bool {
+        self.responses.contains_key(&id)
+    }
+
+    /// `None` if the request is still pending or its connection failed.
+    pub(crate) fn take_response(&mut self, id: RequestId) -> Option<Response> {
+        self.responses.remove(&id).flatten()
+    }
+
+    /// Sets whether the proxies refuse new connections to a server; see [`Proxy::set_refusing`].
+    pub(crate) fn set_refusing(&self, node: usize, is_refusing: bool) {
+        self.proxies.iter().filter(|proxy| proxy.target() == node).for_each(|proxy| proxy.set_refusing(is_refusing));
+    }
+
+    /// Takes a server down or brings it back. With proxies its process keeps running: its peers cannot tell a closed
+    /// proxy from a crash, and a proxy reopens faster than a process starts.
+    pub(crate) fn set_down(&mut self, node: usize, is_down: bool) -> Result<(), Stop> {
+        let mut down = self.network.down.lock();
+        let has_changed = if is_down { down.insert(node) } else { down.remove(&node) };
+        drop(down);
+        match is_down {
+            _ if !has_changed => {}
+            _ if self.has_proxies() => self.set_refusing(node, is_down),
+            true => self.servers.kill(node),
+            false => self.servers.start(&[node])?,
+        }
+        Ok(())
+    }
+
+    /// Replaces all servers by new processes in new directories.
+    pub(crate) fn recreate(&mut self) -> Result<(), Stop> {
+        self.servers.wipe()?;
+        self.queue.try_iter().for_each(drop);
+        self.responses.clear();
+        self.servers.start_all()
+    }
+
+    fn next_event(&mut self) -> Result<Option<Event<M>>, Stop> {
+        let queued = self.queue.recv_timeout(POLL).ok();
+        if self.last_check.elapsed() >= self.check_interval {
+            self.servers.check()?;
+            (self.now, self.last_check) = (self.stopwatch.read(&self.servers), Instant::now());
+        }
+        Ok(queued.map(|queued| match queued {
+            Queued::Intercepted(message) => Event::Intercepted(message),
+            Queued::Completed(id, response) => {
+                self.responses.insert(id, response);
+                Event::Completed(id)
+            }
+        }))
+    }
+}
+
+/// The part of a cluster that the proxies' threads share with the driver.
+pub(crate) struct Network<M> {
+    addresses: Vec<SocketAddr>,
+    down: Mutex<BTreeSet<usize>>,
+    queue: Sender<Queued<M>>,
+}
+
+impl<M> Network<M> {
+    /// Hands a message to the driver as [`Event::Intercepted`].
+    pub(crate) fn enqueue(&self, message: M) {
+        _ = self.queue.send(Queued::Intercepted(message));
+    }
+
+    /// Delivers a call and its response in the background, unobserved by the driver.
+    pub(crate) fn forward(&self, call: Call) {
+        let address = self.addresses[call.to - 1];
+        _ = thread::Builder::new().spawn(move || {
+            if let Ok(response) = call.request.send(address, SOCKET_TIMEOUT) {
+                call.respond(response);
+            }
+        });
+    }
+
+    /// False after [`Cluster::set_down`]. The interceptor must then drop the server's calls, in both directions.
+    pub(crate) fn is_up(&self, node: usize) -> bool {
+        !self.down.lock().contains(&node)
+    }
+}
+
+/// Opens a proxy on every directed link, if the submission allows it. A server's calls to itself stay direct.
+fn open_proxies(servers: &mut Servers, handler: &Handler) -> Result<Vec<Proxy>, Stop> {
+    let (nodes, mut proxies) = (servers.nodes(), Vec::new());
+    if servers.submission().why_no_links().is_some() {
+        return Ok(proxies);
+    }
+    for &from in &nodes {
+        for &to in nodes.iter().filter(|&&to| to != from) {
+            let address = servers.submission().settings().proxy_address(from, to);
+            let proxy = Proxy::open(from, to, address, handler.clone()).map_err(|error| {
+                Stop::Setup(format!("the proxy from server {from} to {to} cannot listen at {address}: {error}"))
+            })?;
+            servers.route(from, to, proxy.address());
+            proxies.push(proxy);
+        }
+    }
+    Ok(proxies)
+}

@@ -1,0 +1,117 @@
+//! The engine that runs the cases of every lab.
+//!
+//! ```text
+//!   Suite ──▶ Lab ──▶ Driver ──▶ Cluster ──▶ proxies ──▶ servers
+//!                       └──▶ Recorder
+//! ```
+//!
+//! A [`Lab`] parses its lab file and judges one case at a time. A [`Suite`] selects and orders the cases and collects
+//! their verdicts. Within a case, a [`Driver`] decides what happens to each call that the [`Cluster`] intercepts.
+
+mod cluster;
+mod recorder;
+
+pub(crate) use cluster::{Cluster, Driver, Event, Network, RequestId};
+pub(crate) use recorder::{Recorder, Sent};
+
+use crate::results::{CaseResult, Verdict};
+use crate::servers::{Stop, Submission};
+
+/// The default of `patience_ms` in a lab file.
+pub(crate) const DEFAULT_PATIENCE_MS: u32 = 10_000;
+
+/// A parsed lab file, with the cases of its protocol.
+pub(crate) trait Lab: Sized + 'static {
+    /// The lab's description of what a case does.
+    type Plan: 'static;
+
+    /// All cases, in the order of the report.
+    const CASES: &'static [Case<Self::Plan>];
+
+    /// Parses the text of a lab file. An error names the wrong key.
+    fn parse(text: &str, options: Options) -> Result<Self, String>;
+
+    /// Prepares what all cases of a submission share, and returns the function that judges one case.
+    fn start<'a>(
+        &'a self,
+        submission: &'a Submission,
+    ) -> Result<impl FnMut(&Self::Plan) -> Result<Verdict, Stop>, Stop>;
+
+    /// Whether a case may use up the time limit, and must therefore run after the others.
+    fn runs_last(_plan: &Self::Plan) -> bool {
+        false
+    }
+}
+
+pub(crate) struct Case<P> {
+    /// The name in the rubric and on the command line.
+    pub(crate) id: &'static str,
+    pub(crate) title: &'static str,
+    /// The default; a rubric overrides it.
+    pub(crate) points: f64,
+    pub(crate) plan: P,
+}
+
+/// Settings from the command line or the teacher's rubric, which override a submission's lab file.
+#[derive(Clone, Copy)]
+pub(crate) struct Options {
+    /// The seed of the first random schedule; the others count up from it.
+    pub(crate) seed: u64,
+    /// The number of random schedules.
+    pub(crate) schedules: Option<usize>,
+}
+
+/// A [`Lab`] with its type erased.
+pub(crate) struct Suite {
+    /// All cases, marked as skipped until they run.
+    pub(crate) cases: Vec<CaseResult>,
+    pub(crate) load: Loader,
+}
+
+/// Parses a lab file, like [`Lab::parse`].
+type Loader = fn(&str, Options) -> Result<Box<dyn Runner>, String>;
+
+impl Suite {
+    pub(crate) fn of<L: Lab>() -> Self {
+        let pending = |case: &Case<L::Plan>| CaseResult {
+            id: case.id.to_owned(),
+            title: case.title.to_owned(),
+            points: case.points,
+            verdict: Verdict::Skipped("grading ended before this case".to_owned()),
+        };
+        let cases = L::CASES.iter().map(pending).collect();
+        Self { cases, load: |text, options| Ok(Box::new(L::parse(text, options)?)) }
+    }
+}
+
+pub(crate) trait Runner {
+    /// Runs the cases in `results`, sets their verdicts, and calls `on_verdict` after each. A server that crashes or
+    /// exceeds a limit fails the current case; any other [`Stop`] ends the run.
+    fn run(
+        &self,
+        submission: &Submission,
+        results: &mut [CaseResult],
+        on_verdict: &mut dyn FnMut(&CaseResult),
+    ) -> Result<(), Stop>;
+}
+
+impl<L: Lab> Runner for L {
+    fn run(
+        &self,
+        submission: &Submission,
+        results: &mut [CaseResult],
+        on_verdict: &mut dyn FnMut(&CaseResult),
+    ) -> Result<(), Stop> {
+        let mut judge = self.start(submission)?;
+        let cases = |last| L::CASES.iter().filter(move |case| L::runs_last(&case.plan) == last);
+        for case in cases(false).chain(cases(true)) {
+            let Some(result) = results.iter_mut().find(|result| result.id == case.id) else { continue };
+            result.verdict = match judge(&case.plan) {
+                Err(stop @ Stop::Server(_)) => Verdict::stopped(&stop),
+                verdict => verdict?,
+            };
+            on_verdict(result);
+        }
+        Ok(())
+    }
+}

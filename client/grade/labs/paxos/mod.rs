@@ -1,0 +1,345 @@
+//! Grades a group's Paxos servers.
+//!
+//! ```text
+//!   cases ── schedules ──▶ session ──▶ run ◀── router ◀── cluster
+//!                                       ├──▶ checker: the rules of the paper
+//!                                       └──▶ recorder: the diagram
+//! ```
+//!
+//! A case only arranges a situation; it does not prescribe the outcome. Each verdict comes from a rule that holds in
+//! every schedule. So a server whose timers change the order of events is still judged fairly.
+
+mod cases;
+mod checker;
+mod config;
+pub(crate) mod dialect;
+mod router;
+mod rules;
+mod run;
+mod schedule;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
+use std::thread;
+use std::time::Duration;
+
+use synod_base::shrink::shrink;
+use synod_lab::diagram::{Picture, Scope};
+use synod_lab::trace::Trace;
+
+pub(crate) use self::cases::CASES;
+use self::cases::{Plan, Requirement};
+use self::checker::Violation;
+pub(crate) use self::config::Paxos;
+use self::router::{Intercepted, Router};
+use self::run::{Abort, Run};
+use self::schedule::Step;
+use crate::engine::{Case, Cluster, Lab, Options};
+use crate::results::{Failure, Verdict};
+use crate::servers::{POLL, Stop, Submission};
+
+const MAX_ROWS: usize = 60;
+/// From this number of schedules on, a second cluster saves more time than its start takes.
+const MANY_SCHEDULES: usize = 40;
+/// How often shrinking may wait for a server that hangs.
+const SHRINK_TIMEOUTS: usize = 2;
+/// Checking the processes costs as much as a call, so not every event gets a check.
+const CHECK_INTERVAL: Duration = POLL.saturating_mul(3);
+
+impl Lab for Paxos {
+    type Plan = Plan;
+
+    const CASES: &'static [Case<Plan>] = &CASES;
+
+    fn parse(text: &str, options: Options) -> Result<Self, String> {
+        Self::new(text, options)
+    }
+
+    fn start<'a>(&'a self, submission: &'a Submission) -> Result<impl FnMut(&Plan) -> Result<Verdict, Stop>, Stop> {
+        let mut session = Session::start(self, submission)?;
+        session.choose_isolation()?;
+        Ok(move |plan: &Plan| session.judge(plan))
+    }
+
+    fn runs_last(plan: &Plan) -> bool {
+        plan.schedules.is_none()
+    }
+}
+
+/// A running cluster that plays one schedule after another.
+struct Session<'a> {
+    lab: &'a Paxos,
+    submission: &'a Submission,
+    cluster: Cluster<Intercepted>,
+    router: Arc<Router>,
+    /// The last instance in which clients proposed.
+    instance: u32,
+    /// Whether a server was seen to respond to no call while it proposes.
+    is_single_threaded: bool,
+    isolation: Isolation,
+    state: State,
+}
+
+/// How a schedule is isolated from earlier ones, the fastest way first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Isolation {
+    NextInstance,
+    Reset,
+    NewProcesses,
+}
+
+/// The state of the servers between two schedules.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    New,
+    Used,
+    /// They may hang, or still work on the last schedule.
+    Suspect,
+}
+
+/// A schedule up to the step that broke a rule.
+struct Counterexample {
+    steps: Vec<Step>,
+    violation: Violation,
+    is_timeout: bool,
+    trace: Trace,
+}
+
+impl<'a> Session<'a> {
+    fn start(lab: &'a Paxos, submission: &'a Submission) -> Result<Self, Stop> {
+        let router = Arc::new(Router::new(lab.dialect.clone()));
+        let shared = router.clone();
+        let mut cluster =
+            Cluster::new(submission, lab.count, CHECK_INTERVAL, move |network, call| shared.intercept(network, call))?;
+        for node in lab.pair.iter().flat_map(|&member| lab.except(&[member])) {
+            let members: Vec<_> = (1..=lab.count).map(|id| format!("--member {id}={{peer.{id}}}")).collect();
+            let serve = "{synod} serve --lab --new --id {id} --listen {listen} --data {data}";
+            cluster.servers.replace_command(node, format!("{serve} {}", members.join(" ")));
+        }
+        cluster.servers.start_all()?;
+        // Servers that were running before may know the instances of an earlier grading.
+        let instance = submission.why_no_restarts().map_or(0, |_| getrandom::u32().unwrap_or_default() >> 2);
+        let (isolation, state) = (Isolation::NewProcesses, State::New);
+        Ok(Self { lab, submission, cluster, router, instance, is_single_threaded: false, isolation, state })
+    }
+
+    /// Finds the fastest isolation that works, so that a broken reset costs the points of one case only.
+    fn choose_isolation(&mut self) -> Result<(), Stop> {
+        let lab = self.lab;
+        for (isolation, schedules) in
+            [(Isolation::NextInstance, cases::instances(lab)), (Isolation::Reset, cases::reset(lab))]
+        {
+            let Ok(schedules) = schedules else { continue };
+            self.isolation = isolation;
+            match self.play(&schedules[0], None) {
+                Ok(Some(found)) if found.steps.iter().any(|step| matches!(step, Step::NextInstance | Step::Reset)) => {}
+                Ok(_) => break,
+                Err(Stop::Server(_)) => {}
+                Err(stop) => return Err(stop),
+            }
+            (self.isolation, self.state) = (Isolation::NewProcesses, State::Suspect);
+        }
+        Ok(())
+    }
+
+    fn judge(&mut self, plan: &Plan) -> Result<Verdict, Stop> {
+        if plan.needs_five && self.lab.count < 5 {
+            return self.judge_with_five(plan);
+        }
+        let schedules = match self.schedules(plan) {
+            Ok(schedules) => schedules,
+            Err(why) => return Ok(Verdict::Skipped(why.to_owned())),
+        };
+        let passed = self.screen(&schedules, plan.requirement);
+        let mut verdict =
+            if passed > 0 { Verdict::Passed } else { Verdict::Skipped("there is no schedule".to_owned()) };
+        for (seed, steps) in schedules.into_iter().skip(passed) {
+            if let Some(why) = self.skip_reason(&steps) {
+                if !matches!(verdict, Verdict::Passed) {
+                    return Ok(Verdict::Skipped(why));
+                }
+            } else if let Some(found) = self.find(&steps, plan.requirement)? {
+                let Counterexample { steps, violation, trace, .. } = self.minimize(found, plan.requirement)?;
+                return Ok(Verdict::Failed(Box::new(Failure {
+                    rule: *violation.rule,
+                    evidence: violation.evidence,
+                    schedule: steps.iter().map(Step::to_string).collect(),
+                    seed,
+                    picture: Some(Picture::of(&trace, Scope::Fitting, MAX_ROWS)),
+                })));
+            } else {
+                verdict = Verdict::Passed;
+            }
+        }
+        Ok(verdict)
+    }
+
+    /// Plays a case with five of the group's servers. A lab of three does not demand that they can be five.
+    fn judge_with_five(&self, plan: &Plan) -> Result<Verdict, Stop> {
+        if let Some(why) = self.submission.why_not_count(5) {
+            return Ok(Verdict::Skipped(why));
+        }
+        let lab = Paxos { count: 5, ..self.lab.clone() };
+        let verdict = self.fork(&lab).and_then(|mut five| {
+            let decides =
+                five.play(&[Step::Propose(5, lab.dialect.value(0)), lab.finish(5), Step::Learn], None)?.is_none();
+            decides.then(|| five.judge(plan)).transpose()
+        });
+        match verdict {
+            Ok(Some(verdict)) => Ok(verdict),
+            Ok(None) | Err(Stop::Server(_)) => Ok(Verdict::Skipped("five of these servers do not decide".to_owned())),
+            Err(stop) => Err(stop),
+        }
+    }
+
+    /// Shares many schedules with a second cluster, because one keeps only one processor busy. Returns how many of them
+    /// pass, from the first on; the caller plays the others in order, and so meets any error again.
+    fn screen(&mut self, schedules: &[SeededSchedule], requirement: Option<Requirement>) -> usize {
+        if schedules.len() < MANY_SCHEDULES || self.submission.is_exclusive() || !self.cluster.has_proxies() {
+            return 0;
+        }
+        let Ok(mut second) = self.fork(self.lab) else { return 0 };
+        let (next, passed) = (AtomicUsize::new(0), AtomicUsize::new(schedules.len()));
+        let work = |session: &mut Self| {
+            while let Some(at) = Some(next.fetch_add(1, SeqCst)).filter(|&at| at < passed.load(SeqCst)) {
+                if !matches!(session.play(&schedules[at].1, requirement), Ok(None)) {
+                    passed.fetch_min(at, SeqCst);
+                }
+            }
+        };
+        thread::scope(|scope| {
+            _ = thread::Builder::new().spawn_scoped(scope, || work(&mut second));
+            work(self);
+        });
+        passed.into_inner()
+    }
+
+    /// Starts another cluster of the same submission.
+    fn fork<'b>(&self, lab: &'b Paxos) -> Result<Session<'b>, Stop>
+    where
+        'a: 'b,
+    {
+        let session = Session::start(lab, self.submission)?;
+        Ok(Session { is_single_threaded: self.is_single_threaded, isolation: self.isolation, ..session })
+    }
+
+    fn schedules(&self, plan: &Plan) -> Result<Vec<SeededSchedule>, &'static str> {
+        let lab = self.lab;
+        let Some(write) = plan.schedules else {
+            let seeds = (0..lab.schedules).map(|at| lab.seed.wrapping_add(at as u64));
+            return Ok(seeds.map(|seed| (Some(seed), schedule::random(lab, seed))).collect());
+        };
+        let mut schedules = Vec::new();
+        for mut steps in write(lab)? {
+            // Among Synod's nodes, the group's server plays each role in turn.
+            for _ in 0..lab.pair.map_or(1, |_| lab.count) {
+                schedules.push((None, steps.clone()));
+                steps.iter_mut().for_each(|step| step.rotate(lab.count));
+            }
+        }
+        Ok(schedules)
+    }
+
+    /// Why these servers cannot play a schedule.
+    fn skip_reason(&self, steps: &[Step]) -> Option<String> {
+        let (no_links, no_restarts) = (self.submission.why_no_links(), self.submission.why_no_restarts());
+        if no_restarts.is_some() && self.isolation == Isolation::NewProcesses && self.state != State::New {
+            return Some(
+                "servers that the grader does not start need instances or a reset method that works".to_owned(),
+            );
+        }
+        steps.iter().find_map(|step| match step {
+            Step::Restart(_) => no_restarts.clone(),
+            Step::Down(_) => no_links.as_ref().and_then(|_| no_restarts.clone()),
+            _ => no_links.clone().filter(|_| step.needs_links()),
+        })
+    }
+
+    /// Plays a schedule. A failure that a timer or the remains of an earlier schedule may have caused counts only if new
+    /// processes repeat it.
+    fn find(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
+        let Some(found) = self.play(steps, requirement)? else { return Ok(None) };
+        let of_progress = [rules::PROGRESS, rules::MAJORITY, rules::RETRY, rules::LEARNING].map(|rule| rule.name);
+        let is_certain = self.isolation != Isolation::Reset && !of_progress.contains(&found.violation.rule.name);
+        if is_certain || self.skip_reason(steps).is_some() {
+            return Ok(Some(found));
+        }
+        self.state = State::Suspect;
+        self.play(steps, requirement)
+    }
+
+    /// The shortest schedule that breaks the same rule.
+    fn minimize(&mut self, mut best: Counterexample, requirement: Option<Requirement>) -> Result<Counterexample, Stop> {
+        let (mut timeouts, mut stop) = (0, None);
+        // Steps are removed from the end, because later steps depend on earlier ones.
+        let reversed = |steps: &[Step]| steps.iter().rev().cloned().collect::<Vec<_>>();
+        shrink(reversed(&best.steps), 1, &mut |candidate| {
+            let steps = reversed(&candidate);
+            if stop.is_some() || timeouts >= SHRINK_TIMEOUTS || self.skip_reason(&steps).is_some() {
+                return None;
+            }
+            let found = self.play(&steps, requirement).map_err(|error| stop = Some(error)).ok()??;
+            timeouts += usize::from(found.is_timeout);
+            let (before, now) = (best.violation.rule.name, found.violation.rule.name);
+            // If an acceptor errs without the restart, too, then its disk is not to blame.
+            let of_acceptor = [rules::PROMISE, rules::REPORT, rules::ACCEPTANCE].map(|rule| rule.name);
+            let is_same = now == before || before == rules::DURABILITY.name && of_acceptor.contains(&now);
+            if is_same {
+                best = found;
+            }
+            is_same.then_some(candidate)
+        });
+        stop.map_or(Ok(best), Err)
+    }
+
+    /// Plays a schedule once, from a clean slate.
+    fn play(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
+        let state = std::mem::replace(&mut self.state, State::Suspect);
+        let needs_new_processes =
+            state == State::Suspect || state == State::Used && self.isolation == Isolation::NewProcesses;
+        if needs_new_processes && self.submission.why_no_restarts().is_none() {
+            self.cluster.recreate()?;
+        }
+        let mut run = Run::new(
+            self.lab,
+            &mut self.cluster,
+            &self.router,
+            self.instance + 1,
+            self.is_single_threaded,
+            requirement,
+        );
+        let mut played = Vec::new();
+        let isolated = if self.isolation == Isolation::Reset { run.reset() } else { Ok(()) };
+        let end = isolated.and_then(|()| {
+            steps.iter().try_for_each(|step| {
+                played.push(match step {
+                    Step::Send(None, route) => Step::Send(run.next_phase(route.from), route.clone()),
+                    _ => step.clone(),
+                });
+                run.step(step)
+            })
+        });
+        self.instance = run.instance;
+        let recorder = run.recorder.clone();
+        let is_timeout = matches!(end, Err(Abort::TimedOut(_)));
+        if matches!(run.drain(), Ok(true)) && matches!(end, Ok(()) | Err(Abort::Violated(_))) {
+            self.state = State::Used;
+        }
+        match end {
+            Ok(()) => Ok(None),
+            Err(Abort::Violated(violation) | Abort::TimedOut(violation)) => {
+                Ok(Some(Counterexample { steps: played, violation, is_timeout, trace: recorder.finish() }))
+            }
+            // This happens once: from now on no call is delivered to a server that proposes.
+            Err(Abort::SingleThreaded) => {
+                self.is_single_threaded = true;
+                self.play(steps, requirement)
+            }
+            Err(Abort::Stopped(stop)) => Err(stop),
+        }
+    }
+}
+
+/// A schedule, with its seed if it is a random one.
+type SeededSchedule = (Option<u64>, Vec<Step>);

@@ -1,0 +1,768 @@
+//! One run of a schedule: it plays the steps, feeds the checker, and checks that the servers make progress.
+//!
+//! After each step every server is *quiescent*: it has responded to its client, or the grader holds its next call. So
+//! only one server works at a time, and the length of its random backoff does not change the order of events.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Read as _;
+use std::time::{Duration, Instant};
+
+use synod_lab::trace::{Facts, Kind};
+use synod_xmlrpc::Value;
+
+use super::cases::Requirement;
+use super::checker::{Checker, Proposal, Violation};
+use super::config::Paxos;
+use super::dialect::ballot::Ballot;
+use super::dialect::{Read, WORDS, instance_names};
+use super::router::{Intercepted, Message, Router};
+use super::rules;
+use super::schedule::{Delivery, Phase, Route, Step};
+use crate::engine::{Cluster, Driver, Event, Recorder, RequestId, Sent};
+use crate::results::Rule;
+use crate::servers::Stop;
+use crate::wire::http::{Request, Response};
+use crate::wire::pattern::{Bindings, Reply, Signature};
+use crate::wire::proxy::Call;
+use crate::wire::{decode, show, show_reply};
+
+/// A proposing server that leaves a call unanswered for so long is taken for single-threaded.
+const BLOCKED_TIMEOUT: Duration = Duration::from_millis(500);
+/// A proposer that is pre-empted twice needs three ballots.
+const MIN_ATTEMPTS: usize = 3;
+/// How long the grader waits for a call that a server may send, but need not.
+const GRACE: Duration = Duration::from_millis(50);
+/// How long the proposers of a finished schedule may go on before their processes are replaced.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// How many broadcasts an undisturbed proposer may need, plus two for each ballot so far: it may climb one at a time.
+const MAX_BROADCASTS: usize = 12;
+/// A broadcast whose delivery took longer is not held against the proposer, whose timeout may have ended it.
+const SLOW_BROADCAST: Duration = Duration::from_millis(200);
+/// How many repeated calls belong to one broadcast.
+const MAX_RETRIES: usize = 24;
+/// How often the clients of competing proposers call before a decision is due.
+const MAX_CLIENT_CALLS: usize = 3;
+const MAX_FILE_BYTES: u64 = 4 << 20;
+
+/// Why a run ends before its last step.
+pub(super) enum Abort {
+    Violated(Violation),
+    /// A server has not done in time what it must.
+    TimedOut(Violation),
+    /// The servers have turned out to be single-threaded, so the schedule must be played again.
+    SingleThreaded,
+    Stopped(Stop),
+}
+
+impl From<Stop> for Abort {
+    fn from(stop: Stop) -> Self {
+        Self::Stopped(stop)
+    }
+}
+
+pub(super) struct Run<'a> {
+    lab: &'a Paxos,
+    cluster: &'a mut Cluster<Intercepted>,
+    router: &'a Router,
+    /// The instance in which the clients propose.
+    pub(super) instance: u32,
+    /// Whether a server responds to no call while it proposes.
+    is_single_threaded: bool,
+    checker: Checker,
+    pub(super) recorder: Recorder,
+    /// The calls that wait for a step, the oldest first.
+    held: Vec<(Observed, Call)>,
+    /// The calls that were delivered or dropped.
+    past: Vec<(Observed, Request)>,
+    /// The latest client of each server.
+    clients: BTreeMap<usize, Client>,
+    /// The further clients that wait, and their servers.
+    joined: BTreeMap<RequestId, usize>,
+    /// Lost calls, by sender and receiver. HTTP libraries repeat a call once when its connection closes; that
+    /// repetition is lost, too.
+    lost: BTreeSet<(usize, usize, Broadcast)>,
+    /// The ballots of the refusals that have reached a proposer, in order.
+    refused: Vec<Ballot>,
+    /// The real time that the delivered calls have taken.
+    latency: Duration,
+    requirement: Option<Requirement>,
+    /// Counts the instances and resets of this run, for the diagram.
+    decree: usize,
+}
+
+/// What the calls of one broadcast have in common. A Commit may have no ballot.
+type Broadcast = (Phase, Option<Ballot>);
+
+/// A call, as the dialect reads it.
+#[derive(Clone)]
+struct Observed {
+    from: usize,
+    to: usize,
+    broadcast: Broadcast,
+    names: Bindings,
+    sent: Sent,
+}
+
+struct Client {
+    value: Value,
+    /// `None` while the client waits; then its answer, for people.
+    answer: Option<String>,
+    has_succeeded: bool,
+    request_id: RequestId,
+    /// The number of Prepares to each other server during the call.
+    prepares: BTreeMap<usize, usize>,
+    was_refused: bool,
+}
+
+impl Driver for Run<'_> {
+    type Message = Intercepted;
+
+    fn cluster(&mut self) -> &mut Cluster<Intercepted> {
+        self.cluster
+    }
+
+    fn handle(&mut self, event: Event<Intercepted>) -> Result<(), Stop> {
+        match event {
+            Event::Intercepted(Intercepted::Message(message)) => self.on_message(message),
+            Event::Intercepted(Intercepted::Malformed(node, phase, why)) => {
+                let evidence = format!("Server {node} sent {phase:?} in a form that is not XML-RPC: {why}.");
+                self.checker.report(rules::DIALECT, evidence);
+            }
+            Event::Completed(request_id) => self.on_response(request_id),
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(
+        lab: &'a Paxos,
+        cluster: &'a mut Cluster<Intercepted>,
+        router: &'a Router,
+        instance: u32,
+        is_single_threaded: bool,
+        requirement: Option<Requirement>,
+    ) -> Self {
+        let mut run = Self {
+            lab,
+            cluster,
+            router,
+            instance,
+            is_single_threaded,
+            checker: Checker::new(lab.majority()),
+            recorder: Recorder::new(lab.count),
+            held: Vec::new(),
+            past: Vec::new(),
+            clients: BTreeMap::new(),
+            joined: BTreeMap::new(),
+            lost: BTreeSet::new(),
+            refused: Vec::new(),
+            latency: Duration::ZERO,
+            requirement,
+            decree: 0,
+        };
+        run.begin(rules::VALIDITY);
+        run
+    }
+
+    // Steps.
+
+    pub(super) fn step(&mut self, step: &Step) -> Result<(), Abort> {
+        match step {
+            Step::Propose(node, value) => self.propose(*node, value)?,
+            Step::Join(node, value) => self.join(*node, value)?,
+            Step::Send(phase, route) => {
+                if phase.is_none() || self.next_phase(route.from) == *phase {
+                    self.broadcast(route)?;
+                }
+            }
+            Step::Prepare(route) => self.drive(route, |phase| phase != Phase::Prepare)?,
+            Step::Finish(route) => self.drive(route, |_| false)?,
+            Step::Late(node, phase) => self.late(*node, *phase)?,
+            Step::Restart(node) => self.restart(*node)?,
+            Step::Down(node) => {
+                self.record(*node, Kind::Crash, "Down", None);
+                self.cluster.set_down(*node, true)?;
+            }
+            Step::Release => self.compete()?,
+            Step::Read => (1..=self.lab.count).try_for_each(|node| self.read(node).map(drop))?,
+            Step::Learn => self.learn()?,
+            Step::Reset => {
+                self.finish_all()?;
+                self.reset()?;
+                (1..=self.lab.count).for_each(|node| self.record(node, Kind::Restart, "Reset", None));
+                self.begin(rules::RESET);
+            }
+            Step::NextInstance => {
+                self.finish_all()?;
+                self.instance += 1;
+                self.begin(rules::INSTANCES);
+            }
+        }
+        self.check()
+    }
+
+    fn propose(&mut self, node: usize, value: &Value) -> Result<(), Abort> {
+        // Single-threaded servers cannot all propose: each needs a majority that answers.
+        let is_too_many = self.reachable().len() < self.lab.majority() && self.waiting().is_some();
+        if self.is_proposing(node) || self.next(node).is_some() || is_too_many {
+            return Ok(());
+        }
+        self.call_propose(node, value.clone())?;
+        if self.router.is_holding() { self.await_quiescence(node) } else { Ok(()) }
+    }
+
+    /// The server may begin a second ballot, let the client wait for the first one, or refuse the client.
+    fn join(&mut self, node: usize, value: &Value) -> Result<(), Abort> {
+        if !self.is_proposing(node) {
+            return self.propose(node, value);
+        }
+        let (ballots, request_id) = (self.checker.ballots(), self.send_propose(node, value.clone())?);
+        self.joined.insert(request_id, node);
+        self.wait(GRACE, |run| run.checker.ballots() > ballots || !run.joined.contains_key(&request_id))?;
+        Ok(())
+    }
+
+    fn await_quiescence(&mut self, node: usize) -> Result<(), Abort> {
+        let is_quiescent = |run: &Self| run.next(node).is_some() || !run.is_proposing(node);
+        self.expect(node, "neither called a running server nor answered its client", is_quiescent)
+    }
+
+    /// Routes the calls of the server's oldest broadcast as they come.
+    fn broadcast(&mut self, route: &Route) -> Result<(), Abort> {
+        let node = route.from;
+        let Some(broadcast) = self.next(node).cloned() else { return Ok(()) };
+        let mut open: BTreeSet<_> =
+            self.lab.except(&[node]).into_iter().filter(|&to| self.cluster.network.is_up(to)).collect();
+        let mut repeats = 0;
+        loop {
+            let due = |run: &Self| {
+                // A proposer may repeat a call that has failed before it goes on. The repetitions fail, too.
+                let has_failed = |to| matches!(route.delivery(to), Delivery::Lost | Delivery::ResponseLost);
+                let is_due =
+                    |to| open.contains(&to) || has_failed(to) && run.is_proposing(node) && repeats < MAX_RETRIES;
+                let calls = run
+                    .held
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, (observed, _))| observed.from == node && observed.broadcast == broadcast);
+                calls.map(|(at, (observed, _))| (observed.to, at)).filter(|(to, _)| is_due(*to)).min()
+            };
+            // A proposer that has gone on may have stopped at a majority, or its other threads are slow.
+            self.wait(GRACE, |run| open.is_empty() || due(run).is_some())?;
+            let Some((to, at)) = due(self) else { break };
+            repeats += usize::from(!open.remove(&to));
+            self.dispatch(at, route.delivery(to))?;
+            self.await_quiescence(node)?;
+        }
+        if broadcast.0 == Phase::Accept && self.lab.dialect.commit.is_some() && self.checker.may_be_chosen(None) {
+            // The Commits may leave after the answer to the client.
+            self.wait(GRACE, |run| run.next(node).is_some())?;
+        }
+        self.check()
+    }
+
+    /// Routes a proposer's broadcasts until it has a decision, or sends a phase that `is_goal`. A client that gets no
+    /// decision calls again, because a server may limit its attempts.
+    fn drive(&mut self, route: &Route, is_goal: fn(Phase) -> bool) -> Result<(), Abort> {
+        let node = route.from;
+        let helpers = self.reachable().into_iter().filter(|&to| route.delivery(to) == Delivery::Delivered).count();
+        let Some(value) = self.clients.get(&node).map(|client| client.value.clone()) else { return Ok(()) };
+        if helpers + 1 < self.lab.majority() {
+            return Ok(());
+        }
+        self.refused.clear();
+        let (mut last_answer, mut calls) = (String::new(), 0);
+        let allowed = MAX_BROADCASTS + 2 * self.checker.ballots() + self.held.len() / (self.lab.count - 1);
+        let (mut turns, mut slow) = (0, 0);
+        while turns < allowed + slow.min(3 * MAX_BROADCASTS) {
+            turns += 1;
+            self.await_quiescence(node)?;
+            match self.next_phase(node) {
+                Some(phase) if is_goal(phase) => return Ok(()),
+                Some(_) => {
+                    let before = self.latency;
+                    self.broadcast(route)?;
+                    slow += usize::from(self.latency - before > SLOW_BROADCAST);
+                }
+                None if self.has_decision() || self.read(node)?.is_ok() => return Ok(()),
+                None => {
+                    self.check()?;
+                    if std::mem::replace(&mut calls, self.past.len()) == calls && calls > 0 {
+                        // It has refused without a call: it may take the other servers for dead for a while.
+                        self.wait(self.lab.patience / MAX_BROADCASTS as u32, |_| false)?;
+                    }
+                    let answer = self.clients.get(&node).and_then(|client| client.answer.as_deref());
+                    last_answer = format!(" It answered its client {}.", answer.unwrap_or_default());
+                    self.call_propose(node, value.clone())?;
+                }
+            }
+        }
+        if self.has_decision() && !self.is_proposing(node) {
+            // It repeats a lost Commit in the background.
+            return Ok(());
+        }
+        let (rule, what) = match &self.refused[..] {
+            [first, .., last] if first == last && self.refused.len() > 2 * helpers => {
+                (rules::BALLOTS, format!("used ballot {first} again and again, although it was refused"))
+            }
+            _ if self.checker.had_majority(node) => (
+                rules::MAJORITY,
+                format!("did not get to a decision, although {helpers} of the other servers promised"),
+            ),
+            _ => (rules::PROGRESS, "did not get to a decision, although it could reach a majority".to_owned()),
+        };
+        Err(Abort::Violated(Violation { rule, evidence: format!("Server {node} {what}.{last_answer}") }))
+    }
+
+    fn finish_all(&mut self) -> Result<(), Abort> {
+        (1..=self.lab.count).try_for_each(|node| self.step(&self.lab.finish(node)))
+    }
+
+    fn late(&mut self, node: usize, phase: Phase) -> Result<(), Abort> {
+        for to in self.reachable() {
+            let first = self
+                .past
+                .iter()
+                .find(|(observed, _)| (observed.from, observed.to, observed.broadcast.0) == (node, to, phase));
+            if let Some((observed, request)) = first.cloned() {
+                self.deliver(&observed, &request, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn restart(&mut self, node: usize) -> Result<(), Abort> {
+        self.clients.remove(&node);
+        self.joined.retain(|_, called| *called != node);
+        self.cluster.servers.kill(node);
+        // Its last calls may still be in the proxies.
+        self.wait(GRACE / 5, |_| false)?;
+        while let Some(at) = self.held.iter().position(|(observed, _)| observed.from == node) {
+            self.dispatch(at, Delivery::Lost)?;
+        }
+        self.lost.retain(|(from, ..)| *from != node);
+        self.checker.restarts(node);
+        self.record(node, Kind::Crash, "Crash", None);
+        self.cluster.servers.start(&[node])?;
+        self.record(node, Kind::Start, "Start", None);
+        Ok(())
+    }
+
+    fn stop_holding(&mut self) {
+        self.router.set_holding(false);
+        let running = (1..=self.lab.count).filter(|&node| self.cluster.network.is_up(node)).count();
+        self.checker.sees_all = running < self.lab.majority();
+        self.held.drain(..).for_each(|(_, call)| self.cluster.network.forward(call));
+    }
+
+    fn release(&mut self) -> Result<(), Abort> {
+        self.stop_holding();
+        while let Some(node) = self.waiting() {
+            self.expect(node, "did not answer its client", |run| !run.is_proposing(node))?;
+        }
+        Ok(())
+    }
+
+    /// Lets the proposers run freely to a decision. Refused clients call again, all at once: the held calls may have
+    /// used up their servers' attempts.
+    fn compete(&mut self) -> Result<(), Abort> {
+        let clients: Vec<_> = self.clients.iter().map(|(&node, client)| (node, client.value.clone())).collect();
+        for call in 0..MAX_CLIENT_CALLS {
+            if call > 0 {
+                clients.iter().try_for_each(|(node, value)| self.call_propose(*node, value.clone()))?;
+            }
+            self.release()?;
+            self.step(&Step::Read)?;
+            if self.has_decision() || clients.is_empty() || self.reachable().len() < self.lab.majority() {
+                return Ok(());
+            }
+        }
+        let evidence =
+            format!("All calls passed, but each client was refused {MAX_CLIENT_CALLS} times, and no value was chosen.");
+        Err(Abort::Violated(Violation { rule: rules::PROGRESS, evidence }))
+    }
+
+    fn learn(&mut self) -> Result<(), Abort> {
+        if !self.has_decision() {
+            return Ok(());
+        }
+        self.release()?;
+        let end = self.cluster.now() + self.lab.patience;
+        for node in self.reachable() {
+            while let Err(found) = self.read(node)? {
+                if self.cluster.now() >= end {
+                    let evidence =
+                        format!("A value was chosen, but {:?} later server {node} {found}.", self.lab.patience);
+                    return Err(Abort::TimedOut(Violation { rule: rules::LEARNING, evidence }));
+                }
+                self.wait(GRACE, |_| false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the server's agreed value. The inner error says what the server has instead.
+    fn read(&mut self, node: usize) -> Result<Result<(), String>, Abort> {
+        if !self.cluster.network.is_up(node) || self.is_proposing(node) {
+            return Ok(Err("cannot be asked".to_owned()));
+        }
+        let found = match &self.lab.dialect.read {
+            Read::Method(method) => {
+                let names = self.call(node, &method.call)?.and_then(|reply| method.granted(&reply, &Bindings::new()));
+                names.and_then(|mut names| names.remove("value")).ok_or_else(|| "showed none".to_owned())
+            }
+            Read::File(file) => {
+                let (servers, instance) = (&self.cluster.servers, self.instance);
+                let name = servers.expand(node, &file.file.replace("{instance}", &instance.to_string()))?;
+                let (path, mut bytes) = (servers.dir(node).join(name), Vec::new());
+                // To open a pipe would block.
+                if path.is_file()
+                    && File::open(path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)).is_ok()
+                {
+                    file.find(&String::from_utf8_lossy(&bytes), instance)
+                        .ok_or_else(|| format!("had no line with it in {}", file.file))
+                } else {
+                    Err(format!("had no file {}", file.file))
+                }
+            }
+        };
+        let known = found.and_then(|value| self.recognise(&value).ok_or_else(|| format!("showed {}", show(&value))));
+        Ok(known.map(|value| {
+            self.record(node, Kind::Tell, "Decided", Some(&value));
+            self.checker.decides(node, "showed as agreed", Some(&value));
+        }))
+    }
+
+    pub(super) fn reset(&mut self) -> Result<(), Abort> {
+        let Some(reset) = &self.lab.dialect.reset else { return Ok(()) };
+        (1..=self.lab.count).try_for_each(|node| self.call(node, reset).map(drop))
+    }
+
+    /// Calls a server, and delivers the calls that it makes meanwhile: a read may run a ballot.
+    fn call(&mut self, node: usize, call: &Signature) -> Result<Option<Reply>, Abort> {
+        let request_id = self.send_call(node, call, None)?;
+        let end = self.cluster.now() + self.lab.patience;
+        let own = |run: &Self| {
+            run.held.iter().position(|(observed, _)| observed.from == node).filter(|_| run.cluster.now() < end)
+        };
+        loop {
+            let failure = format!("did not answer a call of {}", call.method);
+            self.expect(node, &failure, |run| run.cluster.is_completed(request_id) || own(run).is_some())?;
+            match own(self) {
+                Some(at) => self.dispatch(at, Delivery::Delivered)?,
+                None => return Ok(self.cluster.take_response(request_id).as_ref().and_then(decode)),
+            }
+        }
+    }
+
+    /// Ends all faults. Returns whether the servers are quiescent, so that they can play another schedule.
+    pub(super) fn drain(&mut self) -> Result<bool, Stop> {
+        self.stop_holding();
+        (1..=self.lab.count).try_for_each(|node| self.cluster.set_down(node, false))?;
+        self.wait(DRAIN_TIMEOUT, |run| run.waiting().is_none())
+    }
+
+    /// The oldest broadcast of which the grader holds a call.
+    fn next(&self, node: usize) -> Option<&Broadcast> {
+        self.held.iter().find(|(observed, _)| observed.from == node).map(|(observed, _)| &observed.broadcast)
+    }
+
+    pub(super) fn next_phase(&self, node: usize) -> Option<Phase> {
+        self.next(node).map(|(phase, _)| *phase)
+    }
+
+    /// A server whose client waits.
+    fn waiting(&self) -> Option<usize> {
+        self.clients.keys().copied().find(|&node| self.is_proposing(node))
+    }
+
+    fn reachable(&self) -> Vec<usize> {
+        (1..=self.lab.count).filter(|&node| self.is_reachable(node)).collect()
+    }
+
+    fn has_decision(&self) -> bool {
+        self.checker.decision.is_some() || self.clients.values().any(|client| client.has_succeeded)
+    }
+
+    // Checks.
+
+    /// Begins to observe a decision from its start. A value that is left from an earlier one breaks `validity`.
+    fn begin(&mut self, validity: &'static Rule) {
+        self.router.set_holding(self.cluster.has_proxies());
+        self.checker = Checker::new(self.lab.majority());
+        self.checker.validity = validity;
+        self.checker.requires_unique_ballots = self.requirement == Some(Requirement::UniqueBallots);
+        self.checker.has_refusals = self.lab.dialect.prepare.no.is_some();
+        self.checker.sees_all = self.cluster.has_proxies();
+        (self.past, self.clients, self.joined, self.lost) = Default::default();
+        self.decree += 1;
+    }
+
+    /// Like [`Driver::wait`], for what a server must do. `failure` says what it has not done.
+    fn expect(&mut self, node: usize, failure: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Abort> {
+        if self.wait(self.lab.patience, is_done)? {
+            return Ok(());
+        }
+        self.check()?;
+        let evidence = format!("Server {node} {failure} within {:?}.", self.lab.patience);
+        Err(Abort::TimedOut(Violation { rule: rules::PROGRESS, evidence }))
+    }
+
+    /// Fails with the first rule that was broken. Of its violations it takes the same one in whatever order parallel
+    /// calls have arrived.
+    fn check(&self) -> Result<(), Abort> {
+        let all = &self.checker.violations;
+        let first = all.iter().filter(|one| one.rule.name == all[0].rule.name).min_by_key(|one| &one.evidence);
+        first.map_or(Ok(()), |violation| Err(Abort::Violated(violation.clone())))
+    }
+
+    // Clients.
+
+    /// Calls a method as a client, without waiting.
+    fn send_call(&mut self, node: usize, call: &Signature, value: Option<Value>) -> Result<RequestId, Stop> {
+        let request = self.lab.dialect.request(call, node, self.instance, value).map_err(Stop::Setup)?;
+        self.cluster.send(node, request)
+    }
+
+    fn send_propose(&mut self, node: usize, value: Value) -> Result<RequestId, Stop> {
+        let shown = show(&value);
+        self.record(node, Kind::Call, "propose", Some(&shown));
+        self.checker.proposed.insert(shown);
+        self.send_call(node, &self.lab.dialect.propose.call, Some(value))
+    }
+
+    fn call_propose(&mut self, node: usize, value: Value) -> Result<(), Stop> {
+        let request_id = self.send_propose(node, value.clone())?;
+        let prepares = BTreeMap::new();
+        self.clients.insert(
+            node,
+            Client { value, answer: None, has_succeeded: false, request_id, prepares, was_refused: false },
+        );
+        Ok(())
+    }
+
+    fn is_proposing(&self, node: usize) -> bool {
+        self.clients.get(&node).is_some_and(|client| client.answer.is_none())
+            || self.joined.values().any(|called| *called == node)
+    }
+
+    fn on_response(&mut self, request_id: RequestId) {
+        let latest = self.clients.iter().find(|(_, client)| client.request_id == request_id).map(|(&node, _)| node);
+        let Some(node) = latest.or_else(|| self.joined.remove(&request_id)) else { return };
+        let response = self.cluster.take_response(request_id);
+        let reply = response.as_ref().and_then(decode);
+        let granted = reply.as_ref().and_then(|reply| self.lab.dialect.propose.granted(reply, &Bindings::new()));
+        let value = granted.as_ref().and_then(|names| self.recognise(names.get("value")?));
+        let outcome = if granted.is_some() { "success" } else { "no success" };
+        self.record(node, Kind::Tell, "Answered", Some(value.as_deref().unwrap_or(outcome)));
+        if let Some(response) = response.filter(|_| reply.is_none() && self.is_unprepared()) {
+            let (path, status) = (&self.lab.dialect.path, response.status);
+            let evidence = format!(
+                "Server {node} answered its client with HTTP status {status} and no XML-RPC. The client called the \
+                 path {path}; `path` in the lab file sets it."
+            );
+            self.checker.report(rules::DIALECT, evidence);
+        }
+        if latest.is_some() {
+            self.on_client_response(node, &show_reply(reply.as_ref()), granted.is_some());
+        }
+        if granted.is_some() {
+            self.checker.decides(node, "answered its client with", value.as_deref());
+        }
+    }
+
+    /// Checks that a server has done its work before it answered its latest client.
+    fn on_client_response(&mut self, node: usize, answer: &str, has_succeeded: bool) {
+        let Some(client) = self.clients.get_mut(&node) else { return };
+        (client.answer, client.has_succeeded) = (Some(answer.to_owned()), has_succeeded);
+        let attempts = client.prepares.values().copied().max().unwrap_or(0);
+        let gave_up_early = client.was_refused && attempts < MIN_ATTEMPTS && self.checker.sees_all;
+        let are_all_up = (1..=self.lab.count).all(|node| self.cluster.network.is_up(node));
+        let must_prepare = if has_succeeded { self.requirement == Some(Requirement::Success) } else { are_all_up };
+        if must_prepare && self.is_unprepared() {
+            let method = &self.lab.dialect.prepare.call.method;
+            let evidence =
+                format!("Server {node} answered its client {answer} without calling {method} on another server.");
+            return self.checker.report(rules::PREPARE, evidence);
+        }
+        match self.requirement.filter(|_| !has_succeeded) {
+            Some(Requirement::Success) => {
+                let evidence = format!("Server {node} was the only proposer, but answered its client {answer}.");
+                self.checker.report(rules::PROGRESS, evidence);
+            }
+            Some(Requirement::Retries) if gave_up_early && !self.checker.may_be_chosen(None) => {
+                let evidence = format!(
+                    "Server {node} gave up after attempt {attempts}, before any value was chosen: it answered {answer}."
+                );
+                self.checker.report(rules::RETRY, evidence);
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether it is certain that no server has sent a Prepare.
+    fn is_unprepared(&self) -> bool {
+        self.checker.sees_all && self.checker.ballots() == 0
+    }
+
+    /// The grader's value that this is, also if it was cut out of a text. Anything else stands for "no value": groups
+    /// write that as nil, -1, "" or "None".
+    fn recognise(&self, value: &Value) -> Option<String> {
+        let shown = show(value);
+        let usual = (0..WORDS.len()).map(|client| show(&self.lab.dialect.value(client)));
+        let mut known = self.checker.proposed.iter().cloned().chain(usual);
+        known.find(|known| *known == shown || matches!(value, Value::String(text) if text == known))
+    }
+
+    // Calls between servers.
+
+    fn on_message(&mut self, Message { call, phase, params }: Message) {
+        let (dialect, from, to) = (&self.lab.dialect, call.from, call.to);
+        let names = phase.call(dialect).and_then(|call| call.params.bind(&params, Bindings::new()));
+        let ballot = names.as_ref().and_then(|names| dialect.ballots.find(names, ""));
+        let Some(names) = names.filter(|_| ballot.is_some() || phase == Phase::Commit) else {
+            let params = show(&params);
+            let evidence =
+                format!("Server {from} sent {phase:?} with the arguments {params}, which do not fit the lab file.");
+            self.checker.report(rules::DIALECT, evidence);
+            return self.cluster.network.forward(call);
+        };
+        let differs = |(name, own): (&str, Value)| names.get(name).is_some_and(|named| *named != own);
+        let is_elsewhere = dialect.has_instances() && instance_names(self.instance).into_iter().any(differs);
+        if is_elsewhere || !self.router.is_holding() {
+            return self.cluster.network.forward(call);
+        }
+        if self.lost.remove(&(from, to, (phase, ballot.clone()))) {
+            return;
+        }
+        let value = names.get("value").map(show);
+        let sent = self.recorder.send(from, to, &format!("{phase:?}"), self.facts(ballot.as_ref(), value.as_deref()));
+        match (phase, &ballot, value) {
+            (Phase::Prepare, Some(ballot), _) => {
+                self.clients.entry(from).and_modify(|client| *client.prepares.entry(to).or_default() += 1);
+                self.checker.sends_prepare(from, ballot);
+            }
+            (Phase::Accept, Some(ballot), Some(value)) => self.checker.sends_accept(from, &(ballot.clone(), value)),
+            (_, _, value) => self.checker.decides(from, "committed", value.as_deref()),
+        }
+        self.held.push((Observed { from, to, broadcast: (phase, ballot), names, sent }, call));
+    }
+
+    /// Whether a call to this server can be answered now.
+    fn is_reachable(&self, node: usize) -> bool {
+        self.cluster.network.is_up(node) && !(self.is_single_threaded && self.is_proposing(node))
+    }
+
+    /// Delivers or drops the held call at this index.
+    fn dispatch(&mut self, at: usize, delivery: Delivery) -> Result<(), Abort> {
+        let (observed, call) = self.held.remove(at);
+        let request = call.request.clone();
+        let mut response = None;
+        if delivery == Delivery::Lost || !self.is_reachable(observed.to) {
+            self.recorder.lose(observed.sent);
+        } else {
+            response = self.deliver(&observed, &request, delivery != Delivery::ResponseLost)?;
+            if delivery == Delivery::Duplicated {
+                self.deliver(&observed, &request, false)?;
+            }
+        }
+        match response {
+            Some(response) => call.respond(response),
+            None => _ = self.lost.insert((observed.from, observed.to, observed.broadcast.clone())),
+        }
+        self.past.push((observed, request));
+        Ok(())
+    }
+
+    /// Has the receiver execute a call. Returns the response if the sender is to receive it.
+    fn deliver(
+        &mut self,
+        observed: &Observed,
+        request: &Request,
+        is_received: bool,
+    ) -> Result<Option<Response>, Abort> {
+        self.recorder.receive(observed.sent);
+        let (began, request_id) = (Instant::now(), self.cluster.send(observed.to, request.clone())?);
+        let is_answered = |run: &Self| run.cluster.is_completed(request_id);
+        if self.is_proposing(observed.to) && !self.wait(BLOCKED_TIMEOUT, is_answered)? {
+            return Err(Abort::SingleThreaded);
+        }
+        self.expect(
+            observed.to,
+            &format!("did not answer the {:?} of server {}", observed.broadcast.0, observed.from),
+            is_answered,
+        )?;
+        self.latency += began.elapsed();
+        let response = self.cluster.take_response(request_id);
+        if let (Some(response), (phase @ (Phase::Prepare | Phase::Accept), Some(ballot))) =
+            (&response, &observed.broadcast)
+        {
+            if let Some(reply) = decode(response) {
+                let (name, facts) = self.on_vote(observed, ballot, &reply, is_received);
+                let sent = self.recorder.send(observed.to, observed.from, name, facts);
+                if is_received { self.recorder.receive(sent) } else { self.recorder.lose(sent) }
+            } else if response.status == 200 {
+                // Any other status is a failed call, which Paxos tolerates.
+                let evidence = format!("Server {} answered {phase:?} in a form that is not XML-RPC.", observed.to);
+                self.checker.report(rules::DIALECT, evidence);
+            }
+        }
+        Ok(response.filter(|_| is_received))
+    }
+
+    /// Checks the answer to a Prepare or an Accept, and describes it for the trace.
+    fn on_vote(
+        &mut self,
+        observed: &Observed,
+        ballot: &Ballot,
+        reply: &Reply,
+        is_received: bool,
+    ) -> (&'static str, Facts) {
+        let (dialect, phase) = (&self.lab.dialect, observed.broadcast.0);
+        let method = if phase == Phase::Prepare { &dialect.prepare } else { &dialect.accept };
+        let facts = self.facts(Some(ballot), None);
+        if !method.describes(reply, &observed.names) {
+            let (node, reply) = (observed.to, show_reply(Some(reply)));
+            let evidence =
+                format!("Server {node} answered {phase:?} with {reply}, which is neither yes nor no by the lab file.");
+            self.checker.report(rules::DIALECT, evidence);
+            return ("Answer", facts);
+        }
+        let Some(names) = method.granted(reply, &observed.names) else {
+            if is_received {
+                self.refused.push(ballot.clone());
+                self.clients.entry(observed.from).and_modify(|client| client.was_refused = true);
+            }
+            return (if reply.is_ok() { "Reject" } else { "Fault" }, facts);
+        };
+        if phase == Phase::Accept {
+            self.checker.accepts(
+                observed.to,
+                observed.from,
+                &(ballot.clone(), names.get("value").map(show).unwrap_or_default()),
+            );
+            return ("Accepted", facts);
+        }
+        let value = names.get("accepted_value").and_then(|value| self.recognise(value));
+        let reported: Option<Proposal> = dialect.ballots.find(&names, "accepted_").zip(value);
+        self.checker.promises(observed.to, ballot, reported.as_ref());
+        if is_received {
+            self.checker.receives_promise(observed.from, ballot, observed.to, reported.clone());
+        }
+        let (accepted, value) = reported.map(|(ballot, value)| (ballot.to_string(), value)).unzip();
+        ("Promise", Facts { accepted, value, ..facts })
+    }
+
+    // The trace.
+
+    fn record(&mut self, node: usize, kind: Kind, name: &str, value: Option<&str>) {
+        self.recorder.event(node, kind, name, self.facts(None, value));
+    }
+
+    fn facts(&self, ballot: Option<&Ballot>, value: Option<&str>) -> Facts {
+        let (ballot, value) = (ballot.map(Ballot::to_string), value.map(str::to_owned));
+        Facts { instance: Some(self.decree.to_string()), ballot, value, ..Facts::default() }
+    }
+}

@@ -1,0 +1,408 @@
+//! Scripted labs, for protocols that run on timers, so that a case cannot order every message.
+//!
+//! A case is a short script on a fresh cluster. It sets which messages to hold or drop, kills and starts servers, and
+//! then waits until clients see what the protocol promises. Messages move only while it waits. Its steps are the
+//! schedule in the report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use synod_lab::diagram::{Picture, Scope};
+use synod_lab::trace::{Facts, Kind};
+use synod_xmlrpc::{self as xmlrpc, Limits, Value};
+
+use crate::engine::{
+    Case, Cluster, DEFAULT_PATIENCE_MS, Driver, Event, Lab, Network, Options, Recorder, RequestId, Sent,
+};
+use crate::results::{Failure, Rule, Verdict};
+use crate::servers::{Stop, Submission};
+use crate::wire::http::{Request, Response};
+use crate::wire::proxy::Call;
+use crate::wire::{decode, show, show_reply};
+
+/// The pause between two polls of the servers, and the silence that counts as quiescence.
+const PAUSE: Duration = Duration::from_millis(20);
+/// Bounds on what servers that never stop talking can fill.
+const MAX_KEPT_BYTES: usize = 32 << 20;
+const MAX_DRAWN_PER_STEP: usize = 24;
+const MAX_ROWS: usize = 80;
+const MAX_LABEL_CHARS: usize = 36;
+
+/// The keys of a lab file that are specific to one protocol, and that protocol's cases.
+pub(super) trait Scripts: DeserializeOwned + 'static {
+    const CASES: &'static [Case<Script<Self>>];
+}
+
+pub(super) type Script<D> = fn(&D, &mut Run) -> Outcome;
+
+pub(super) const fn case<D>(id: &'static str, points: f64, title: &'static str, plan: Script<D>) -> Case<Script<D>> {
+    Case { id, title, points, plan }
+}
+
+pub(super) struct Scripted<D> {
+    dialect: D,
+    patience: Duration,
+}
+
+impl<D: Scripts> Lab for Scripted<D> {
+    type Plan = Script<D>;
+
+    const CASES: &'static [Case<Script<D>>] = D::CASES;
+
+    fn parse(text: &str, _: Options) -> Result<Self, String> {
+        let mut table: toml::Table = toml::from_str(text).map_err(|error| error.to_string())?;
+        table.retain(|key, _| !["name", "lab", "servers", "rubric"].contains(&key));
+        let patience_ms = table.remove("patience_ms").map_or(Ok(DEFAULT_PATIENCE_MS), u32::deserialize);
+        let patience = Duration::from_millis(patience_ms.map_err(|error| format!("patience_ms: {error}"))?.into());
+        Ok(Self { dialect: D::deserialize(table).map_err(|error| error.to_string())?, patience })
+    }
+
+    fn start<'a>(
+        &'a self,
+        submission: &'a Submission,
+    ) -> Result<impl FnMut(&Script<D>) -> Result<Verdict, Stop>, Stop> {
+        Ok(move |script: &Script<D>| {
+            let mut run = Run::new(submission, self.patience)?;
+            let outcome = script(&self.dialect, &mut run);
+            run.verdict(outcome)
+        })
+    }
+}
+
+pub(super) type Outcome<T = ()> = Result<T, Abort>;
+
+/// Why a script ends early.
+pub(super) enum Abort {
+    /// The rule, and the evidence.
+    Violated(&'static Rule, String),
+    Skipped(String),
+    Stopped(Stop),
+}
+
+impl From<Stop> for Abort {
+    fn from(stop: Stop) -> Self {
+        Self::Stopped(stop)
+    }
+}
+
+pub(super) fn require(holds: bool, rule: &'static Rule, evidence: impl Into<String>) -> Outcome {
+    if holds { Ok(()) } else { Err(Abort::Violated(rule, evidence.into())) }
+}
+
+/// A request of one server to another.
+#[derive(Clone)]
+pub(super) struct Message {
+    pub(super) from: usize,
+    pub(super) to: usize,
+    /// `prepare(7, -1)` for XML-RPC, else `POST /path`.
+    pub(super) label: String,
+    request: Request,
+}
+
+/// What the network does with a message.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Action {
+    Deliver,
+    Drop,
+    /// The receiver executes it, and the sender sees a broken connection.
+    DropResponse,
+    Hold,
+}
+
+/// A call on its way; it has a `sent` if the diagram shows it.
+struct Transit {
+    call: Call,
+    action: Action,
+    sent: Option<Sent>,
+}
+
+/// One run of a script.
+pub(super) struct Run {
+    /// How long the servers may take for what must happen.
+    pub(super) patience: Duration,
+    /// All messages that the servers have sent, delivered or not.
+    pub(super) messages: Vec<Message>,
+    pub(super) cluster: Cluster<Call>,
+    policy: Box<dyn FnMut(&Message) -> Action>,
+    held: Vec<Transit>,
+    delivering: BTreeMap<RequestId, Transit>,
+    kept_bytes: usize,
+    last_event: Duration,
+    steps: Vec<String>,
+    recorder: Recorder,
+    /// The messages drawn since the last step. Heartbeats and retries appear once.
+    drawn: BTreeSet<(usize, usize, String, Action)>,
+}
+
+impl Driver for Run {
+    type Message = Call;
+
+    fn cluster(&mut self) -> &mut Cluster<Call> {
+        &mut self.cluster
+    }
+
+    fn handle(&mut self, event: Event<Call>) -> Result<(), Stop> {
+        self.last_event = self.cluster.now();
+        match event {
+            Event::Intercepted(call) if self.cluster.servers.is_running(call.from) => self.on_call(call)?,
+            Event::Intercepted(_) => {}
+            Event::Completed(request_id) => {
+                if let Some(transit) = self.delivering.remove(&request_id)
+                    && let Some(response) = self.cluster.take_response(request_id)
+                {
+                    self.on_response(transit, response);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Run {
+    /// The servers are not started yet.
+    fn new(submission: &Submission, patience: Duration) -> Result<Self, Stop> {
+        let count = submission.settings().count();
+        Ok(Self {
+            patience,
+            messages: Vec::new(),
+            cluster: Cluster::new(submission, count, Duration::ZERO, Network::enqueue)?,
+            policy: Box::new(|_| Action::Deliver),
+            held: Vec::new(),
+            delivering: BTreeMap::new(),
+            kept_bytes: 0,
+            last_event: Duration::ZERO,
+            steps: Vec::new(),
+            recorder: Recorder::new(count),
+            drawn: BTreeSet::new(),
+        })
+    }
+
+    fn verdict(self, outcome: Outcome) -> Result<Verdict, Stop> {
+        match outcome {
+            Ok(()) => Ok(Verdict::Passed),
+            Err(Abort::Skipped(why)) => Ok(Verdict::Skipped(why)),
+            Err(Abort::Violated(&rule, evidence)) => {
+                let picture = Some(Picture::of(&self.recorder.finish(), Scope::All, MAX_ROWS));
+                Ok(Verdict::Failed(Box::new(Failure { rule, evidence, schedule: self.steps, seed: None, picture })))
+            }
+            Err(Abort::Stopped(stop)) => Err(stop),
+        }
+    }
+
+    pub(super) fn submission(&self) -> &Submission {
+        self.cluster.servers.submission()
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.submission().settings().count()
+    }
+
+    pub(super) fn running(&self) -> Vec<usize> {
+        (1..=self.count()).filter(|&node| self.cluster.servers.is_running(node)).collect()
+    }
+
+    /// Adds a sentence to the schedule. A step that is tried again appears once.
+    pub(super) fn step(&mut self, sentence: &str) {
+        if self.steps.last().is_none_or(|last| last != sentence) {
+            self.steps.push(sentence.to_owned());
+            self.drawn.clear();
+        }
+    }
+
+    /// Puts a few words on a server's lane in the diagram.
+    pub(super) fn mark(&mut self, node: usize, words: &str) {
+        if self.drawn.insert((node, node, words.to_owned(), Action::Deliver)) {
+            self.recorder.event(node, Kind::Phase, words, Facts::default());
+        }
+    }
+
+    pub(super) fn start_all(&mut self) -> Outcome {
+        self.step("Start all servers.");
+        self.launch(&self.cluster.servers.nodes())
+    }
+
+    pub(super) fn start(&mut self, node: usize) -> Outcome {
+        self.step(&format!("Start server {node}."));
+        self.launch(&[node])
+    }
+
+    /// Messages move meanwhile, because a server may call the others before it listens.
+    fn launch(&mut self, nodes: &[usize]) -> Outcome {
+        for &node in nodes {
+            self.cluster.set_refusing(node, false);
+            self.recorder.event(node, Kind::Start, "starts", Facts::default());
+        }
+        self.cluster.servers.launch(nodes)?;
+        let began = self.cluster.now();
+        while !self.cluster.servers.all_listen(self.cluster.now() - began)? {
+            self.poll()?;
+        }
+        Ok(())
+    }
+
+    /// Kills a server; its held messages are lost.
+    pub(super) fn kill(&mut self, node: usize) -> Outcome {
+        self.require_restarts()?;
+        self.step(&format!("Kill server {node}."));
+        self.cluster.set_refusing(node, true);
+        self.cluster.servers.kill(node);
+        for transit in self.held.extract_if(.., |transit| transit.call.from == node) {
+            transit.sent.into_iter().for_each(|sent| self.recorder.lose(sent));
+        }
+        self.recorder.event(node, Kind::Crash, "crashes", Facts::default());
+        Ok(())
+    }
+
+    /// Skips the case if the grader has not started the servers.
+    pub(super) fn require_restarts(&self) -> Outcome {
+        self.submission().why_no_restarts().map_or(Ok(()), |why| Err(Abort::Skipped(why)))
+    }
+
+    /// Skips the case if the grader does not see the messages.
+    pub(super) fn require_links(&self) -> Outcome {
+        self.submission().why_no_links().map_or(Ok(()), |why| Err(Abort::Skipped(why)))
+    }
+
+    /// From now on, `policy` chooses the action for each message.
+    pub(super) fn set_policy(&mut self, sentence: &str, policy: impl FnMut(&Message) -> Action + 'static) -> Outcome {
+        self.require_links()?;
+        self.step(sentence);
+        self.policy = Box::new(policy);
+        Ok(())
+    }
+
+    /// Delivers the held messages, the newest first, and all that follow.
+    pub(super) fn heal(&mut self) -> Outcome {
+        self.set_policy("Deliver all messages again.", |_| Action::Deliver)?;
+        for transit in mem::take(&mut self.held).into_iter().rev() {
+            if let Some(request_id) = self.apply(Transit { action: Action::Deliver, ..transit })? {
+                self.wait(PAUSE, |run| !run.delivering.contains_key(&request_id))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Delivers a copy of an earlier message.
+    pub(super) fn redeliver(&mut self, message: &Message) -> Outcome {
+        self.draw(message, Action::Deliver).into_iter().for_each(|sent| self.recorder.receive(sent));
+        self.request(message.to, message.request.clone()).map(drop)
+    }
+
+    /// Sends a request to a server, and does not wait.
+    pub(super) fn send(&mut self, node: usize, request: Request) -> Outcome<RequestId> {
+        Ok(self.cluster.send(node, request)?)
+    }
+
+    /// Waits for the response to a request; `None` if none comes in time.
+    pub(super) fn response(&mut self, request_id: RequestId) -> Outcome<Option<Response>> {
+        self.wait(self.patience, |run| run.cluster.is_completed(request_id))?;
+        Ok(self.cluster.take_response(request_id))
+    }
+
+    pub(super) fn request(&mut self, node: usize, request: Request) -> Outcome<Option<Response>> {
+        let request_id = self.send(node, request)?;
+        self.response(request_id)
+    }
+
+    /// Waits for quiescence, but not for long: servers with fast heartbeats never reach it.
+    pub(super) fn settle(&mut self) -> Outcome {
+        self.last_event = self.cluster.now();
+        let is_quiescent = |this: &Self| {
+            this.delivering.is_empty()
+                && this.cluster.now() - this.last_event >= PAUSE
+                && !this.cluster.servers.is_busy()
+        };
+        self.wait(self.patience / 10, is_quiescent)?;
+        Ok(())
+    }
+
+    /// Repeats `attempt` while it finds a rule broken, until the patience ends.
+    pub(super) fn eventually<T>(&mut self, attempt: impl FnMut(&mut Self) -> Outcome<T>) -> Outcome<T> {
+        self.within(self.patience, attempt)
+    }
+
+    pub(super) fn within<T>(
+        &mut self,
+        limit: Duration,
+        mut attempt: impl FnMut(&mut Self) -> Outcome<T>,
+    ) -> Outcome<T> {
+        let began = self.cluster.now();
+        loop {
+            match attempt(self) {
+                // The pauses grow, so that the polls do not keep the servers from their work.
+                Err(Abort::Violated(..)) if self.cluster.now() < began + limit => {
+                    self.wait(PAUSE + (self.cluster.now() - began) / 8, |_| false)?;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    fn on_call(&mut self, call: Call) -> Result<(), Stop> {
+        let request = call.request.clone();
+        let message = Message { from: call.from, to: call.to, label: label(&request), request };
+        let action = (self.policy)(&message);
+        let sent = self.draw(&message, action);
+        self.kept_bytes += size_of::<Message>() + message.label.len() + message.request.body.len();
+        if self.kept_bytes <= MAX_KEPT_BYTES {
+            self.messages.push(message);
+        }
+        self.apply(Transit { call, action, sent }).map(drop)
+    }
+
+    /// Applies the action. Returns the request if the call is being delivered.
+    fn apply(&mut self, transit: Transit) -> Result<Option<RequestId>, Stop> {
+        if transit.action == Action::Drop || !self.cluster.servers.is_running(transit.call.to) {
+            transit.sent.into_iter().for_each(|sent| self.recorder.lose(sent));
+        } else if transit.action == Action::Hold {
+            self.held.push(transit);
+        } else {
+            transit.sent.into_iter().for_each(|sent| self.recorder.receive(sent));
+            let request_id = self.cluster.send(transit.call.to, transit.call.request.clone())?;
+            self.delivering.insert(request_id, transit);
+            return Ok(Some(request_id));
+        }
+        Ok(None)
+    }
+
+    fn on_response(&mut self, Transit { call, action, sent }: Transit, response: Response) {
+        let label = sent.and_then(|_| response_label(&response));
+        let sent = label.map(|label| self.recorder.send(call.to, call.from, &truncate(&label), Facts::default()));
+        if action == Action::Deliver && self.cluster.servers.is_running(call.from) {
+            sent.into_iter().for_each(|sent| self.recorder.receive(sent));
+            call.respond(response);
+        } else {
+            sent.into_iter().for_each(|sent| self.recorder.lose(sent));
+        }
+    }
+
+    fn draw(&mut self, Message { from, to, label, .. }: &Message, action: Action) -> Option<Sent> {
+        let label = truncate(label);
+        let is_drawn = self.drawn.len() < MAX_DRAWN_PER_STEP && self.drawn.insert((*from, *to, label.clone(), action));
+        is_drawn.then(|| self.recorder.send(*from, *to, &label, Facts::default()))
+    }
+}
+
+/// `prepare("t1", -1)` for XML-RPC, else `POST /path`.
+fn label(request: &Request) -> String {
+    let text = String::from_utf8_lossy(&request.body);
+    let Ok(call) = xmlrpc::Call::parse(&text, &Limits::default()) else {
+        return format!("{} {}", request.method, request.path);
+    };
+    let method = call.method().to_owned();
+    let params: Vec<Value> = call.params().unwrap_or_default();
+    format!("{method}({})", params.iter().map(show).collect::<Vec<_>>().join(", "))
+}
+
+/// The label of a response that is worth an arrow.
+fn response_label(response: &Response) -> Option<String> {
+    let reply = decode(response).filter(|reply| !matches!(reply, Ok(Value::Nil)))?;
+    Some(format!("answer {}", show_reply(Some(&reply))))
+}
+
+fn truncate(label: &str) -> String {
+    label.chars().take(MAX_LABEL_CHARS).chain(label.chars().nth(MAX_LABEL_CHARS).map(|_| '…')).collect()
+}

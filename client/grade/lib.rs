@@ -1,0 +1,115 @@
+//! `synod grade` and `synod lab`: grade servers in any language by what they do on the wire.
+//!
+//! The grader starts a group's servers, puts a proxy on every link between them, and plays cases by holding, losing and
+//! delivering their messages. A verdict rests on messages, answers and files, never on what a server prints.
+//!
+//! | module | what it is |
+//! |---|---|
+//! | `args` | the command line |
+//! | `class` | from lab files to results, several submissions at a time |
+//! | `labs` | the cases and rules of Paxos, two-phase commit, Bully and boards |
+//! | `engine` | the case runner and the cluster that all labs use |
+//! | `servers` | a submission's processes: directories, ports, limits, network namespaces |
+//! | `wire` | HTTP, the proxies, and patterns for XML-RPC values |
+//! | `results`, `report` | verdicts and points, and their formats |
+//! | `init`, `kit` | a first lab file; the handout and the starter servers |
+
+mod args;
+mod class;
+mod engine;
+mod init;
+mod kit;
+mod labs;
+mod report;
+mod results;
+mod servers;
+mod wire;
+
+use std::borrow::Cow;
+
+use args::{Format, GradeAction};
+pub use args::{GradeArgs, LabAction, Language};
+use report::Report;
+use results::Grade;
+use servers::{Stop, supervisor};
+
+/// The result of a `synod grade` that ran to its end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outcome {
+    /// No case failed.
+    Success,
+    /// A case failed, or a submission could not be graded to the end.
+    Failure,
+    /// The lab file that `synod grade init` generated, for the caller to print.
+    LabFile(String),
+}
+
+/// Why a command did not complete.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// An argument or a lab file is wrong.
+    #[error("{0}")]
+    Usage(String),
+    /// A report file could not be written.
+    #[error("{0}")]
+    Write(String),
+    /// SIGINT or SIGTERM arrived.
+    #[error("interrupted; {0}")]
+    Interrupted(String),
+}
+
+/// Runs `synod grade`. `print` receives the report for stdout, with ANSI colours if `colours` is set.
+///
+/// The grader starts each server through `grade supervise` of the current executable, so that program must pass its
+/// `grade` subcommand to this function.
+///
+/// # Errors
+/// See [`Error`]. The report is still printed if a file cannot be written, or if a signal arrives after at least one
+/// submission was graded.
+pub fn run(args: &GradeArgs, colours: bool, print: &mut dyn FnMut(&str)) -> Result<Outcome, Error> {
+    match &args.action {
+        None => grade(args, colours, print),
+        Some(GradeAction::Init { urls }) => init::init(urls).map(Outcome::LabFile).map_err(Error::Usage),
+        Some(GradeAction::Supervise { job }) => {
+            supervisor::run(job);
+            Ok(Outcome::Success)
+        }
+    }
+}
+
+/// Runs `synod lab`, and returns the message for the user. `quote` quotes a path in a suggested shell command.
+///
+/// # Errors
+/// The directory is not empty or cannot be written.
+pub fn lab(LabAction::New { dir, language }: &LabAction, quote: fn(&str) -> Cow<'_, str>) -> Result<String, Error> {
+    let source = kit::write(dir, *language).map_err(Error::Usage)?;
+    let dir = dir.to_string_lossy();
+    let word = quote(&dir);
+    Ok(format!("The lab is in {dir}. Read README.md, complete {source}, and check it with:\n  synod grade {word}\n"))
+}
+
+fn grade(args: &GradeArgs, colours: bool, print: &mut dyn FnMut(&str)) -> Result<Outcome, Error> {
+    if args.files.len() > 1 && !args.all {
+        return Err(Error::Usage("add --all to grade several submissions".to_owned()));
+    }
+    report::check_paths(args).map_err(Error::Usage)?;
+    let mut class = class::grade(args).map_err(Error::Usage)?;
+    let submitted = class.len();
+    class.retain(|graded| graded.stop != Some(Stop::Interrupted));
+    match &class[..] {
+        [] => return Err(Error::Interrupted("all servers are stopped".to_owned())),
+        // Gradescope shows a student nothing but the report, so the error must go there.
+        [Grade { stop: Some(Stop::Setup(why)), .. }] if !args.all && args.gradescope.is_none() => {
+            return Err(Error::Usage(why.clone()));
+        }
+        _ => {}
+    }
+    let report = Report { class: &class, is_class: args.all, hints: args.hints };
+    print(&if args.output == Format::Text { report.text(colours) } else { report.json() });
+    report.write_files(args).map_err(Error::Write)?;
+    if class.len() < submitted {
+        return Err(Error::Interrupted(format!("the reports hold {} of {submitted} submissions", class.len())));
+    }
+    let has_failed = |graded: &Grade| graded.stop.is_some() || graded.cases_with("failed").count() > 0;
+    Ok(if class.iter().any(has_failed) { Outcome::Failure } else { Outcome::Success })
+}
