@@ -128,7 +128,7 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// The client has already reset the connection, or there is no TLS session for it.
+    /// No TLS session can be created.
     pub(super) fn open(
         stream: Arc<TcpStream>,
         peer: SocketAddr,
@@ -137,7 +137,7 @@ impl Connection {
         poller: Arc<Poller>,
         slot: ConnectionSlot,
     ) -> io::Result<Box<Self>> {
-        let mut wire = Wire::open(Arc::clone(&stream))?;
+        let mut wire = Wire::new(Arc::clone(&stream));
         let mut phase = Phase::Idle;
         if let Some(certified) = &options.tls {
             wire.secure(Session::new(certified.config()).map_err(io::Error::other)?);

@@ -9,13 +9,16 @@ const MAX_CONNECTIONS: usize = 32 << 10;
 /// How many descriptors are left to the store, to connections to other nodes and to what else the process opens.
 const MIN_LEFT: usize = 64;
 const MAX_LEFT: usize = 1024;
+/// The highest soft limit to ask for. macOS reports an unlimited hard limit, but only guarantees `OPEN_MAX`.
+const MAX_SOFT_LIMIT: Option<u64> = if cfg!(target_vendor = "apple") { Some(10_240) } else { None };
 
 /// Raises the soft limit of open descriptors to the hard limit, and returns how many connections a server can have
 /// within it. One line in the log says both.
 pub fn raise_limit() -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let raised = match setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
-        Ok(()) => maximum,
+    let wanted = soft_limit(current, maximum, MAX_SOFT_LIMIT);
+    let raised = match setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }) {
+        Ok(()) => wanted,
         Err(error) => {
             synod_base::warn!("door: the limit of open descriptors cannot be raised: {error}");
             current
@@ -26,6 +29,11 @@ pub fn raise_limit() -> usize {
     let shown = raised.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string());
     synod_base::debug!("door: up to {connections} connections; the limit of open descriptors is {shown}");
     connections
+}
+
+/// The hard limit, at most `cap`, but never below the current soft limit. `None` means unlimited.
+fn soft_limit(current: Option<u64>, hard: Option<u64>, cap: Option<u64>) -> Option<u64> {
+    Some(hard.into_iter().chain(cap).min()?.max(current?))
 }
 
 /// An eighth of the descriptors is left for other uses, but at most half. Of the others some are for the connections that a
@@ -39,6 +47,15 @@ fn connections_within(limit: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_soft_limit_is_capped_but_never_lowered() {
+        assert_eq!(soft_limit(Some(64), Some(512), None), Some(512));
+        assert_eq!(soft_limit(Some(64), None, None), None);
+        assert_eq!(soft_limit(Some(256), None, Some(10_240)), Some(10_240));
+        assert_eq!(soft_limit(Some(256), Some(512), Some(10_240)), Some(512));
+        assert_eq!(soft_limit(Some(65_536), None, Some(10_240)), Some(65_536));
+    }
 
     #[test]
     fn the_connections_follow_from_the_limit() {

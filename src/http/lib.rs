@@ -134,7 +134,7 @@ pub use self::headers::Headers;
 pub use self::listener::Listener;
 pub use self::reply::Reply;
 #[doc(hidden)]
-pub use self::send::send_now;
+pub use self::send::{configure as configure_socket, receive_within, send_now, send_within};
 #[doc(hidden)]
 pub use self::served::{caller_is_a_node, caller_is_gone, while_blocked};
 pub use self::tls::{Certified, OF_SERVER, TlsError};
@@ -434,6 +434,11 @@ impl Acceptor {
 
     /// Gives the connection to the poller, or refuses it.
     fn admit(&self, stream: TcpStream, peer: SocketAddr) {
+        if let Err(error) = self.listener.configure(&stream) {
+            // Some systems refuse to set options of a connection that its client has already reset.
+            synod_base::debug!("door: {peer} was gone at once: {error}");
+            return;
+        }
         let stream = Arc::new(stream);
         // With TLS a 503 would need a handshake, which is too expensive while the server is full.
         let refuses = self.options.tls.is_none();
@@ -453,7 +458,6 @@ impl Acceptor {
                 self.poller.serve(connection);
             }
             Ok(connection) => self.poller.park(connection),
-            // Some systems refuse to set options of a connection that its client has already reset.
             Err(error) => synod_base::debug!("door: {peer} was gone at once: {error}"),
         }
     }
@@ -492,8 +496,7 @@ fn lacks_descriptors(error: &io::Error) -> bool {
 fn refuse(mut stream: &TcpStream) {
     let mut out = Vec::new();
     FULL.reply(Reply::line).print(HTTPVersion(1, 1), Some("close"), true, &mut out);
-    let said = stream.set_nonblocking(true).and_then(|()| stream.write(&out));
-    if let Err(error) = said.and_then(|_| stream.shutdown(Shutdown::Write)) {
+    if let Err(error) = stream.write(&out).and_then(|_| stream.shutdown(Shutdown::Write)) {
         synod_base::debug!("door: full, and the client did not wait to hear it: {error}");
     }
 }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixListener;
 
-use super::BACKLOG;
+use super::{BACKLOG, send};
 
 /// The clients of a Unix socket count as clients on loopback.
 const LOCAL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -62,8 +62,18 @@ impl Listener {
         match self {
             Self::Tcp(listener) => listener.accept(),
             // What the server does with a stream (read, write, shut down, wait with a timeout) is the same for both kinds.
-            // So one type serves for both; only `Wire::open` has to know that there is no TCP behind it.
+            // So one type serves for both; only `configure` has to know that there is no TCP behind it.
             Self::Unix(listener) => listener.accept().map(|(stream, _)| (OwnedFd::from(stream).into(), LOCAL)),
+        }
+    }
+
+    /// Sets the options of an accepted socket.
+    pub(super) fn configure(&self, stream: &TcpStream) -> io::Result<()> {
+        send::configure(stream)?;
+        match self {
+            // Otherwise a reply in two segments waits 40 ms for the client's delayed acknowledgement.
+            Self::Tcp(_) => stream.set_nodelay(true),
+            Self::Unix(_) => Ok(()),
         }
     }
 }

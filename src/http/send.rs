@@ -1,28 +1,60 @@
-//! Sending without waiting for the client.
+//! I/O on non-blocking sockets, with optional timeouts.
+//!
+//! The driver writes to the sockets of clients and peers itself, and must never block. `MSG_DONTWAIT` does not ensure
+//! that: XNU ignores the flag when it sends on a blocking socket with a full buffer. So these sockets are non-blocking
+//! on every platform, and a thread that wants to wait for one polls it.
 
-use std::io;
+use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::Errno;
-use rustix::net::{SendFlags, send};
+use rustix::io::retry_on_intr;
 
 /// How long a thread waits at a busy connection before it leaves the connection to the poller: a client that calls
-/// again within this time costs one system call a read, and wakes one thread.
+/// again within this time wakes only one thread.
 pub(super) const WARM: Duration = Duration::from_millis(10);
 /// For how long a thread of the pool sends the rest of a reply to a client that takes it without a pause.
 const LONGEST_SEND: Duration = Duration::from_millis(100);
 
-/// Sends as many bytes as the socket takes without blocking, and returns their number.
-#[doc(hidden)]
-pub fn send_now(stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
+/// Prepares a connected socket for the other functions of this module.
+///
+/// # Errors
+/// The system refuses an option. XNU does so if the peer has already reset the connection.
+pub fn configure(stream: &TcpStream) -> io::Result<()> {
+    // A program that embeds the library may not ignore SIGPIPE. Elsewhere `std` sends with `MSG_NOSIGNAL`.
+    #[cfg(target_vendor = "apple")]
+    rustix::net::sockopt::set_socket_nosigpipe(stream, true)?;
+    // An accepted socket inherits this mode from its listener on macOS, but not on Linux.
+    stream.set_nonblocking(true)
+}
+
+/// Sends as many bytes as fit into the socket's buffer, and returns their number.
+///
+/// # Errors
+/// The connection is broken.
+pub fn send_now(mut stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
+    match stream.write(bytes) {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(0),
+        sent => sent,
+    }
+}
+
+/// Like [`send_now`], but waits up to `timeout` if the buffer is full. Returns 0 if it stays full.
+///
+/// # Errors
+/// The connection is broken.
+pub fn send_within(stream: &TcpStream, bytes: &[u8], timeout: Duration) -> io::Result<usize> {
+    let mut deadline = None;
     loop {
-        match send(stream, bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
-            Err(Errno::INTR) => {}
-            Err(Errno::AGAIN) => return Ok(0),
-            sent => return Ok(sent?),
+        let sent = send_now(stream, bytes)?;
+        if sent > 0 || bytes.is_empty() {
+            return Ok(sent);
+        }
+        let now = Instant::now();
+        let left = deadline.get_or_insert(now + timeout).saturating_duration_since(now);
+        if left.is_zero() || !is_ready(stream, PollFlags::OUT, left)? {
+            return Ok(0);
         }
     }
 }
@@ -30,15 +62,84 @@ pub fn send_now(stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
 /// Sends until the client pauses for [`WARM`], and for at most [`LONGEST_SEND`]. Returns the number of bytes sent.
 pub(super) fn send_without_pause(stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
     let end = Instant::now() + LONGEST_SEND;
-    let pause = Timespec::try_from(WARM).ok();
     let mut sent = 0;
     while sent < bytes.len() && Instant::now() < end {
-        let count = send_now(stream, &bytes[sent..])?;
-        sent += count;
-        let mut look = [PollFd::from_borrowed_fd(stream.as_fd(), PollFlags::OUT)];
-        if count == 0 && poll(&mut look, pause.as_ref()) == Ok(0) {
-            break;
+        match send_within(stream, &bytes[sent..], WARM)? {
+            0 => break,
+            count => sent += count,
         }
     }
     Ok(sent)
+}
+
+/// Waits up to `timeout` for bytes, and reads them. It polls first, because callers expect an empty socket.
+///
+/// # Errors
+/// [`ErrorKind::WouldBlock`] if nothing has arrived; any other error means that the connection is broken.
+pub fn receive_within(mut stream: &TcpStream, buffer: &mut [u8], timeout: Duration) -> io::Result<usize> {
+    if is_ready(stream, PollFlags::IN, timeout)? { stream.read(buffer) } else { Err(ErrorKind::WouldBlock.into()) }
+}
+
+/// Whether a read would return at once: with bytes, the end of the stream, or an error.
+pub(super) fn is_readable(stream: &TcpStream) -> bool {
+    is_ready(stream, PollFlags::IN, Duration::ZERO).unwrap_or(false)
+}
+
+fn is_ready(stream: &TcpStream, events: PollFlags, timeout: Duration) -> io::Result<bool> {
+    let timeout = Timespec::try_from(timeout).ok();
+    Ok(retry_on_intr(|| poll(&mut [PollFd::new(stream, events)], timeout.as_ref()))? > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Shutdown, TcpListener};
+    use std::thread;
+
+    use rustix::fs::{OFlags, fcntl_getfl};
+
+    use super::super::Listener;
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// The server's end and the client's end of a connection.
+    fn accepted() -> (TcpStream, TcpStream) {
+        let listener = Listener::from(TcpListener::bind("127.0.0.1:0").unwrap());
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (server, _) = listener.accept().unwrap();
+        listener.configure(&server).unwrap();
+        assert!(fcntl_getfl(&server).unwrap().contains(OFlags::NONBLOCK));
+        (server, client)
+    }
+
+    #[test]
+    fn a_send_to_a_full_socket_returns_and_resumes_when_the_peer_reads() {
+        let (server, mut client) = accepted();
+        let chunk = vec![7; 1 << 20];
+        let mut total = 0;
+        while let sent @ 1.. = send_now(&server, &chunk).unwrap() {
+            total += sent;
+        }
+        while let sent @ 1.. = send_within(&server, &chunk, WARM).unwrap() {
+            total += sent;
+        }
+        let reader = thread::spawn(move || io::copy(&mut client, &mut io::sink()).unwrap());
+        let sent = send_within(&server, &chunk, PATIENCE).unwrap();
+        assert!(sent > 0);
+        server.shutdown(Shutdown::Write).unwrap();
+        assert_eq!(reader.join().unwrap(), (total + sent) as u64);
+    }
+
+    #[test]
+    fn a_receive_returns_a_timeout_bytes_or_the_end() {
+        let (server, mut client) = accepted();
+        let mut buffer = [0; 8];
+        assert!(!is_readable(&server));
+        assert_eq!(receive_within(&server, &mut buffer, WARM).unwrap_err().kind(), ErrorKind::WouldBlock);
+        client.write_all(b"x").unwrap();
+        assert_eq!(receive_within(&server, &mut buffer, PATIENCE).unwrap(), 1);
+        drop(client);
+        assert_eq!(receive_within(&server, &mut buffer, PATIENCE).unwrap(), 0);
+        assert!(is_readable(&server));
+    }
 }

@@ -1,12 +1,10 @@
 //! What a service can ask and say about the client of the call that its thread serves.
 
 use std::cell::RefCell;
-use std::os::fd::AsFd;
 use std::sync::Arc;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-
 use super::deferred::ReplySender;
+use super::send::is_readable;
 
 /// The connection whose call a thread serves.
 struct Served {
@@ -36,10 +34,8 @@ pub fn caller_is_gone() -> bool {
     SERVED.with_borrow(|served| {
         let Some(Served { reply_sender, .. }) = served else { return false };
         let socket = reply_sender.socket();
-        let mut look = [PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)];
         // Readable can mean the end, an error, or a request that comes too early.
-        poll(&mut look, Some(&Timespec::default())).is_ok_and(|count| count > 0)
-            && !socket.peek(&mut [0]).is_ok_and(|count| count > 0)
+        is_readable(socket) && !socket.peek(&mut [0]).is_ok_and(|count| count > 0)
     })
 }
 

@@ -3,15 +3,11 @@
 use std::io::{self, ErrorKind, Read, Write};
 use std::mem;
 use std::net::{Shutdown, TcpStream};
-use std::os::fd::{AsFd, AsRawFd, RawFd};
+use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::Errno;
-use rustix::net::{RecvFlags, recv};
-
-use super::send::{WARM, send_now};
+use super::send::{WARM, is_readable, receive_within, send_within};
 use super::tls::Session;
 
 /// The size of a read buffer, in bytes. Most calls fit into it.
@@ -48,7 +44,6 @@ pub(super) enum Stop {
 impl From<io::Error> for Stop {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            // Depending on the system, either of these means a timeout.
             ErrorKind::WouldBlock | ErrorKind::TimedOut => Self::Later,
             _ => Self::Broken(error),
         }
@@ -64,39 +59,16 @@ pub(super) struct Wire {
     buffer: Vec<u8>,
     start: usize,
     end: usize,
-    /// Whether the last read has taken all bytes that had come.
-    is_drained: bool,
     /// The bytes to send, of which the first `sent` are sent.
     out: Vec<u8>,
     sent: usize,
 }
 
 impl Wire {
-    /// Takes over a new socket.
-    ///
-    /// # Errors
-    ///
-    /// The system refuses to set the socket's options, for example because the client has already reset the connection.
-    pub(super) fn open(stream: Arc<TcpStream>) -> io::Result<Self> {
-        // On some systems a new socket inherits this mode from its listener.
-        stream.set_nonblocking(false)?;
-        // Otherwise a reply in two segments waits 40 ms for the client's delayed acknowledgement.
-        match stream.set_nodelay(true) {
-            // A Unix socket has no such delay.
-            Err(error) if Errno::from_io_error(&error) == Some(Errno::OPNOTSUPP) => {}
-            set => set?,
-        }
-        let socket = Socket { stream, waits: false, has_timeouts: false };
-        Ok(Self {
-            socket,
-            session: None,
-            buffer: Vec::new(),
-            start: 0,
-            end: 0,
-            is_drained: false,
-            out: Vec::new(),
-            sent: 0,
-        })
+    /// Takes over a new, non-blocking socket.
+    pub(super) const fn new(stream: Arc<TcpStream>) -> Self {
+        let socket = Socket { stream, waits: false, is_drained: false };
+        Self { socket, session: None, buffer: Vec::new(), start: 0, end: 0, out: Vec::new(), sent: 0 }
     }
 
     /// From now on all bytes go through `session`.
@@ -135,15 +107,14 @@ impl Wire {
 
     /// Whether a read would return at once, be it with the end of the connection.
     pub(super) fn has_more(&mut self) -> bool {
-        let mut look = [PollFd::from_borrowed_fd(self.socket.stream.as_fd(), PollFlags::IN)];
         !self.arrived().is_empty()
             || self.session.as_mut().is_some_and(|session| session.holds_more())
-            || poll(&mut look, Some(&Timespec::default())).is_ok_and(|count| count > 0)
+            || is_readable(&self.socket.stream)
     }
 
     /// Whether all bytes that have come are used. What comes later is an event for the poller.
     pub(super) fn is_drained(&self) -> bool {
-        self.is_drained && self.session.is_none() && self.arrived().is_empty()
+        self.socket.is_drained && self.session.is_none() && self.arrived().is_empty()
     }
 
     /// Marks the first `count` bytes of [`Wire::arrived`] as used.
@@ -195,7 +166,6 @@ impl Wire {
         if count == 0 {
             return Err(Stop::End);
         }
-        self.is_drained = count < room.len();
         self.end += count;
         Ok(count)
     }
@@ -276,48 +246,31 @@ impl Drop for Wire {
 pub(super) struct Socket {
     stream: Arc<TcpStream>,
     waits: bool,
-    /// Whether the timeouts of the socket are set. Most idle connections never need them.
-    has_timeouts: bool,
-}
-
-impl Socket {
-    fn prepare(&mut self) -> io::Result<()> {
-        if self.waits && !self.has_timeouts {
-            self.stream.set_read_timeout(Some(WARM))?;
-            self.stream.set_write_timeout(Some(WARM))?;
-            self.has_timeouts = true;
-        }
-        Ok(())
-    }
+    /// Whether the last read has taken all bytes that had come.
+    is_drained: bool,
 }
 
 impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.prepare()?;
         // Only the first read of an operation waits, or else a client that sends byte by byte would hold the thread.
         let waits = mem::take(&mut self.waits);
-        loop {
-            let read = if waits {
-                (&*self.stream).read(buffer)
-            } else {
-                recv(&*self.stream, &mut *buffer, RecvFlags::DONTWAIT).map(|(_, count)| count).map_err(io::Error::from)
-            };
-            match read {
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                read => return read,
-            }
-        }
+        // A drained socket is most likely still empty, so a read before the wait would be a wasted system call.
+        let read =
+            if waits && self.is_drained { Err(ErrorKind::WouldBlock.into()) } else { (&*self.stream).read(buffer) };
+        let count = match read {
+            Err(error) if waits && error.kind() == ErrorKind::WouldBlock => receive_within(&self.stream, buffer, WARM)?,
+            read => read?,
+        };
+        self.is_drained = 0 < count && count < buffer.len();
+        Ok(count)
     }
 }
 
 impl Write for Socket {
     /// Sends at least one byte, or returns [`ErrorKind::WouldBlock`].
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.prepare()?;
-        if mem::take(&mut self.waits) {
-            return (&*self.stream).write(bytes);
-        }
-        match send_now(&self.stream, bytes)? {
+        let timeout = if mem::take(&mut self.waits) { WARM } else { Duration::ZERO };
+        match send_within(&self.stream, bytes, timeout)? {
             0 if !bytes.is_empty() => Err(ErrorKind::WouldBlock.into()),
             count => Ok(count),
         }

@@ -25,7 +25,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::Serialize;
 use synod_base::{debug, warn};
 
-use self::http::{Answers, NoAnswer};
+use self::http::{Answers, Blocking, NoAnswer};
 use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode};
 use super::wire::{self, Envelope, Item};
 use crate::lab::links::{Late, Links};
@@ -192,7 +192,7 @@ impl PeerConnection {
         while thread.waits() {
             let goes_on = match &self.client {
                 Some(client) => thread.call_by(client),
-                None => match http::connect(self.peer.address(), PEER_TIMEOUT) {
+                None => match http::connect(self.peer.address()) {
                     Ok(stream) => thread.serve(&Arc::new(stream)),
                     Err(error) => thread.cannot_connect(error),
                 },
@@ -315,7 +315,7 @@ impl Thread<'_> {
         }
         let (mut answers, mut is_used) = (Answers::new(), false);
         let no_answer = loop {
-            let answer = match answers.next(&**stream, || connection.may_wait()) {
+            let answer = match answers.next(Blocking(stream), || connection.may_wait()) {
                 Ok(answer) => answer,
                 Err(no_answer) => break no_answer,
             };
