@@ -1,4 +1,7 @@
-//! File operations shared by migration, salvage and quarantine.
+//! File operations that the parts of the store share.
+//!
+//! On macOS `fsync` leaves the data in the drive's cache, and only `F_FULLFSYNC` flushes it. `File::sync_all` and
+//! `File::sync_data` use that; `rustix::fs::fsync` does not, and SQLite only after [`open_database`].
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -11,6 +14,21 @@ use super::{StoreError, sync_directory};
 pub(super) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> StoreError + use<> {
     let path = path.to_owned();
     move |source| StoreError::Io { path, source }
+}
+
+/// Opens a connection whose commits and checkpoints flush the drive's cache. Only macOS needs the pragmas.
+pub(super) fn open_database(file: &Path) -> rusqlite::Result<Connection> {
+    let connection = Connection::open(file)?;
+    connection.execute_batch("PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON")?;
+    Ok(connection)
+}
+
+/// Asserts that the commits and checkpoints of a connection are durable on every platform.
+#[cfg(test)]
+#[track_caller]
+pub(super) fn assert_syncs_fully(connection: &Connection) {
+    let pragma = |name| connection.pragma_query_value(None, name, |row| row.get::<_, i64>(0)).unwrap();
+    assert_eq!(["fullfsync", "checkpoint_fullfsync", "synchronous"].map(pragma), [1, 1, 2]);
 }
 
 /// Writes a new database and makes it durable. It has no journal, so the caller must not use an incomplete one.

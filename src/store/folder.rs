@@ -12,6 +12,8 @@ use std::thread::{self, JoinHandle};
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
+use super::files::open_database;
+
 /// Whether a checkpoint was complete.
 type Folded = rusqlite::Result<bool>;
 
@@ -38,9 +40,7 @@ pub(super) struct Folder {
 impl Folder {
     /// Opens a second connection to this database.
     pub(super) fn open(file: &Path) -> rusqlite::Result<Self> {
-        let connection = Connection::open(file)?;
-        // The store closes its connection after this one, and runs the last checkpoint then.
-        connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+        let connection = connect(file)?;
         let (orders, ordered) = sync_channel(1);
         let (tell, folded) = sync_channel(1);
         let run = move || {
@@ -91,5 +91,24 @@ impl Drop for Folder {
         if let Some(thread) = self.thread.take() {
             _ = thread.join();
         }
+    }
+}
+
+fn connect(file: &Path) -> rusqlite::Result<Connection> {
+    let connection = open_database(file)?;
+    // The store closes its connection after this one, and runs the last checkpoint then.
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+    Ok(connection)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::files::assert_syncs_fully;
+    use super::*;
+
+    #[test]
+    fn background_checkpoints_use_full_syncs() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_syncs_fully(&connect(&dir.path().join("node.db")).unwrap());
     }
 }

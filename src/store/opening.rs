@@ -17,7 +17,7 @@ use rusqlite::{Connection, ErrorCode};
 use synod_base::warn;
 
 use super::digest::Counts;
-use super::files::{build_database, io_error, remove};
+use super::files::{build_database, io_error, open_database, remove};
 use super::loading::{self, Note};
 use super::migration::{self, IfCorrupt, Migration};
 use super::recovery_tables::DATABASE;
@@ -68,7 +68,7 @@ impl Opening {
         }
         let (mut notes, mut was_old, mut is_new, mut is_readable) = (Vec::new(), false, false, false);
         for _ in 0..ATTEMPTS {
-            let connection = Connection::open(&file).map_err(failed)?;
+            let connection = open_database(&file).map_err(failed)?;
             let kind = examine(&connection).map_err(|source| refusal(&file, source))?;
             match kind {
                 Kind::Current => {

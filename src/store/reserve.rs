@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use rustix::fs::{FallocateFlags, fallocate};
-use rustix::io::retry_on_intr;
+use rustix::io::{Errno, retry_on_intr};
 use synod_base::warn;
 
 /// How much the write-ahead log may grow until the next checkpoint, and the database with it.
@@ -76,8 +76,9 @@ impl Reserve {
         const WANTED: u64 = BYTES + BYTES / 2;
         let mut file = File::create(&self.path)?;
         let allocated = retry_on_intr(|| fallocate(&file, FallocateFlags::empty(), 0, WANTED));
-        match allocated.map_err(io::Error::from) {
-            Err(error) if error.kind() == ErrorKind::Unsupported => {
+        match allocated {
+            // On macOS the first two differ.
+            Err(errno) if [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS].contains(&errno) => {
                 // Random bytes, because some file systems store zeros without using space.
                 let mut chunk = vec![0; CHUNK];
                 Pcg64Mcg::seed_from_u64(0).fill_bytes(&mut chunk);
@@ -135,9 +136,14 @@ mod tests {
 
     #[test]
     fn only_want_of_room_is_want_of_room() {
-        // Linux's error numbers.
-        for (number, is_one) in [(28, true), (122, true), (27, true), (5, false), (13, false)] {
-            let error = io::Error::from_raw_os_error(number);
+        for (errno, is_one) in [
+            (Errno::NOSPC, true),
+            (Errno::DQUOT, true),
+            (Errno::FBIG, true),
+            (Errno::IO, false),
+            (Errno::ACCESS, false),
+        ] {
+            let error = io::Error::from(errno);
             assert_eq!(is_want_of_room(&error), is_one, "{error}");
         }
     }

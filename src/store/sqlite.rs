@@ -721,3 +721,20 @@ fn weight(record: &Record) -> usize {
         _ => 1,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::files::assert_syncs_fully;
+    use super::*;
+
+    #[test]
+    fn commits_use_full_syncs_also_after_an_unsynced_batch_and_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        for restarts in [1, 2] {
+            let mut store = Sqlite::open(dir.path(), NodeId::new(1).unwrap()).unwrap();
+            assert_syncs_fully(&store.connection);
+            store.write(&[Record::Restart { restarts }], "", false).unwrap();
+            assert_syncs_fully(&store.connection);
+        }
+    }
+}

@@ -7,7 +7,7 @@ use std::thread;
 
 #[cfg(target_os = "linux")]
 use rustix::process::setpriority_process;
-use synod_base::{debug, warn};
+use synod_base::warn;
 
 use super::combining_queue::CombiningQueue;
 use super::input::Input;
@@ -66,7 +66,7 @@ impl SnapshotWriter {
             // On Linux each thread has a priority of its own. Elsewhere this would change the whole process.
             #[cfg(target_os = "linux")]
             if let Err(error) = setpriority_process(None, NICENESS) {
-                debug!("a snapshot is written at the usual priority: {error}");
+                synod_base::debug!("a snapshot is written at the usual priority: {error}");
             }
             run();
         };
