@@ -4,6 +4,9 @@
 //! The node never reads the files back: at its start it rebuilds them from the database. It writes each file whole
 //! under a temporary name, syncs it, renames it, and then syncs the directory. So a reader finds either no file or the
 //! complete line.
+//!
+//! On a case-insensitive file system, the default on macOS, capital letters are escaped too: the instance `Red` has the
+//! file `%52ed.txt` there, and `Red.txt` elsewhere. Names are ASCII, so Unicode normalisation cannot merge them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,6 +20,46 @@ use crate::protocol::types::Instance;
 #[derive(Debug, Clone)]
 pub struct DecidedFiles {
     dir: PathBuf,
+    case: Case,
+}
+
+/// Whether a directory tells `a` from `A` in file names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Case {
+    Sensitive,
+    Insensitive,
+}
+
+/// A temporary file for [`Case::of`]. No instance has this name.
+const PROBE: &str = ".case-probe";
+
+impl Case {
+    /// Creates a file and looks for it in capitals. A full disk must not stop a node, so the platform's default applies
+    /// if the file cannot be created.
+    fn of(dir: &Path) -> Self {
+        let probe = dir.join(PROBE);
+        let is_insensitive = match File::create(&probe) {
+            Ok(_) => dir.join(PROBE.to_ascii_uppercase()).exists(),
+            Err(_) => cfg!(target_vendor = "apple"),
+        };
+        _ = fs::remove_file(probe);
+        if is_insensitive { Self::Insensitive } else { Self::Sensitive }
+    }
+
+    fn file_name(self, instance: &Instance) -> String {
+        let mut name = String::with_capacity(instance.as_str().len() + 4);
+        for (at, byte) in instance.as_str().bytes().enumerate() {
+            match byte {
+                b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' => name.push(char::from(byte)),
+                b'A'..=b'Z' if self == Self::Sensitive => name.push(char::from(byte)),
+                b'.' if at > 0 => name.push('.'),
+                // Writing to a String cannot fail.
+                _ => _ = write!(name, "%{byte:02X}"),
+            }
+        }
+        name.push_str(".txt");
+        name
+    }
 }
 
 /// One file's content, without the line end.
@@ -52,7 +95,7 @@ impl DecidedFiles {
     /// The directory cannot be created.
     pub fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
-        Ok(Self { dir: dir.to_owned() })
+        Ok(Self { dir: dir.to_owned(), case: Case::of(dir) })
     }
 
     /// Writes these files and syncs the directory once for all of them.
@@ -61,7 +104,7 @@ impl DecidedFiles {
     /// A file could not be written; those before it may have been.
     pub fn write(&self, lines: &[Line]) -> io::Result<()> {
         for line in lines {
-            let name = file_name(&line.instance);
+            let name = self.case.file_name(&line.instance);
             let temporary = self.dir.join(format!(".{name}.new"));
             let mut file = File::create(&temporary)?;
             file.write_all(format!("{}\n", line.text).as_bytes())?;
@@ -77,7 +120,7 @@ impl DecidedFiles {
     /// The directory cannot be read or written.
     pub fn rebuild(&self, lines: Vec<Line>) -> io::Result<()> {
         let mut wanted: BTreeMap<String, Line> =
-            lines.into_iter().map(|line| (file_name(&line.instance), line)).collect();
+            lines.into_iter().map(|line| (self.case.file_name(&line.instance), line)).collect();
         for entry in fs::read_dir(&self.dir)? {
             let entry = entry?;
             let Ok(name) = entry.file_name().into_string() else { continue };
@@ -98,7 +141,7 @@ impl DecidedFiles {
     /// # Errors
     /// The directory cannot be written.
     pub fn remove(&self, instance: &Instance) -> io::Result<()> {
-        match fs::remove_file(self.dir.join(file_name(instance))) {
+        match fs::remove_file(self.dir.join(self.case.file_name(instance))) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| self.sync()),
         }
@@ -118,21 +161,12 @@ impl DecidedFiles {
     }
 }
 
-/// The file name of an instance. Letters, digits, `-`, `_` and every dot but a leading one stay; any other byte becomes
-/// `%` and two hexadecimal digits. So no name leaves the directory, and no two instances share a file.
+/// The file name of an instance on a case-sensitive file system. Letters, digits, `-`, `_` and every dot but a leading one
+/// stay; any other byte becomes `%` and two hexadecimal digits. So no name leaves the directory, and no two instances
+/// share a file.
 #[must_use]
 pub fn file_name(instance: &Instance) -> String {
-    let mut name = String::with_capacity(instance.as_str().len() + 4);
-    for (at, byte) in instance.as_str().bytes().enumerate() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' => name.push(char::from(byte)),
-            b'.' if at > 0 => name.push('.'),
-            // Writing to a String cannot fail.
-            _ => _ = write!(name, "%{byte:02X}"),
-        }
-    }
-    name.push_str(".txt");
-    name
+    Case::Sensitive.file_name(instance)
 }
 
 /// Whether this module creates files of this name; `rebuild` leaves all others alone.
@@ -142,6 +176,8 @@ fn is_ours(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn line(instance: &str, value: &str) -> Line {
@@ -157,6 +193,42 @@ mod tests {
         assert_eq!(name("a.b"), "a.b.txt");
         assert_eq!(name("é/%"), "%C3%A9%2F%25.txt");
         assert!(name(&"é".repeat(40)).len() + ".".len() + ".new".len() <= 255);
+    }
+
+    #[test]
+    fn names_stay_apart_without_case_and_normalisation() {
+        let name = |instance: &str| Case::Insensitive.file_name(&instance.parse().unwrap());
+        let instances = ["red", "Red", "RED", "%52ed", "é", "É", "e\u{301}", "%c3%a9", "k", "K", "\u{212a}"];
+        let folded: BTreeSet<String> = instances.map(|instance| name(instance).to_lowercase()).into();
+        assert_eq!(folded.len(), instances.len(), "{folded:?}");
+        assert!(folded.iter().all(|name| name.is_ascii()), "{folded:?}");
+        assert_eq!([name("default"), name("Red")], ["default.txt", "%52ed.txt"]);
+        assert_eq!(file_name(&"Red".parse().unwrap()), "Red.txt");
+    }
+
+    #[test]
+    fn the_file_system_determines_the_names() {
+        let dir = tempfile::TempDir::new().unwrap();
+        let names = || -> BTreeSet<String> {
+            fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+        };
+        let rebuild = || {
+            let files = DecidedFiles::open(dir.path()).unwrap();
+            files.rebuild(vec![line("Red", "1"), line("red", "2")]).unwrap();
+            files
+        };
+        rebuild();
+        if !dir.path().join("RED.TXT").exists() {
+            assert_eq!(names(), ["Red.txt", "red.txt"].map(String::from).into());
+            // With this link the directory looks case-insensitive.
+            let link = dir.path().join(PROBE.to_ascii_uppercase());
+            std::os::unix::fs::symlink(PROBE, link).unwrap();
+        }
+        let files = rebuild();
+        let visible = || names().into_iter().filter(|name| !name.starts_with('.')).collect::<Vec<_>>();
+        assert_eq!(visible(), ["%52ed.txt", "red.txt"]);
+        files.remove(&"Red".parse().unwrap()).unwrap();
+        assert_eq!(visible(), ["red.txt"]);
     }
 
     #[test]
