@@ -3,7 +3,7 @@
 use tiny_http::HTTPVersion;
 
 use super::headers::Headers;
-use super::refusal::Refusal;
+use super::reply::Refusal;
 
 /// The longest line with the size of a chunk, in bytes, including its extensions and its line end.
 const MAX_CHUNK_LINE: usize = 256;
@@ -57,7 +57,7 @@ const TOO_LARGE: Refusal = Refusal { status: 413, why: "the body is too large" }
 ///
 /// Invariant: the body never outgrows `max_bytes`, and its allocation never outgrows twice what has arrived.
 #[derive(Debug)]
-pub(super) struct Collector {
+pub(super) struct BodyDecoder {
     state: State,
     max_bytes: usize,
 }
@@ -77,7 +77,7 @@ enum State {
     Done,
 }
 
-impl Collector {
+impl BodyDecoder {
     pub(super) fn new(framing: Framing, max_bytes: usize) -> Self {
         let state = match framing {
             Framing::Absent | Framing::Length(0) => State::Done,
@@ -193,11 +193,11 @@ mod tests {
     /// unused rest, or `None` if the body is not complete.
     fn collect(framing: Framing, input: &str) -> Result<Option<(String, String)>, u16> {
         let run = |piece: usize| {
-            let (mut collector, mut body, mut used) = (Collector::new(framing, MAX), Vec::new(), 0);
+            let (mut decoder, mut body, mut used) = (BodyDecoder::new(framing, MAX), Vec::new(), 0);
             for end in (0..input.len()).step_by(piece).chain([input.len()]) {
-                used += collector.feed(&input.as_bytes()[used..end.max(used)], &mut body).map_err(|r| r.status)?;
+                used += decoder.feed(&input.as_bytes()[used..end.max(used)], &mut body).map_err(|r| r.status)?;
             }
-            Ok(collector.done().then(|| (String::from_utf8(body).unwrap(), input[used..].to_owned())))
+            Ok(decoder.done().then(|| (String::from_utf8(body).unwrap(), input[used..].to_owned())))
         };
         let whole = run(input.len().max(1));
         for piece in 1..input.len() {
@@ -270,16 +270,16 @@ mod tests {
             (&format!("0\r\nX: {longer}"), 400),
             (&format!("0\r\n{many}"), 400),
         ] {
-            let (mut collector, mut body) = (Collector::new(Framing::Chunked, MAX), Vec::new());
-            let refused = collector.feed(input.as_bytes(), &mut body).map_err(|r| r.status);
+            let (mut decoder, mut body) = (BodyDecoder::new(Framing::Chunked, MAX), Vec::new());
+            let refused = decoder.feed(input.as_bytes(), &mut body).map_err(|r| r.status);
             assert_eq!(refused, Err(status), "{input:?}");
         }
     }
 
     #[test]
     fn what_is_announced_is_not_allocated() {
-        let (mut collector, mut body) = (Collector::new(Framing::Length(1 << 30), 1 << 30), Vec::new());
-        collector.feed(&[0; 1000], &mut body).unwrap();
+        let (mut decoder, mut body) = (BodyDecoder::new(Framing::Length(1 << 30), 1 << 30), Vec::new());
+        decoder.feed(&[0; 1000], &mut body).unwrap();
         assert!(body.capacity() <= 2000, "{}", body.capacity());
     }
 }

@@ -13,21 +13,20 @@ use std::{io, mem};
 
 use tiny_http::{HTTPVersion, Method};
 
-use super::body::{Collector, Framing};
-use super::connections::{ConnectionSlot, Place, counted};
+use super::body::{BodyDecoder, Framing};
+use super::buffered::{self, BufferedSocket, SocketError};
+use super::connection_table::{ConnectionSlot, SlotKind, counted_address};
+use super::current_call;
 use super::deferred::{ReplySender, ReplyState};
 use super::gzip;
 use super::head::{Head, Plan};
-use super::parked::{Rank, Stay};
+use super::parked::{EvictionRank, ParkInfo};
 use super::poller::Poller;
-use super::refusal::Refusal;
-use super::reply::{ALLOW, Form, REFUSAL, Reply};
-use super::send::WARM;
-use super::served;
+use super::reply::{ALLOW, REFUSAL, Refusal, Reply, ReplyOptions};
 use super::shutdown::Wait;
+use super::socket::INLINE_WAIT;
 use super::tls::Session;
-use super::wire::{self, Stop, Wire};
-use super::{Options, PULSE, RefusalForm, Request, Service, Stream};
+use super::{Options, RefusalForm, Request, STREAM_POLL_INTERVAL, Service, Stream};
 
 /// A connection frees a body buffer above this size between calls, in bytes.
 const KEPT_BYTES: usize = 16 << 10;
@@ -35,7 +34,7 @@ const KEPT_BYTES: usize = 16 << 10;
 const FAST_BYTES: u64 = 16 << 10;
 /// At most so many connections have a thread of their own. With more, it costs less to hand the calls of many to a few
 /// threads.
-const OWN_THREADS: usize = 32;
+const MAX_DEDICATED_THREADS: usize = 32;
 /// How long the server keeps reading from a client after its last reply.
 const LINGER: Duration = Duration::from_secs(1);
 /// The same during a shutdown: long enough for a call that crosses the server's last reply on the way.
@@ -66,12 +65,12 @@ enum Phase {
 struct Incoming {
     head: Head,
     plan: Plan,
-    collector: Collector,
+    decoder: BodyDecoder,
 }
 
 /// A connection, which the poller or one thread owns.
 pub(super) struct Connection {
-    wire: Wire,
+    socket: BufferedSocket,
     peer: SocketAddr,
     /// The name in the client's certificate.
     certified: Option<Arc<str>>,
@@ -89,13 +88,13 @@ pub(super) struct Connection {
     /// The request whose body is incomplete, and its body. The body is kept for its allocation.
     incoming: Option<Incoming>,
     body: Vec<u8>,
-    form: Form,
+    reply_options: ReplyOptions,
     /// The form of refusals for the path of the request.
     refusal_form: RefusalForm,
     /// The number of requests so far.
     calls: u64,
     /// Present while a thread stays with the connection, because its client calls again as soon as it is answered.
-    own_thread: Option<Arc<()>>,
+    dedicated_thread: Option<Arc<()>>,
     /// When the connection was given to the poller.
     parked: Instant,
     /// Whether the client is another node of the cluster.
@@ -137,16 +136,16 @@ impl Connection {
         poller: Arc<Poller>,
         slot: ConnectionSlot,
     ) -> io::Result<Box<Self>> {
-        let mut wire = Wire::new(Arc::clone(&stream));
+        let mut socket = BufferedSocket::new(Arc::clone(&stream));
         let mut phase = Phase::Idle;
         if let Some(certified) = &options.tls {
-            wire.secure(Session::new(certified.config()).map_err(io::Error::other)?);
+            socket.secure(Session::new(certified.config()).map_err(io::Error::other)?);
             phase = Phase::Handshake;
         }
         let now = Instant::now();
         let reply_sender = Arc::new(ReplySender::new(slot.id(), stream, poller));
         Ok(Box::new(Self {
-            wire,
+            socket,
             peer,
             certified: None,
             options,
@@ -159,10 +158,10 @@ impl Connection {
             credited: 0,
             incoming: None,
             body: Vec::new(),
-            form: REFUSAL,
+            reply_options: REFUSAL,
             refusal_form: Reply::line,
             calls: 0,
-            own_thread: None,
+            dedicated_thread: None,
             parked: now,
             is_node: false,
             slot,
@@ -178,7 +177,7 @@ impl Connection {
     }
 
     pub(super) fn descriptor(&self) -> RawFd {
-        self.wire.descriptor()
+        self.socket.descriptor()
     }
 
     pub(super) const fn reply_sender(&self) -> &Arc<ReplySender> {
@@ -192,60 +191,60 @@ impl Connection {
 
     /// Whether the connection waits for its client to take bytes.
     pub(super) fn has_unsent(&self) -> bool {
-        self.wire.has_unsent()
+        self.socket.has_unsent()
     }
 
     /// Frees the buffers without content, before the connection waits in the poller.
     pub(super) fn rest(&mut self) {
-        self.wire.free();
+        self.socket.free();
         if self.phase != Phase::Body {
             self.body = Vec::new();
         }
-        self.own_thread = None;
+        self.dedicated_thread = None;
         self.parked = Instant::now();
     }
 
     /// Notes the end of the wait. Returns whether a thread stays with the connection from now on: the client is quick,
-    /// and few others have such a thread. Each of these has a clone of `own_threads`.
-    pub(super) fn resume(&mut self, own_threads: &Arc<()>) -> bool {
+    /// and few others have such a thread. Each of these has a clone of `dedicated_threads`.
+    pub(super) fn resume(&mut self, dedicated_threads: &Arc<()>) -> bool {
         let began = if self.phase == Phase::Idle { self.began } else { self.parked };
-        let is_quick = self.calls > 0 && began.elapsed() < WARM;
-        let has_one = is_quick && Arc::strong_count(own_threads) <= OWN_THREADS;
-        self.own_thread = has_one.then(|| Arc::clone(own_threads));
+        let is_quick = self.calls > 0 && began.elapsed() < INLINE_WAIT;
+        let has_one = is_quick && Arc::strong_count(dedicated_threads) <= MAX_DEDICATED_THREADS;
+        self.dedicated_thread = has_one.then(|| Arc::clone(dedicated_threads));
         has_one
     }
 
     /// Notes that the deferred reply was sent. Returns whether the connection can wait for the next call at once.
     pub(super) fn has_replied(&mut self) -> bool {
-        let can_wait = self.form.keep_alive && self.wire.is_drained();
+        let can_wait = self.reply_options.keep_alive && self.socket.is_drained();
         self.enter(if can_wait { Phase::Idle } else { Phase::Reply });
         can_wait
     }
 
-    /// Whether the connection has a place that another one could have.
-    pub(super) fn has_place(&self) -> bool {
-        self.slot.place() != Place::Last
+    /// Whether the connection has a slot that another one could have.
+    pub(super) fn holds_slot(&self) -> bool {
+        self.slot.kind() != SlotKind::Closing
     }
 
-    /// Leaves the connection's place to others, because it ends with its next reply. Returns `false` if it cannot.
-    pub(super) fn give_up_place(&mut self) -> bool {
-        let leaves = self.slot.give_up_place();
-        self.form.keep_alive &= !leaves;
+    /// Leaves the connection's slot to others, because it ends with its next reply. Returns `false` if it cannot.
+    pub(super) fn release_slot(&mut self) -> bool {
+        let leaves = self.slot.release_slot();
+        self.reply_options.keep_alive &= !leaves;
         leaves
     }
 
-    /// For how long the connection may wait, and when it has to make room for others.
-    pub(super) fn stay(&self) -> Stay {
+    /// For how long the connection may wait, and when it has to be evicted.
+    pub(super) fn park_info(&self) -> ParkInfo {
         let rank = match self.phase {
-            Phase::Ended => Some(Rank::Ended(self.began)),
-            _ if self.is_node || !self.has_place() => None,
+            Phase::Ended => Some(EvictionRank::Ended(self.began)),
+            _ if self.is_node || !self.holds_slot() => None,
             Phase::Deferred if !self.reply_sender.can_hurry() => None,
-            Phase::Deferred | Phase::Idle => Some(Rank::Idle(self.began)),
+            Phase::Deferred | Phase::Idle => Some(EvictionRank::Idle(self.began)),
             Phase::Handshake | Phase::Head | Phase::Body | Phase::Reply => {
-                Some(Rank::Idle(self.credit.checked_sub(self.options.slow_grace).unwrap_or(self.began)))
+                Some(EvictionRank::Idle(self.credit.checked_sub(self.options.slow_grace).unwrap_or(self.began)))
             }
         };
-        Stay { due: self.due(), rank, address: counted(self.peer.ip()) }
+        ParkInfo { due: self.due(), rank, address: counted_address(self.peer.ip()) }
     }
 
     /// The end of the phase, if nothing else ends it.
@@ -264,7 +263,7 @@ impl Connection {
             Phase::Ended => LINGER,
             Phase::Deferred => Duration::MAX,
         };
-        let due = wire::after(self.began, timeout);
+        let due = buffered::after(self.began, timeout);
         if matches!(self.phase, Phase::Head | Phase::Body | Phase::Reply) { due.min(self.credit) } else { due }
     }
 
@@ -274,7 +273,7 @@ impl Connection {
         let now = Instant::now();
         let earned = Duration::from_millis(self.moved - self.credited);
         self.credited = self.moved;
-        self.credit = (self.credit + earned).min(wire::after(now, self.options.slow_grace));
+        self.credit = (self.credit + earned).min(buffered::after(now, self.options.slow_grace));
         now >= self.due()
     }
 
@@ -291,7 +290,7 @@ impl Connection {
 
     fn enter(&mut self, phase: Phase) {
         (self.phase, self.began, self.moved, self.credited) = (phase, Instant::now(), 0, 0);
-        self.credit = wire::after(self.began, self.options.slow_grace);
+        self.credit = buffered::after(self.began, self.options.slow_grace);
     }
 
     /// Serves the connection until it ends, or until it has to wait: then this returns it.
@@ -303,7 +302,7 @@ impl Connection {
                 Err(Halt::Refused(refusal)) => self.refuse(refusal),
                 // Without this, bytes that the client still sends would cause a reset, and the client could lose the
                 // last reply.
-                Err(Halt::Close) if self.wire.end().is_ok() => self.enter(Phase::Ended),
+                Err(Halt::Close) if self.socket.end().is_ok() => self.enter(Phase::Ended),
                 Err(Halt::Close | Halt::Gone) => return None,
             }
         }
@@ -313,10 +312,10 @@ impl Connection {
         match self.phase {
             Phase::Handshake => self.secure(),
             Phase::Idle => {
-                if self.wire.arrived().is_empty() {
+                if self.socket.arrived().is_empty() {
                     self.fill()?;
                 }
-                self.form.head_only = false;
+                self.reply_options.head_only = false;
                 self.refusal_form = Reply::line;
                 self.enter(Phase::Head);
                 Ok(())
@@ -327,7 +326,7 @@ impl Connection {
             Phase::Reply => self.finish_reply(),
             Phase::Ended => {
                 self.fill()?;
-                self.wire.discard();
+                self.socket.discard();
                 Ok(())
             }
         }
@@ -336,7 +335,7 @@ impl Connection {
     /// Whether a thread waits for the client for a moment. It does so once for a client that was quick until now, and
     /// goes on while many bytes come or go.
     fn waits(&self) -> bool {
-        self.own_thread.is_some() && (self.moved == 0 || self.moved >= FAST_BYTES)
+        self.dedicated_thread.is_some() && (self.moved == 0 || self.moved >= FAST_BYTES)
     }
 
     /// Reads at least one more byte.
@@ -346,28 +345,30 @@ impl Connection {
         if self.moved > 0 && self.is_late() {
             return Err(self.late());
         }
-        match self.wire.fill(self.waits()) {
+        match self.socket.fill(self.waits()) {
             Ok(count) => {
                 self.moved += count as u64;
                 Ok(())
             }
-            Err(Stop::Later) => Err(self.wait()),
-            Err(Stop::End) if self.phase == Phase::Body => Err(Refusal::new(400, "the body ends too early").into()),
-            Err(Stop::End | Stop::Broken(_)) => Err(Halt::Gone),
+            Err(SocketError::WouldBlock) => Err(self.wait()),
+            Err(SocketError::Closed) if self.phase == Phase::Body => {
+                Err(Refusal::new(400, "the body ends too early").into())
+            }
+            Err(SocketError::Closed | SocketError::Broken(_)) => Err(Halt::Gone),
         }
     }
 
     /// Sends all bytes that are to be sent.
     fn flush(&mut self) -> Result<(), Halt> {
-        while self.wire.has_unsent() {
+        while self.socket.has_unsent() {
             if self.moved > 0 && self.is_late() {
                 return Err(self.late());
             }
-            match self.wire.flush(self.waits()) {
+            match self.socket.flush(self.waits()) {
                 Ok(count) => self.moved += count as u64,
-                Err(Stop::Later) => return Err(self.wait()),
-                Err(stop) => {
-                    synod_base::debug!("door: {} did not take its reply: {stop}", self.peer);
+                Err(SocketError::WouldBlock) => return Err(self.wait()),
+                Err(error) => {
+                    synod_base::debug!("door: {} did not take its reply: {error}", self.peer);
                     return Err(Halt::Gone);
                 }
             }
@@ -377,45 +378,45 @@ impl Connection {
 
     /// The client is not ready: the connection waits, unless it has waited long enough.
     fn wait(&mut self) -> Halt {
-        self.own_thread = None;
+        self.dedicated_thread = None;
         if self.is_late() { self.late() } else { Halt::Wait }
     }
 
     /// Continues the TLS handshake.
     fn secure(&mut self) -> Result<(), Halt> {
-        if self.moved == 0 && self.wire.has_more() {
+        if self.moved == 0 && self.socket.has_more() {
             // From the first byte on, a shutdown does not close the connection at once.
             self.moved = 1;
         }
-        match self.wire.handshake() {
+        match self.socket.handshake() {
             Ok(()) => {
-                self.certified = self.wire.client_name();
+                self.certified = self.socket.client_name();
                 self.enter(Phase::Idle);
                 Ok(())
             }
-            Err(Stop::Later) => Err(self.wait()),
-            Err(stop) => {
+            Err(SocketError::WouldBlock) => Err(self.wait()),
+            Err(error) => {
                 // Often the client does not speak TLS at all. The session has sent it a TLS alert; only a client that
                 // speaks TLS understands more than that.
-                synod_base::debug!("door: no TLS with {}: {stop}", self.peer);
+                synod_base::debug!("door: no TLS with {}: {error}", self.peer);
                 Err(Halt::Close)
             }
         }
     }
 
     fn read_head(&mut self) -> Result<(), Halt> {
-        let Some(head) = Head::parse(self.wire.arrived(), &self.options)? else { return self.fill() };
-        self.wire.consume(head.len());
+        let Some(head) = Head::parse(self.socket.arrived(), &self.options)? else { return self.fill() };
+        self.socket.consume(head.len());
         self.calls += 1;
-        self.form.head_only = head.method == Method::Head;
+        self.reply_options.head_only = head.method == Method::Head;
         self.refusal_form = self.service.refusal_form(&head.path);
         let plan = head.plan(&self.options, |path| self.service.takes(path))?;
-        let collector = Collector::new(plan.framing, self.options.max_body_bytes);
+        let decoder = BodyDecoder::new(plan.framing, self.options.max_body_bytes);
         self.body.clear();
-        if plan.expects_continue && !collector.done() && self.wire.arrived().is_empty() {
-            self.wire.out().extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
+        if plan.expects_continue && !decoder.done() && self.socket.arrived().is_empty() {
+            self.socket.out().extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
         }
-        self.incoming = Some(Incoming { head, plan, collector });
+        self.incoming = Some(Incoming { head, plan, decoder });
         self.enter(Phase::Body);
         Ok(())
     }
@@ -423,9 +424,9 @@ impl Connection {
     fn read_body(&mut self) -> Result<(), Halt> {
         // In this phase there is always a request.
         let Some(incoming) = &mut self.incoming else { return Err(Halt::Gone) };
-        let used = incoming.collector.feed(self.wire.arrived(), &mut self.body)?;
-        self.wire.consume(used);
-        if !incoming.collector.done() {
+        let used = incoming.decoder.feed(self.socket.arrived(), &mut self.body)?;
+        self.socket.consume(used);
+        if !incoming.decoder.done() {
             return self.fill();
         }
         let Some(Incoming { head, plan, .. }) = self.incoming.take() else { return Err(Halt::Gone) };
@@ -439,18 +440,18 @@ impl Connection {
     /// Asks the service for its reply, and sends it.
     fn answer(&mut self, head: &Head, plan: &Plan) -> Result<(), Halt> {
         let is_old = head.version < (1, 1);
-        self.form = Form { is_old, keep_alive: plan.keep_alive, gzip: false, ..self.form };
-        // A place that is kept for nodes serves any other client only once.
-        let is_kept = self.slot.place() == Place::Kept;
+        self.reply_options = ReplyOptions { is_old, keep_alive: plan.keep_alive, gzip: false, ..self.reply_options };
+        // A slot reserved for nodes serves any other client only once.
+        let is_reserved = self.slot.kind() == SlotKind::Reserved;
         let is_direct = plan.keep_alive
             && !is_old
-            && !self.form.head_only
-            && !self.wire.is_secure()
-            && self.wire.arrived().is_empty()
-            && (!is_kept || self.is_node);
+            && !self.reply_options.head_only
+            && !self.socket.is_secure()
+            && self.socket.arrived().is_empty()
+            && (!is_reserved || self.is_node);
         let (mut reply, survived) = self.ask(head, is_direct);
-        self.form.keep_alive &= survived && (!is_kept || self.is_node);
-        self.form.gzip = gzip::is_welcome(head.headers());
+        self.reply_options.keep_alive &= survived && (!is_reserved || self.is_node);
+        self.reply_options.gzip = gzip::is_accepted(head.headers());
         // Also if the service has panicked after it had deferred its reply.
         if reply.is_deferred || !survived && self.reply_sender.has_deferred() {
             self.shrink();
@@ -480,9 +481,9 @@ impl Connection {
         let request = Request { method, path, query, headers, body, peer, certified, reply_sender, is_direct };
         // Unwind safe: nothing uses the request after a panic. The service must keep its shared state consistent
         // itself.
-        served::begin(Arc::clone(&self.reply_sender), self.is_node);
+        current_call::begin(Arc::clone(&self.reply_sender), self.is_node);
         let answered = panic::catch_unwind(AssertUnwindSafe(|| self.service.answer(&request)));
-        self.is_node = served::end();
+        self.is_node = current_call::end();
         match answered {
             Ok(reply) => (reply, true),
             Err(cause) => {
@@ -500,20 +501,20 @@ impl Connection {
 
     /// Waits for the deferred reply, and sends it if the other thread has not done so.
     fn wait_for_reply(&mut self) -> Result<(), Halt> {
-        if self.own_thread.is_some()
-            && self.form.is_simple()
-            && !self.wire.is_secure()
-            && self.wire.arrived().is_empty()
+        if self.dedicated_thread.is_some()
+            && self.reply_options.is_simple()
+            && !self.socket.is_secure()
+            && self.socket.arrived().is_empty()
         {
             // The next call comes only after the reply, so this thread wakes once a call instead of twice. If the client
             // is gone, the next read finds the same.
-            if self.wire.fill(true).is_err() {
-                self.own_thread = None;
+            if self.socket.fill(true).is_err() {
+                self.dedicated_thread = None;
             }
         }
-        match self.reply_sender.take(if self.own_thread.is_some() { WARM } else { Duration::ZERO }) {
+        match self.reply_sender.take(if self.dedicated_thread.is_some() { INLINE_WAIT } else { Duration::ZERO }) {
             None => Err(Halt::Wait),
-            Some(ReplyState::Sent) if self.form.keep_alive => {
+            Some(ReplyState::Sent) if self.reply_options.keep_alive => {
                 self.enter(Phase::Idle);
                 Ok(())
             }
@@ -523,7 +524,7 @@ impl Connection {
                 Ok(())
             }
             Some(ReplyState::Rest(bytes)) => {
-                self.wire.out().extend_from_slice(&bytes);
+                self.socket.out().extend_from_slice(&bytes);
                 self.enter(Phase::Reply);
                 Ok(())
             }
@@ -534,18 +535,18 @@ impl Connection {
 
     /// Prints a reply, which is then sent.
     fn reply(&mut self, mut reply: Reply) {
-        reply.suit(|| self.form.gzip);
+        reply.negotiate_encoding(|| self.reply_options.gzip);
         // A server that shuts down still answers the requests that have arrived.
-        self.form.keep_alive &= !self.slot.shutdown_signal().is_raised() || self.wire.has_more();
-        let Form { is_old, head_only, .. } = self.form;
-        reply.print(HTTPVersion(1, (!is_old).into()), self.form.connection(), !head_only, self.wire.out());
+        self.reply_options.keep_alive &= !self.slot.shutdown_signal().is_raised() || self.socket.has_more();
+        let ReplyOptions { is_old, head_only, .. } = self.reply_options;
+        reply.print(HTTPVersion(1, (!is_old).into()), self.reply_options.connection(), !head_only, self.socket.out());
         self.enter(Phase::Reply);
     }
 
     fn finish_reply(&mut self) -> Result<(), Halt> {
         self.flush()?;
         self.shrink();
-        if !self.form.keep_alive {
+        if !self.reply_options.keep_alive {
             return Err(Halt::Close);
         }
         self.enter(Phase::Idle);
@@ -554,24 +555,24 @@ impl Connection {
 
     /// Sends a reply without a length, which ends with the connection. The thread stays with it.
     fn send_streaming(&mut self, reply: Reply, version: HTTPVersion, mut stream: Box<dyn Stream>) -> Halt {
-        reply.print_endless(version, self.wire.out());
+        reply.print_endless(version, self.socket.out());
         let timeout = self.options.write_deadline;
-        if self.wire.flush_within(timeout).is_err() {
+        if self.socket.flush_within(timeout).is_err() {
             return Halt::Gone;
         }
-        while !self.form.head_only && !self.slot.shutdown_signal().is_raised() {
+        while !self.reply_options.head_only && !self.slot.shutdown_signal().is_raised() {
             // Unwind safe: nothing uses the stream after a panic.
             let Ok(piece) = panic::catch_unwind(AssertUnwindSafe(|| stream.next())) else {
                 synod_base::error!("door: a stream to {} panicked; it ends", self.peer);
                 break;
             };
             let Some(piece) = piece else { break };
-            self.wire.out().extend_from_slice(&piece);
-            if let Err(stop) = self.wire.flush_within(timeout) {
-                synod_base::debug!("door: {} does not take its stream: {stop}", self.peer);
+            self.socket.out().extend_from_slice(&piece);
+            if let Err(error) = self.socket.flush_within(timeout) {
+                synod_base::debug!("door: {} does not take its stream: {error}", self.peer);
                 return Halt::Gone;
             }
-            match self.slot.shutdown_signal().wait(self.wire.socket().as_fd(), PULSE) {
+            match self.slot.shutdown_signal().wait(self.socket.stream().as_fd(), STREAM_POLL_INTERVAL) {
                 Ok(Wait::Late) => {}
                 // The client has ended its side, or sends another request: a stream is always the last reply.
                 Ok(Wait::Ready | Wait::Shutdown) | Err(_) => break,
@@ -583,13 +584,13 @@ impl Connection {
     /// Prints a refusal. When it is sent, the connection is closed.
     pub(super) fn refuse(&mut self, refusal: Refusal) {
         synod_base::debug!("door: {} is refused: {} {}", self.peer, refusal.status, refusal.why);
-        self.form = Form { head_only: self.form.head_only, ..REFUSAL };
+        self.reply_options = ReplyOptions { head_only: self.reply_options.head_only, ..REFUSAL };
         self.reply(refusal.reply(self.refusal_form));
     }
 
     /// Frees what a large request has allocated.
     fn shrink(&mut self) {
-        self.wire.shrink();
+        self.socket.shrink();
         if self.body.capacity() > KEPT_BYTES {
             self.body = Vec::new();
         }

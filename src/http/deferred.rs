@@ -22,7 +22,7 @@ use tiny_http::HTTPVersion;
 use super::gzip;
 use super::poller::Poller;
 use super::reply::Reply;
-use super::send::{send_now, send_without_pause};
+use super::socket::{send_now, send_without_pause};
 use crate::sync::{AtomicBool, Condvar, Mutex, MutexGuard, TcpStream};
 
 /// Sends the deferred replies of one connection.
@@ -157,12 +157,12 @@ impl ReplySender {
         deferral.is_direct = false;
         let hurry = deferral.hurry.take();
         drop(state);
-        hurry.into_iter().for_each(|hurry| self.poller.run_aside(hurry));
+        hurry.into_iter().for_each(|hurry| self.poller.spawn_blocking(hurry));
     }
 
     fn give_up(self: &Arc<Self>, if_gone: IfGone) {
         let reply_sender = Arc::clone(self);
-        self.poller.run_aside(move || {
+        self.poller.spawn_blocking(move || {
             if_gone();
             reply_sender.finish(ReplyState::Failed);
         });
@@ -205,18 +205,18 @@ impl ReplySender {
         }
         let compresses = gzip && reply.body.len() > gzip::WORTHWHILE_BYTES;
         if compresses && !is_worker {
-            return self.send_aside(move || {
-                reply.suit(|| true);
+            return self.send_from_pool(move || {
+                reply.negotiate_encoding(|| true);
                 printed(reply)
             });
         }
-        reply.suit(|| compresses);
+        reply.negotiate_encoding(|| compresses);
         let mut bytes = printed(reply);
         match send_now(&self.stream, &bytes) {
             Ok(sent) if sent == bytes.len() => self.finish(ReplyState::Sent),
             Ok(sent) => {
                 bytes.drain(..sent);
-                if is_worker { self.finish(ReplyState::Rest(bytes)) } else { self.send_aside(move || bytes) }
+                if is_worker { self.finish(ReplyState::Rest(bytes)) } else { self.send_from_pool(move || bytes) }
             }
             Err(error) => self.fail(&error),
         }
@@ -224,9 +224,9 @@ impl ReplySender {
 
     /// Makes the bytes and sends them in a thread of the pool, as long as the client takes them without a pause. The
     /// connection sends the rest.
-    fn send_aside(self: Arc<Self>, bytes: impl FnOnce() -> Vec<u8> + Send + 'static) {
+    fn send_from_pool(self: Arc<Self>, bytes: impl FnOnce() -> Vec<u8> + Send + 'static) {
         let poller = Arc::clone(&self.poller);
-        poller.run_aside(move || {
+        poller.spawn_blocking(move || {
             let mut bytes = bytes();
             match send_without_pause(&self.stream, &bytes) {
                 Ok(sent) if sent == bytes.len() => self.finish(ReplyState::Sent),
@@ -255,7 +255,7 @@ impl DeferredReply {
             // That takes a while, and the thread that has the answer may be needed by others.
             Some(rewrite) => {
                 let poller = Arc::clone(&reply_sender.poller);
-                poller.run_aside(move || reply_sender.reply(rewrite(reply)));
+                poller.spawn_blocking(move || reply_sender.reply(rewrite(reply)));
             }
         }
     }
@@ -291,7 +291,7 @@ impl DeferredReply {
         }
     }
 
-    /// Lets the server call `hurry` when it needs the place of the connection: then the reply has to come soon.
+    /// Lets the server call `hurry` when it needs the slot of the connection: then the reply has to come soon.
     #[doc(hidden)]
     pub fn if_hurried(&self, hurry: Hurry) {
         let Some(reply_sender) = &self.reply_sender else { return };

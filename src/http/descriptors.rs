@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::connections::beyond;
+use super::connection_table::extra_slots;
 
 /// The most connections, however many descriptors there are: each costs some memory.
 const MAX_CONNECTIONS: usize = 32 << 10;
@@ -41,7 +41,7 @@ fn soft_limit(current: Option<u64>, hard: Option<u64>, cap: Option<u64>) -> Opti
 fn connections_within(limit: usize) -> usize {
     let left = (limit / 8).clamp(MIN_LEFT, MAX_LEFT).min(limit / 2);
     let open = limit - left;
-    open.saturating_sub(beyond(open)).clamp(1, MAX_CONNECTIONS)
+    open.saturating_sub(extra_slots(open)).clamp(1, MAX_CONNECTIONS)
 }
 
 #[cfg(test)]
@@ -62,7 +62,7 @@ mod tests {
         let rows = [(64, 22), (256, 168), (1024, 784), (4096, 3456), (20_000, 18_848), (usize::MAX, 32_768), (1, 1)];
         for (limit, connections) in rows {
             assert_eq!(connections_within(limit), connections, "{limit}");
-            let all = connections + beyond(connections);
+            let all = connections + extra_slots(connections);
             assert!(limit == 1 || all + MIN_LEFT.min(limit / 2) <= limit, "{limit}");
         }
     }

@@ -7,7 +7,7 @@ use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 
 use super::headers::Headers;
-use super::refusal::Refusal;
+use super::reply::Refusal;
 
 /// Replies up to this size, in bytes, are not compressed: they fit into one packet anyway.
 pub(super) const WORTHWHILE_BYTES: usize = 1_400;
@@ -59,7 +59,7 @@ pub(super) fn encode(plain: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Whether the client accepts gzip and does not prefer the plain body (RFC 9110, 12.5.3).
-pub(super) fn is_welcome(headers: Headers<'_>) -> bool {
+pub(super) fn is_accepted(headers: Headers<'_>) -> bool {
     let (mut gzip, mut identity, mut any) = (None, None, None);
     for item in headers.items("accept-encoding") {
         let mut parts = item.split(|&b| b == b';').map(<[u8]>::trim_ascii);
@@ -156,9 +156,9 @@ mod tests {
             ("gzip;", false),
             ("gzip;q=0.0001", false),
         ] {
-            assert_eq!(with_headers(&format!("Accept-Encoding: {value}\r\n"), is_welcome), expected, "{value:?}");
+            assert_eq!(with_headers(&format!("Accept-Encoding: {value}\r\n"), is_accepted), expected, "{value:?}");
         }
-        assert!(!with_headers("", is_welcome));
+        assert!(!with_headers("", is_accepted));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use tiny_http::{HTTPVersion, Method};
 use super::body::{self, Framing};
 use super::gzip;
 use super::headers::{Field, Headers};
-use super::refusal::Refusal;
+use super::reply::Refusal;
 use super::{Options, is_for_calls};
 
 /// A complete head, with a copy of its text, since the read buffer is reused for the body.

@@ -9,17 +9,17 @@
 //! | File | What is in it |
 //! |---|---|
 //! | `connection` | the states of one connection: head, body, service, reply |
-//! | `poller`, `parked` | the connections that wait, their deadlines, and which of them makes room for others |
+//! | `poller`, `parked` | the connections that wait, their deadlines, and which of them is evicted |
 //! | `watcher` | the sockets of these connections, watched by mio |
 //! | `pool` | the threads that serve calls |
 //! | `head`, `headers`, `body` | parsing requests, and all checks of them; pure functions over bytes |
 //! | `gzip` | the content coding gzip, in both directions |
 //! | `deferred` | replies that another thread sends after the service has returned |
-//! | `reply`, `refusal` | replies and refusals, and their bytes |
-//! | `wire`, `send` | a socket with its buffers; sending without it |
+//! | `reply` | replies and refusals, and their bytes |
+//! | `socket`, `buffered` | I/O on non-blocking sockets; a socket with its buffers |
 //! | `tls` | the TLS session on that socket, and the files with certificates and keys |
-//! | `served` | what a service can ask and say about the client of its call |
-//! | `connections`, `shutdown` | the connection table with its limits, and the shutdown signal |
+//! | `current_call` | what a service can ask and say about the client of its call |
+//! | `connection_table`, `shutdown` | the connection table with its limits, and the shutdown signal |
 //! | `listener` | a port or a Unix socket, for which the rest is the same |
 //! | `descriptors` | the limit of the process's descriptors, from which the size of the table follows |
 //!
@@ -34,11 +34,11 @@
 //!
 //! - Each phase of an exchange ends by its deadline, however slowly the bytes come or go, and earlier if they come or go
 //!   at less than 1,000 bytes a second.
-//! - When the server is full, a connection makes room for a new one: of the address that has the most connections, the
+//! - When the server is full, it evicts a connection for a new one: of the address that has the most connections, the
 //!   one that is idle or too slow for the longest time. All clients on loopback count as addresses of their own. A call
 //!   that waits for a change counts as idle: it is answered early, and its connection ends. A connection whose call is
-//!   running or that belongs to another node never makes room. One address gets at most three quarters of the places. If no
-//!   connection can make room, some places are still kept for other nodes: any other client gets one answer there.
+//!   running or that belongs to another node is never evicted. One address gets at most three quarters of the slots. If no
+//!   connection can be evicted, some slots are still reserved for other nodes: any other client gets one answer there.
 //! - The limits in [`Options`] bound the memory of a connection. While it waits it takes about a KiB. The server
 //!   allocates memory only for bytes that have arrived, not for a declared length.
 //! - The server answers the calls of a connection in order, each with a `Content-Length` and in one write.
@@ -91,9 +91,11 @@
 //! The server does not authenticate its clients; the service does.
 
 mod body;
+mod buffered;
 mod compat;
 mod connection;
-mod connections;
+mod connection_table;
+mod current_call;
 mod deferred;
 mod descriptors;
 mod gzip;
@@ -103,14 +105,11 @@ mod listener;
 mod parked;
 mod poller;
 mod pool;
-mod refusal;
 mod reply;
-mod send;
-mod served;
 mod shutdown;
+mod socket;
 mod tls;
 mod watcher;
-mod wire;
 
 use synod_base::sync;
 
@@ -128,29 +127,29 @@ use parking_lot::Mutex;
 use rustix::io::Errno;
 use tiny_http::{HTTPVersion, Method};
 
+#[doc(hidden)]
+pub use self::current_call::{caller_is_a_node, caller_is_gone, while_blocked};
 pub use self::deferred::DeferredReply;
 pub use self::descriptors::raise_limit;
 pub use self::headers::Headers;
 pub use self::listener::Listener;
 pub use self::reply::Reply;
 #[doc(hidden)]
-pub use self::send::{configure as configure_socket, receive_within, send_now, send_within};
-#[doc(hidden)]
-pub use self::served::{caller_is_a_node, caller_is_gone, while_blocked};
+pub use self::socket::{configure as configure_socket, receive_within, send_now, send_within};
 pub use self::tls::{Certified, OF_SERVER, TlsError};
 #[doc(hidden)]
 pub use self::tls::{check_identity, not_a_certificate};
 
 use self::connection::Connection;
-use self::connections::{ConnectionSlot, ConnectionTable, Full, Place};
+use self::connection_table::{ConnectionSlot, ConnectionTable, Full, SlotKind};
 use self::deferred::{Deferral, ReplySender};
 use self::poller::Poller;
-use self::refusal::Refusal;
+use self::reply::Refusal;
 
 /// How long the accept thread pauses after an error that may pass, such as too many open descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// How long the accept thread waits for calls that are answered early, and leave their places to others.
-const MAKING_ROOM: Duration = Duration::from_millis(50);
+/// How long the accept thread waits for calls that are answered early, and leave their slots to others.
+const EVICTION_WAIT: Duration = Duration::from_millis(50);
 /// During a shutdown the accept thread accepts connections for at most this long, even if the backlog does not become
 /// empty.
 const SWEEP: Duration = Duration::from_millis(50);
@@ -161,13 +160,13 @@ const SETTLE: Duration = Duration::from_millis(250);
 /// The length of the queue of connections that wait to be accepted; the kernel may allow fewer.
 const BACKLOG: i32 = 4096;
 /// How often a connection asks its [`Stream`] for the next piece.
-const PULSE: Duration = Duration::from_millis(100);
+const STREAM_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The limits of a [`Server`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The most connections served at once. For a further one another connection makes room. If none can, the server
-    /// answers 503, and closes it. Up to 64 further places are kept for other nodes.
+    /// The most connections served at once. For a further one another connection is evicted. If none can, the server
+    /// answers 503, and closes it. Up to 64 further slots are reserved for other nodes.
     pub max_connections: usize,
     /// From the first byte of a request to the end of its head; then 408, and the connection is closed. Also from the
     /// start of a connection to the end of the TLS handshake; then the connection is closed.
@@ -307,7 +306,7 @@ impl Request<'_> {
     /// Defers the reply to this request. Returns the handle by which another thread replies, and the placeholder that
     /// the service returns meanwhile.
     pub fn defer(&self) -> (DeferredReply, Reply) {
-        let deferral = Deferral::new(gzip::is_welcome(self.headers), self.is_direct);
+        let deferral = Deferral::new(gzip::is_accepted(self.headers), self.is_direct);
         (self.reply_sender.defer(deferral), Reply::deferred())
     }
 }
@@ -361,7 +360,7 @@ impl Server {
     /// 0.2 s (see the module's documentation), provided that `grace` is as long. A second call does nothing. A service
     /// must not close its own server from within `answer`: it would wait for itself for the whole `grace`.
     pub fn close(&self, grace: Duration) {
-        let end = wire::deadline(grace);
+        let end = buffered::deadline(grace);
         self.connections.shutdown_signal().raise();
         self.poller.wake();
         let accepting = self.accepting.lock().take();
@@ -372,7 +371,7 @@ impl Server {
         self.poller.end();
         if !self.connections.wait_until_empty(end) {
             self.connections.shut_all();
-            if !self.connections.wait_until_empty(wire::deadline(SETTLE)) {
+            if !self.connections.wait_until_empty(buffered::deadline(SETTLE)) {
                 synod_base::warn!("door {}: closed, but some calls are still in the service", self.local_addr);
             }
         }
@@ -401,7 +400,7 @@ impl Acceptor {
         let mut end = None;
         loop {
             if self.connections.shutdown_signal().is_raised()
-                && Instant::now() > *end.get_or_insert_with(|| wire::deadline(SWEEP))
+                && Instant::now() > *end.get_or_insert_with(|| buffered::deadline(SWEEP))
             {
                 return;
             }
@@ -417,7 +416,7 @@ impl Acceptor {
                 }
                 // The client closed the connection first, or a signal came: a pause would not help.
                 Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::Interrupted) => Ok(()),
-                // The client stays in the backlog until another connection has made room for it.
+                // The client stays in the backlog until another connection is evicted for it.
                 Err(error) if lacks_descriptors(&error) && self.poller.evict(None) => Ok(()),
                 Err(error) => Err(error),
             };
@@ -442,14 +441,14 @@ impl Acceptor {
         let stream = Arc::new(stream);
         // With TLS a 503 would need a handshake, which is too expensive while the server is full.
         let refuses = self.options.tls.is_none();
-        let refused = || self.connections.admit(&stream, peer.ip(), Place::Last).ok().filter(|_| refuses);
-        let Some(slot) = self.place(&stream, peer).or_else(refused) else {
+        let refused = || self.connections.admit(&stream, peer.ip(), SlotKind::Closing).ok().filter(|_| refuses);
+        let Some(slot) = self.claim_slot(&stream, peer).or_else(refused) else {
             if refuses {
                 refuse(&stream);
             }
             return;
         };
-        let is_refused = slot.place() == Place::Last;
+        let is_refused = slot.kind() == SlotKind::Closing;
         let (options, service, poller) =
             (Arc::clone(&self.options), Arc::clone(&self.service), Arc::clone(&self.poller));
         match Connection::open(stream, peer, options, service, poller, slot) {
@@ -462,10 +461,10 @@ impl Acceptor {
         }
     }
 
-    /// A place for a new connection, for which another one may have to make room.
-    fn place(&self, stream: &Arc<TcpStream>, peer: SocketAddr) -> Option<ConnectionSlot> {
-        let admit = |place| self.connections.admit(stream, peer.ip(), place);
-        let full = match admit(Place::Open) {
+    /// A slot for a new connection, for which another one may have to be evicted.
+    fn claim_slot(&self, stream: &Arc<TcpStream>, peer: SocketAddr) -> Option<ConnectionSlot> {
+        let admit = |kind| self.connections.admit(stream, peer.ip(), kind);
+        let full = match admit(SlotKind::General) {
             Ok(slot) => return Some(slot),
             Err(full) => full,
         };
@@ -474,17 +473,17 @@ impl Acceptor {
             Full::Table => None,
         };
         // Meanwhile further clients wait in the backlog.
-        let end = wire::deadline(MAKING_ROOM);
-        let mut has_room = self.poller.evict(only);
-        while !has_room && self.connections.wait_for_leaving(end) {
-            has_room = self.poller.evict(only);
+        let end = buffered::deadline(EVICTION_WAIT);
+        let mut has_evicted = self.poller.evict(only);
+        while !has_evicted && self.connections.wait_for_closing_slot(end) {
+            has_evicted = self.poller.evict(only);
         }
-        let slot = if has_room { admit(Place::Open) } else { Err(full) };
-        slot.or_else(|_| admit(Place::Kept)).ok()
+        let slot = if has_evicted { admit(SlotKind::General) } else { Err(full) };
+        slot.or_else(|_| admit(SlotKind::Reserved)).ok()
     }
 }
 
-/// The refusal of a connection for which there is no place.
+/// The refusal of a connection for which there is no slot.
 const FULL: Refusal = Refusal { status: 503, why: "too many connections" };
 
 /// Whether an accept failed because the process or the system has no descriptor left.

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixListener;
 
-use super::{BACKLOG, send};
+use super::{BACKLOG, socket};
 
 /// The clients of a Unix socket count as clients on loopback.
 const LOCAL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -69,7 +69,7 @@ impl Listener {
 
     /// Sets the options of an accepted socket.
     pub(super) fn configure(&self, stream: &TcpStream) -> io::Result<()> {
-        send::configure(stream)?;
+        socket::configure(stream)?;
         match self {
             // Otherwise a reply in two segments waits 40 ms for the client's delayed acknowledgement.
             Self::Tcp(_) => stream.set_nodelay(true),

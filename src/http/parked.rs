@@ -1,13 +1,13 @@
-//! The connections that wait, by their deadlines and by the order in which they have to make room.
+//! The connections that wait, by their deadlines and by the order in which they are evicted.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 
 use crate::sync::Instant;
 
-/// How early a connection has to make room for others: the lowest first.
+/// How early a connection has to be evicted: the lowest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
+pub(super) enum EvictionRank {
     /// The server has ended the connection at this time, and waits for the client's end.
     Ended(Instant),
     /// No call is on its way since this time, or only one that waits for a change: that is answered early. Or the client
@@ -17,21 +17,21 @@ pub(super) enum Rank {
 
 /// What the poller has to know of a connection that waits.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Stay {
+pub(super) struct ParkInfo {
     /// When the connection continues even if nothing has happened.
     pub(super) due: Instant,
-    /// `None` if the connection has to make room for no other.
-    pub(super) rank: Option<Rank>,
+    /// `None` if the connection is never evicted.
+    pub(super) rank: Option<EvictionRank>,
     /// The client's address; `None` for loopback, behind which there are many clients.
     pub(super) address: Option<IpAddr>,
 }
 
 /// The connections that wait, by their ids.
 pub(super) struct Parked<C> {
-    connections: HashMap<u64, (C, Stay)>,
+    connections: HashMap<u64, (C, ParkInfo)>,
     due: BTreeSet<(Instant, u64)>,
-    /// Those that can make room, by their addresses.
-    ranks: HashMap<Option<IpAddr>, BTreeSet<(Rank, u64)>>,
+    /// Those that can be evicted, by their addresses.
+    ranks: HashMap<Option<IpAddr>, BTreeSet<(EvictionRank, u64)>>,
 }
 
 impl<C> Default for Parked<C> {
@@ -41,12 +41,12 @@ impl<C> Default for Parked<C> {
 }
 
 impl<C> Parked<C> {
-    pub(super) fn insert(&mut self, id: u64, connection: C, stay: Stay) {
-        self.due.insert((stay.due, id));
-        if let Some(rank) = stay.rank {
-            self.ranks.entry(stay.address).or_default().insert((rank, id));
+    pub(super) fn insert(&mut self, id: u64, connection: C, park_info: ParkInfo) {
+        self.due.insert((park_info.due, id));
+        if let Some(rank) = park_info.rank {
+            self.ranks.entry(park_info.address).or_default().insert((rank, id));
         }
-        self.connections.insert(id, (connection, stay));
+        self.connections.insert(id, (connection, park_info));
     }
 
     pub(super) fn get(&self, id: u64) -> Option<&C> {
@@ -54,14 +54,14 @@ impl<C> Parked<C> {
     }
 
     pub(super) fn remove(&mut self, id: u64) -> Option<C> {
-        let (connection, stay) = self.connections.remove(&id)?;
-        self.due.remove(&(stay.due, id));
-        if let Some(rank) = stay.rank
-            && let Some(ranks) = self.ranks.get_mut(&stay.address)
+        let (connection, park_info) = self.connections.remove(&id)?;
+        self.due.remove(&(park_info.due, id));
+        if let Some(rank) = park_info.rank
+            && let Some(ranks) = self.ranks.get_mut(&park_info.address)
         {
             ranks.remove(&(rank, id));
             if ranks.is_empty() {
-                self.ranks.remove(&stay.address);
+                self.ranks.remove(&park_info.address);
             }
         }
         Some(connection)
@@ -76,9 +76,9 @@ impl<C> Parked<C> {
         self.due.first().copied()
     }
 
-    /// The connection that has to make room: of the address that holds the most, the one with the lowest rank. All
+    /// The connection that has to be evicted: of the address that holds the most, the one with the lowest rank. All
     /// clients on loopback count as addresses of their own. With `only`, a connection of that address.
-    pub(super) fn first_to_go(&self, only: Option<IpAddr>) -> Option<u64> {
+    pub(super) fn eviction_candidate(&self, only: Option<IpAddr>) -> Option<u64> {
         if only.is_some() {
             return self.ranks.get(&only)?.first().map(|(_, id)| *id);
         }
@@ -98,14 +98,14 @@ mod tests {
     use super::*;
 
     /// Which of these go, in order. Each is an address (0 for loopback) and a rank.
-    fn order(connections: &[(u8, Rank)]) -> Vec<u64> {
+    fn order(connections: &[(u8, EvictionRank)]) -> Vec<u64> {
         let mut parked = Parked::default();
         for (id, (address, rank)) in (0..).zip(connections) {
             let address = (*address > 0).then(|| IpAddr::from([10, 0, 0, *address]));
-            parked.insert(id, (), Stay { due: Instant::now(), rank: Some(*rank), address });
+            parked.insert(id, (), ParkInfo { due: Instant::now(), rank: Some(*rank), address });
         }
         let mut gone = Vec::new();
-        while let Some(id) = parked.first_to_go(None) {
+        while let Some(id) = parked.eviction_candidate(None) {
             parked.remove(id).unwrap();
             gone.push(id);
         }
@@ -117,27 +117,32 @@ mod tests {
     fn the_longest_idle_goes_first() {
         let start = Instant::now();
         let at = |s| start + Duration::from_secs(s);
-        let ranks = [Rank::Idle(at(9)), Rank::Idle(at(3)), Rank::Ended(at(10)), Rank::Idle(at(5))];
+        let ranks = [
+            EvictionRank::Idle(at(9)),
+            EvictionRank::Idle(at(3)),
+            EvictionRank::Ended(at(10)),
+            EvictionRank::Idle(at(5)),
+        ];
         assert_eq!(order(&ranks.map(|rank| (0, rank))), [2, 1, 3, 0]);
     }
 
     #[test]
     fn the_address_that_holds_the_most_goes_first() {
         let start = Instant::now();
-        let idle = |s| Rank::Idle(start + Duration::from_secs(s));
+        let idle = |s| EvictionRank::Idle(start + Duration::from_secs(s));
         let of_one = [(1, idle(5)), (1, idle(6)), (1, idle(7))];
         let others = [(2, idle(1)), (0, idle(2)), (0, idle(3))];
         assert_eq!(order(&[of_one, others].concat()), [0, 1, 3, 4, 5, 2]);
     }
 
     #[test]
-    fn an_address_can_be_told_to_make_room_itself() {
+    fn eviction_can_be_limited_to_one_address() {
         let (mut parked, now) = (Parked::default(), Instant::now());
         let one = Some(IpAddr::from([10, 0, 0, 1]));
-        parked.insert(7, (), Stay { due: now, rank: Some(Rank::Idle(now)), address: None });
-        assert_eq!(parked.first_to_go(one), None);
-        parked.insert(8, (), Stay { due: now, rank: Some(Rank::Idle(now)), address: one });
-        parked.insert(9, (), Stay { due: now, rank: None, address: one });
-        assert_eq!(parked.first_to_go(one), Some(8));
+        parked.insert(7, (), ParkInfo { due: now, rank: Some(EvictionRank::Idle(now)), address: None });
+        assert_eq!(parked.eviction_candidate(one), None);
+        parked.insert(8, (), ParkInfo { due: now, rank: Some(EvictionRank::Idle(now)), address: one });
+        parked.insert(9, (), ParkInfo { due: now, rank: None, address: one });
+        assert_eq!(parked.eviction_candidate(one), Some(8));
     }
 }

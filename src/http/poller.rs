@@ -15,10 +15,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::connection::Connection;
-use super::connections::ConnectionTable;
+use super::connection_table::ConnectionTable;
 use super::parked::Parked;
 use super::pool::Pool;
-use super::watcher::{Event, Events, Happened, Watcher};
+use super::watcher::{Event, Events, Readiness, Watcher};
 use crate::sync::{AtomicBool, Instant, Mutex, race, thread};
 
 /// How often the poller checks whether the threads keep up with their jobs.
@@ -32,7 +32,7 @@ pub(super) struct Poller {
     pool: Arc<Pool>,
     connections: Arc<ConnectionTable>,
     /// Each connection with a thread of its own holds a clone, so that their number is known.
-    own_threads: Arc<()>,
+    dedicated_threads: Arc<()>,
     /// Whether no further connection will come.
     has_all: AtomicBool,
     state: Mutex<State>,
@@ -42,7 +42,7 @@ pub(super) struct Poller {
 struct State {
     parked: Parked<Box<Connection>>,
     /// The watched sockets, and what has happened to them since their connections were last served.
-    watched: HashMap<u64, Happened>,
+    watched: HashMap<u64, Readiness>,
     /// Until when the poller sleeps, if nothing happens.
     sleeps_until: Option<Instant>,
 }
@@ -62,7 +62,7 @@ impl Poller {
             watcher,
             pool: Arc::default(),
             connections,
-            own_threads: Arc::default(),
+            dedicated_threads: Arc::default(),
             has_all: AtomicBool::new(false),
             state: Mutex::default(),
         });
@@ -98,7 +98,7 @@ impl Poller {
     /// soon whether the threads make progress.
     fn hand_over(self: &Arc<Self>, mut connection: Box<Connection>) -> bool {
         let id = connection.id();
-        let has_own_thread = connection.resume(&self.own_threads);
+        let has_own_thread = connection.resume(&self.dedicated_threads);
         if has_own_thread && self.state.lock().watched.remove(&id).is_some() {
             self.watcher.forget(connection.descriptor());
         }
@@ -108,15 +108,15 @@ impl Poller {
             None => poller.close(id),
         });
         if has_own_thread {
-            self.pool.run_aside(serve);
+            self.pool.spawn_blocking(serve);
             return false;
         }
         self.pool.run(serve)
     }
 
     /// Runs a job that may take a while or block.
-    pub(super) fn run_aside(&self, job: impl FnOnce() + Send + 'static) {
-        self.pool.run_aside(Box::new(job));
+    pub(super) fn spawn_blocking(&self, job: impl FnOnce() + Send + 'static) {
+        self.pool.spawn_blocking(Box::new(job));
     }
 
     /// Runs something that blocks this thread of the pool, and lets another thread work meanwhile.
@@ -141,14 +141,14 @@ impl Poller {
                 synod_base::warn!("door: a connection is closed, because it cannot be watched: {error}");
                 return;
             }
-            state.watched.insert(id, Happened::default());
+            state.watched.insert(id, Readiness::default());
         }
         if state.can_continue(&connection) {
-            state.forget_what_happened(id);
+            state.clear_readiness(id);
             drop((state, guard));
             return self.serve(connection);
         }
-        let is_gone = guard.is_some() && state.watched.get(&id).is_some_and(|happened| happened.is_read_closed);
+        let is_gone = guard.is_some() && state.watched.get(&id).is_some_and(|readiness| readiness.is_read_closed);
         let wakes = state.insert(connection);
         drop((state, guard));
         if wakes {
@@ -179,7 +179,7 @@ impl Poller {
             }
             return;
         }
-        state.forget_what_happened(id);
+        state.clear_readiness(id);
         drop(state);
         self.serve(connection);
     }
@@ -189,17 +189,17 @@ impl Poller {
         self.state.lock().watched.remove(&id);
     }
 
-    /// Has a connection make room for a new one, see [`Parked::first_to_go`]: closes it, or leaves its place and ends it with
+    /// Evicts a connection for a new one, see [`Parked::eviction_candidate`]: closes it, or leaves its slot and ends it with
     /// an early reply, if its call waits for a change. Returns `false` if there is none.
     pub(super) fn evict(&self, only: Option<IpAddr>) -> bool {
         let mut has_closed = false;
         loop {
             let mut state = self.state.lock();
-            let Some(id) = state.parked.first_to_go(only) else { return has_closed };
+            let Some(id) = state.parked.eviction_candidate(only) else { return has_closed };
             let Some(mut connection) = state.parked.remove(id) else { return has_closed };
             synod_base::debug!("door: {} makes room for others", connection.peer());
             if connection.is_deferred() {
-                let (leaves, reply_sender) = (connection.give_up_place(), Arc::clone(connection.reply_sender()));
+                let (leaves, reply_sender) = (connection.release_slot(), Arc::clone(connection.reply_sender()));
                 state.insert(connection);
                 drop(state);
                 if leaves {
@@ -210,13 +210,13 @@ impl Poller {
             state.watched.remove(&id);
             drop(state);
             has_closed = true;
-            if connection.has_place() {
+            if connection.holds_slot() {
                 return true;
             }
         }
     }
 
-    /// Notes that a connection can make room now, if it waits.
+    /// Notes that a connection can be evicted now, if it waits.
     pub(super) fn reconsider(&self, id: u64) {
         let mut state = self.state.lock();
         if let Some(connection) = state.parked.remove(id) {
@@ -228,10 +228,10 @@ impl Poller {
         let mut was_closing = false;
         loop {
             let timeout = self.timeout();
-            let happened = events.wait(timeout);
+            let readiness = events.wait(timeout);
             self.state.lock().sleeps_until = None;
-            match happened {
-                Ok(happened) => happened.for_each(|event| self.take_event(&event)),
+            match readiness {
+                Ok(readiness) => readiness.for_each(|event| self.take_event(&event)),
                 Err(error) => {
                     synod_base::error!("door: cannot wait for the connections: {error}");
                     thread::sleep(TICK_AT_CLOSING);
@@ -252,7 +252,7 @@ impl Poller {
 
     /// How long the poller may sleep.
     fn timeout(self: &Arc<Self>) -> Option<Duration> {
-        let is_behind = self.pool.relieve();
+        let is_behind = self.pool.grow_if_stalled();
         let mut state = self.state.lock();
         let now = Instant::now();
         let due = state.parked.next_due().map(|(due, _)| due);
@@ -265,20 +265,20 @@ impl Poller {
         };
         let until = due.into_iter().chain(tick).min();
         // Without any deadline, every new one is earlier.
-        state.sleeps_until = Some(until.unwrap_or_else(|| super::wire::deadline(Duration::MAX)));
+        state.sleeps_until = Some(until.unwrap_or_else(|| super::buffered::deadline(Duration::MAX)));
         until.map(|until| until.saturating_duration_since(now))
     }
 
     fn take_event(self: &Arc<Self>, event: &Event) {
         let mut state = self.state.lock();
-        let Some(happened) = state.watched.get_mut(&event.id) else { return };
-        happened.is_readable |= event.happened.is_readable;
-        happened.is_writable |= event.happened.is_writable;
-        happened.is_read_closed |= event.happened.is_read_closed;
+        let Some(readiness) = state.watched.get_mut(&event.id) else { return };
+        readiness.is_readable |= event.readiness.is_readable;
+        readiness.is_writable |= event.readiness.is_writable;
+        readiness.is_read_closed |= event.readiness.is_read_closed;
         let Some(connection) = state.parked.get(event.id) else { return };
         if connection.is_deferred() {
             // A further call has to wait. If the client is gone, the call may want to know.
-            let reply_sender = event.happened.is_read_closed.then(|| Arc::clone(connection.reply_sender()));
+            let reply_sender = event.readiness.is_read_closed.then(|| Arc::clone(connection.reply_sender()));
             drop(state);
             if let Some(reply_sender) = reply_sender {
                 reply_sender.client_is_gone();
@@ -318,16 +318,16 @@ impl Poller {
 impl State {
     /// Whether something has happened for which a connection waits. A deferred reply is not among that.
     fn can_continue(&self, connection: &Connection) -> bool {
-        let Some(happened) = self.watched.get(&connection.id()) else { return false };
-        let can_move = if connection.has_unsent() { happened.is_writable } else { happened.is_readable };
+        let Some(readiness) = self.watched.get(&connection.id()) else { return false };
+        let can_move = if connection.has_unsent() { readiness.is_writable } else { readiness.is_readable };
         can_move && !connection.is_deferred()
     }
 
     /// Notes that a connection will look at its socket itself. That a client has ended its side stays true.
-    fn forget_what_happened(&mut self, id: u64) {
-        if let Some(happened) = self.watched.get_mut(&id) {
-            let is_read_closed = happened.is_read_closed;
-            *happened = Happened { is_readable: is_read_closed, is_writable: false, is_read_closed };
+    fn clear_readiness(&mut self, id: u64) {
+        if let Some(readiness) = self.watched.get_mut(&id) {
+            let is_read_closed = readiness.is_read_closed;
+            *readiness = Readiness { is_readable: is_read_closed, is_writable: false, is_read_closed };
         }
     }
 
@@ -335,15 +335,15 @@ impl State {
     ///
     /// If a shutdown begins now, either the deadline is early already, or [`Poller::hurry`] sees the connection.
     fn insert(&mut self, connection: Box<Connection>) -> bool {
-        let stay = connection.stay();
-        self.parked.insert(connection.id(), connection, stay);
-        self.sleeps_until.is_some_and(|until| stay.due < until)
+        let park_info = connection.park_info();
+        self.parked.insert(connection.id(), connection, park_info);
+        self.sleeps_until.is_some_and(|until| park_info.due < until)
     }
 
     /// Takes a connection out, because it continues.
     fn take(&mut self, id: u64) -> Option<Box<Connection>> {
         let connection = self.parked.remove(id)?;
-        self.forget_what_happened(id);
+        self.clear_readiness(id);
         Some(connection)
     }
 }

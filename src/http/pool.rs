@@ -21,12 +21,12 @@ const MORE_THREADS: usize = 32;
 /// After this time without progress all threads count as blocked.
 const STALL: Duration = Duration::from_millis(1);
 /// How long a thread without work stays.
-const STAY: Duration = Duration::from_secs(3);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 struct Job {
     run: Box<dyn FnOnce() + Send>,
     /// Whether the job has a thread beside the [`WORKERS`].
-    is_aside: bool,
+    is_blocking: bool,
 }
 
 /// The threads and the jobs that wait for one.
@@ -46,22 +46,22 @@ struct State {
     /// How many threads have been called and have not noticed it yet.
     called: usize,
     /// How many threads run a job aside or are blocked.
-    aside: usize,
+    blocking: usize,
     /// The number of the next thread.
     next_thread: u64,
-    /// When a thread took a job, or the first job had to wait, or [`Pool::relieve`] called threads.
+    /// When a thread took a job, or the first job had to wait, or [`Pool::grow_if_stalled`] called threads.
     last_progress: Option<Instant>,
     has_ended: bool,
 }
 
 impl Pool {
-    /// Runs a job in one of the few threads. Returns whether it has to wait for that, so that [`Pool::relieve`] must be
+    /// Runs a job in one of the few threads. Returns whether it has to wait for that, so that [`Pool::grow_if_stalled`] must be
     /// called soon.
     #[must_use]
     pub(super) fn run(self: &Arc<Self>, run: Box<dyn FnOnce() + Send>) -> bool {
         let mut state = self.state.lock();
-        state.jobs.push_back(Job { run, is_aside: false });
-        if state.threads - state.idle < WORKERS + state.aside {
+        state.jobs.push_back(Job { run, is_blocking: false });
+        if state.threads - state.idle < WORKERS + state.blocking {
             self.call(&mut state);
             return false;
         }
@@ -72,9 +72,9 @@ impl Pool {
     }
 
     /// Runs a job that will block, in a thread beside the few.
-    pub(super) fn run_aside(self: &Arc<Self>, run: Box<dyn FnOnce() + Send>) {
+    pub(super) fn spawn_blocking(self: &Arc<Self>, run: Box<dyn FnOnce() + Send>) {
         let mut state = self.state.lock();
-        state.jobs.push_front(Job { run, is_aside: true });
+        state.jobs.push_front(Job { run, is_blocking: true });
         self.call(&mut state);
     }
 
@@ -83,11 +83,11 @@ impl Pool {
         struct Blocked<'a>(&'a Pool);
         impl Drop for Blocked<'_> {
             fn drop(&mut self) {
-                self.0.state.lock().aside -= 1;
+                self.0.state.lock().blocking -= 1;
             }
         }
         let mut state = self.state.lock();
-        state.aside += 1;
+        state.blocking += 1;
         let _blocked = Blocked(self);
         if !state.jobs.is_empty() {
             self.call(&mut state);
@@ -98,7 +98,7 @@ impl Pool {
 
     /// Calls more threads if jobs wait and no thread has taken one for a while. Returns whether jobs wait, so that this
     /// must be called again soon.
-    pub(super) fn relieve(self: &Arc<Self>) -> bool {
+    pub(super) fn grow_if_stalled(self: &Arc<Self>) -> bool {
         let mut state = self.state.lock();
         let waiting = state.jobs.len();
         if waiting > 0 && state.last_progress.is_none_or(|last| last.elapsed() >= STALL) {
@@ -147,19 +147,19 @@ impl Pool {
     fn work(&self) {
         let mut state = self.state.lock();
         loop {
-            while let Some(Job { run, is_aside }) = state.jobs.pop_front() {
+            while let Some(Job { run, is_blocking }) = state.jobs.pop_front() {
                 state.last_progress = Some(Instant::now());
-                state.aside += usize::from(is_aside);
+                state.blocking += usize::from(is_blocking);
                 MutexGuard::unlocked(&mut state, || {
                     // Unwind safe: a job owns all that it changes, or shares it behind locks.
                     if panic::catch_unwind(AssertUnwindSafe(run)).is_err() {
                         synod_base::error!("door: a connection has ended in a panic; this is a bug");
                     }
                 });
-                state.aside -= usize::from(is_aside);
+                state.blocking -= usize::from(is_blocking);
             }
             state.idle += 1;
-            self.work.wait_while_for(&mut state, |state| state.called == 0 && !state.has_ended, STAY);
+            self.work.wait_while_for(&mut state, |state| state.called == 0 && !state.has_ended, IDLE_TIMEOUT);
             if state.called == 0 {
                 state.idle -= 1;
                 state.threads -= 1;

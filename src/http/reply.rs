@@ -12,7 +12,6 @@ use httpdate::HttpDate;
 use tiny_http::{HTTPVersion, StatusCode};
 
 use super::gzip;
-use super::refusal::Refusal;
 use super::{RefusalForm, Stream};
 
 /// The `Server` header.
@@ -24,7 +23,7 @@ const RETRY_AFTER_S: &str = "1";
 
 /// What the reply to the current request must look like.
 #[derive(Clone, Copy)]
-pub(super) struct Form {
+pub(super) struct ReplyOptions {
     /// With HTTP/1.0 a connection that stays open has to be announced.
     pub(super) is_old: bool,
     /// Whether the request was a HEAD, so that its reply has no body.
@@ -36,9 +35,10 @@ pub(super) struct Form {
 }
 
 /// The form of a refusal.
-pub(super) const REFUSAL: Form = Form { is_old: false, head_only: false, keep_alive: false, gzip: false };
+pub(super) const REFUSAL: ReplyOptions =
+    ReplyOptions { is_old: false, head_only: false, keep_alive: false, gzip: false };
 
-impl Form {
+impl ReplyOptions {
     /// Whether any thread may have sent the reply.
     pub(super) const fn is_simple(self) -> bool {
         self.keep_alive && !self.is_old && !self.head_only
@@ -62,7 +62,7 @@ pub struct Reply {
     pub content_type: &'static str,
     /// The body, sent with its length. Left out for HEAD, 204 and 304.
     pub body: Vec<u8>,
-    /// The headers that the service or [`Self::suit`] has added: names and values.
+    /// The headers that the service or [`Self::negotiate_encoding`] has added: names and values.
     headers: Vec<(&'static str, String)>,
     /// The source of the body, if the body has no known length.
     pub(super) stream: Option<Box<dyn Stream>>,
@@ -137,12 +137,12 @@ impl Reply {
 
     /// Compresses a large body if the client accepts gzip. In either case `Vary` tells caches that the reply depends on
     /// the request's `Accept-Encoding`.
-    pub(super) fn suit(&mut self, gzip_is_welcome: impl FnOnce() -> bool) {
+    pub(super) fn negotiate_encoding(&mut self, accepts_gzip: impl FnOnce() -> bool) {
         if self.body.len() <= gzip::WORTHWHILE_BYTES || !self.has_body() {
             return;
         }
         self.headers.push(("Vary", "Accept-Encoding".to_owned()));
-        if gzip_is_welcome()
+        if accepts_gzip()
             && let Some(coded) = gzip::encode(&self.body)
         {
             self.body = coded;
@@ -197,7 +197,20 @@ impl Reply {
     }
 }
 
+/// Why the server does not pass a request to the service. The server sends this to the client, and closes the
+/// connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Refusal {
+    pub(super) status: u16,
+    /// What the client did, in a few words.
+    pub(super) why: &'static str,
+}
+
 impl Refusal {
+    pub(super) fn new(status: u16, why: &'static str) -> Self {
+        Self { status, why }
+    }
+
     /// What the client gets.
     pub(super) fn reply(self, form: RefusalForm) -> Reply {
         let reply = form(self.status, self.why);

@@ -1,4 +1,4 @@
-//! TLS: the session between the socket and the buffer of a [`Wire`](super::wire::Wire), and the files with certificates
+//! TLS: the session between the socket and the buffer of a [`BufferedSocket`](super::buffered::BufferedSocket), and the files with certificates
 //! and keys.
 
 use std::fmt;
@@ -20,7 +20,7 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
 
-use super::wire::{Socket, Stop};
+use super::buffered::{Socket, SocketError};
 
 /// What stands before the name of a client whose certificate is also one for a server, as those of nodes are. So a node
 /// cannot call as a user who has the same name. No user of HTTP Basic has a colon in the name.
@@ -434,7 +434,7 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
 }
 
 /// The server's side of one TLS session. It owns no socket: each operation borrows one. Each can be repeated after a
-/// [`Stop::Later`], and then continues.
+/// [`SocketError::WouldBlock`], and then continues.
 pub(super) struct Session {
     connection: ServerConnection,
 }
@@ -456,7 +456,7 @@ impl Session {
     }
 
     /// Completes the handshake.
-    pub(super) fn handshake(&mut self, socket: &mut Socket) -> Result<(), Stop> {
+    pub(super) fn handshake(&mut self, socket: &mut Socket) -> Result<(), SocketError> {
         self.flush(socket)?;
         while self.connection.is_handshaking() {
             self.receive(socket)?;
@@ -465,9 +465,9 @@ impl Session {
     }
 
     /// Reads at least one byte of plain text; returns 0 at the end of the session.
-    pub(super) fn read(&mut self, socket: &mut Socket, room: &mut [u8]) -> Result<usize, Stop> {
+    pub(super) fn read(&mut self, socket: &mut Socket, buffer: &mut [u8]) -> Result<usize, SocketError> {
         loop {
-            match self.connection.reader().read(room) {
+            match self.connection.reader().read(buffer) {
                 Ok(count) => return Ok(count),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.receive(socket)?,
                 Err(error) => return Err(error.into()),
@@ -486,7 +486,7 @@ impl Session {
     }
 
     /// Takes some of `bytes`, and returns their number; the session sends them now or when this is called again.
-    pub(super) fn send(&mut self, socket: &mut Socket, bytes: &[u8]) -> Result<usize, Stop> {
+    pub(super) fn send(&mut self, socket: &mut Socket, bytes: &[u8]) -> Result<usize, SocketError> {
         self.flush(socket)?;
         let mut taken = 0;
         while taken < bytes.len() {
@@ -494,8 +494,8 @@ impl Session {
             taken += self.connection.writer().write(&bytes[taken..])?;
             match self.flush(socket) {
                 Ok(()) => {}
-                Err(Stop::Later) => break,
-                Err(stop) => return Err(stop),
+                Err(SocketError::WouldBlock) => break,
+                Err(error) => return Err(error),
             }
         }
         Ok(taken)
@@ -506,28 +506,28 @@ impl Session {
         if !self.connection.is_handshaking() {
             self.connection.send_close_notify();
         }
-        if let Err(stop) = self.flush(socket) {
-            synod_base::debug!("door: the end of a TLS session was not heard: {stop}");
+        if let Err(error) = self.flush(socket) {
+            synod_base::debug!("door: the end of a TLS session was not heard: {error}");
         }
     }
 
     /// Reads from the socket once, and sends what the session has to answer.
-    fn receive(&mut self, socket: &mut Socket) -> Result<(), Stop> {
+    fn receive(&mut self, socket: &mut Socket) -> Result<(), SocketError> {
         // An end without a `close_notify` is a normal end: HTTP detects a truncated message by its length.
         if self.connection.read_tls(socket)? == 0 {
-            return Err(Stop::End);
+            return Err(SocketError::Closed);
         }
         let processed = self.connection.process_new_packets();
         // Also after an error: the session sends the client an alert.
         let flushed = self.flush(socket);
-        processed.map_err(|error| Stop::Broken(io::Error::new(ErrorKind::InvalidData, error)))?;
+        processed.map_err(|error| SocketError::Broken(io::Error::new(ErrorKind::InvalidData, error)))?;
         flushed
     }
 
-    fn flush(&mut self, socket: &mut Socket) -> Result<(), Stop> {
+    fn flush(&mut self, socket: &mut Socket) -> Result<(), SocketError> {
         while self.connection.wants_write() {
             if self.connection.write_tls(socket)? == 0 {
-                return Err(Stop::Broken(ErrorKind::WriteZero.into()));
+                return Err(SocketError::Broken(ErrorKind::WriteZero.into()));
             }
         }
         Ok(())

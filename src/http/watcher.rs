@@ -28,12 +28,12 @@ pub(super) struct Events {
 pub(super) struct Event {
     /// The id of the connection.
     pub(super) id: u64,
-    pub(super) happened: Happened,
+    pub(super) readiness: Readiness,
 }
 
 /// What has happened to a socket.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Happened {
+pub(super) struct Readiness {
     /// Bytes have come, or the connection has ended.
     pub(super) is_readable: bool,
     /// The socket takes bytes again, or the connection has ended.
@@ -83,12 +83,12 @@ impl Events {
         let events = self.events.iter().filter(|event| event.token() != WAKE);
         Ok(events.map(|event| {
             let (is_read_closed, has_failed) = (event.is_read_closed(), event.is_error());
-            let happened = Happened {
+            let readiness = Readiness {
                 is_readable: event.is_readable() || is_read_closed || has_failed,
                 is_writable: event.is_writable() || event.is_write_closed() || has_failed,
                 is_read_closed,
             };
-            Event { id: event.token().0 as u64, happened }
+            Event { id: event.token().0 as u64, readiness }
         }))
     }
 }

@@ -5,7 +5,7 @@
 //! is a deadlock, which shuttle reports with the schedule that repeats it. The neighbours of the files are stand-ins.
 //!
 //! - [`node`]: the batch queues, and the driver that is handed from thread to thread.
-//! - [`rpc`]: the door's connection table, its poller, its threads and its deferred replies.
+//! - [`rpc`]: the HTTP server's connection table, its poller, its threads and its deferred replies.
 //!
 //! To add a file, let it take its locks, threads and clock from `crate::sync`, include it by its path, and write
 //! stand-ins for the neighbours that it names.

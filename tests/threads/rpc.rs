@@ -1,14 +1,15 @@
-//! The door's connection table, its poller, its threads and its deferred replies.
+//! The HTTP server's connection table, its poller, its threads and its deferred replies.
 //!
 //! The sockets and the connections are stand-ins.
 
 mod connection;
-#[path = "../../src/http/connections.rs"]
+#[path = "../../src/http/connection_table.rs"]
 #[allow(dead_code, reason = "nothing here refuses a client")]
-mod connections;
+mod connection_table;
 #[path = "../../src/http/deferred.rs"]
 #[allow(dead_code, unreachable_pub, unused_imports, reason = "other files of the library use it")]
 mod deferred;
+pub(crate) mod fakes;
 #[path = "../../src/http/parked.rs"]
 mod parked;
 #[path = "../../src/http/poller.rs"]
@@ -19,7 +20,6 @@ mod pool;
 #[path = "../../src/http/shutdown.rs"]
 #[allow(dead_code, reason = "nothing here waits for a real socket")]
 mod shutdown;
-pub(crate) mod socket;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -31,12 +31,12 @@ use shuttle::sync::mpsc::channel;
 use shuttle::thread;
 
 use self::connection::Connection;
-use self::connections::{ConnectionTable, Full, Place};
+use self::connection_table::{ConnectionTable, Full, SlotKind};
 use self::deferred::DeferredReply;
+use self::fakes::{Client, connect};
+use self::fakes::{buffered, gzip, reply, socket, watcher};
 use self::poller::Poller;
 use self::reply::Reply;
-use self::socket::{Client, connect};
-use self::socket::{gzip, reply, send, watcher, wire};
 use crate::sync::{Instant, Race};
 use crate::{explore, finds};
 
@@ -59,7 +59,7 @@ fn serving() {
     let driver = thread::spawn(move || answer(calls.iter()));
     let clients = [&[1, 2][..], &[LEAVES]].map(|numbers| {
         let (client, stream) = connect();
-        let slot = connections.admit(&stream, Ipv4Addr::LOCALHOST.into(), Place::Open).ok().unwrap();
+        let slot = connections.admit(&stream, Ipv4Addr::LOCALHOST.into(), SlotKind::General).ok().unwrap();
         poller.park(Connection::open(stream, Arc::clone(&poller), service.clone(), slot));
         thread::spawn(move || call(client, numbers))
     });
@@ -126,8 +126,8 @@ fn call(client: Client, numbers: &[u32]) -> usize {
     heard
 }
 
-/// A client waits for a change at a table with one place, which another one needs.
-fn making_room() {
+/// A client waits for a change at a table with one slot, which another one needs.
+fn eviction() {
     let connections = Arc::new(ConnectionTable::new(1).unwrap());
     let poller = Poller::start(Arc::clone(&connections)).unwrap();
     let (service, calls) = channel::<Deferred>();
@@ -135,9 +135,9 @@ fn making_room() {
     let clients = [WAITS, 1].map(|number| {
         let (client, stream) = connect();
         let slot = loop {
-            match connections.admit(&stream, Ipv4Addr::LOCALHOST.into(), Place::Open) {
+            match connections.admit(&stream, Ipv4Addr::LOCALHOST.into(), SlotKind::General) {
                 Ok(slot) => break slot,
-                // The connection that has the place may be served just now.
+                // The connection that has the slot may be served just now.
                 Err(_) if !poller.evict(None) => thread::yield_now(),
                 Err(_) => {}
             }
@@ -147,7 +147,7 @@ fn making_room() {
     });
     drop(service);
     let [first, second] = clients.map(|client| client.join().unwrap());
-    // It makes room without an answer only if its call was not read yet.
+    // It is evicted without an answer only if its call was not read yet.
     assert!(first <= 1 && second == 1, "a client without an answer");
     poller.end();
     connections.shutdown_signal().raise();
@@ -157,7 +157,7 @@ fn making_room() {
     assert!(connections.is_empty() && connections.served() == 0);
 }
 
-/// Clients come and go at a table with two places, of which one address gets one.
+/// Clients come and go at a table with two slots, of which one address gets one.
 fn coming_and_going() {
     let connections = Arc::new(ConnectionTable::new(2).unwrap());
     let present = Arc::new(AtomicUsize::new(0));
@@ -165,7 +165,7 @@ fn coming_and_going() {
         let (connections, present) = (Arc::clone(&connections), Arc::clone(&present));
         thread::spawn(move || {
             let address = IpAddr::from([10, 0, 0, address]);
-            match connections.admit(&connect().1, address, Place::Open) {
+            match connections.admit(&connect().1, address, SlotKind::General) {
                 Ok(slot) => {
                     assert!(present.fetch_add(1, Ordering::SeqCst) < 2, "more connections than places");
                     assert!((1..=2).contains(&connections.served()));
@@ -181,7 +181,7 @@ fn coming_and_going() {
     guests.into_iter().for_each(|guest| guest.join().unwrap());
     assert!(connections.is_empty() && connections.served() == 0);
     for address in [1, 2] {
-        let slot = connections.admit(&connect().1, IpAddr::from([10, 0, 0, address]), Place::Open);
+        let slot = connections.admit(&connect().1, IpAddr::from([10, 0, 0, address]), SlotKind::General);
         assert!(slot.is_ok(), "a place is lost");
     }
 }
@@ -192,13 +192,13 @@ fn the_connection_table_counts_who_comes_and_goes() {
 }
 
 #[test]
-fn every_client_of_the_door_has_its_own_answers() {
+fn every_client_receives_its_own_responses() {
     explore(serving);
 }
 
 #[test]
-fn a_call_that_waits_for_a_change_makes_room() {
-    explore(making_room);
+fn a_waiting_call_can_be_evicted() {
+    explore(eviction);
 }
 
 #[test]

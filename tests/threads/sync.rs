@@ -14,7 +14,7 @@ use shuttle::sync;
 pub(crate) use shuttle::sync::atomic::AtomicBool;
 pub(crate) use shuttle::thread;
 
-pub(crate) use crate::rpc::socket::TcpStream;
+pub(crate) use crate::rpc::fakes::TcpStream;
 
 /// The longest wait that is sure to end by its timeout.
 pub(crate) const SHORT: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ pub(crate) enum Race {
     MissedCall,
     /// A thread releases the driver, and does not notice an input that came meanwhile.
     LostInput,
-    /// The system does not tell the door of a call that came before its socket was watched.
+    /// The system does not tell the HTTP server of a call that came before its socket was watched.
     UnseenEvent,
     /// A connection whose reply was sent waits for a call that has already come.
     ForgottenEvent,

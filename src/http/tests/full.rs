@@ -1,4 +1,4 @@
-//! Who makes room when the server is full, and how slow a client may be.
+//! Who is evicted when the server is full, and how slow a client may be.
 
 use super::*;
 
@@ -7,8 +7,8 @@ fn small(max_connections: usize) -> Options {
 }
 
 impl Fixture {
-    /// A client that was served although the server is full. While all other connections are busy, none can make room.
-    fn connect_and_displace(&self) -> Client {
+    /// A client that was served although the server is full. While all other connections are busy, none can be evicted.
+    fn connect_and_evict(&self) -> Client {
         let mut served = None;
         wait_until("room", || {
             let mut client = self.connect();
@@ -20,7 +20,7 @@ impl Fixture {
         served.unwrap()
     }
 
-    /// A client has its reply a moment before its connection waits, and only a connection that waits makes room.
+    /// A client has its reply a moment before its connection waits, and only a connection that waits is evicted.
     fn wait_for_parked(&self, count: usize) {
         wait_until(&format!("{count} connections that wait"), || self.server.poller.parked() == count);
     }
@@ -34,7 +34,7 @@ impl Fixture {
 }
 
 #[test]
-fn the_longest_idle_makes_room() {
+fn the_longest_idle_is_evicted() {
     let fixture = open(small(3));
     let [mut first, mut second, mut third] = [1, 2, 3].map(|count| {
         let client = fixture.connect_and_call();
@@ -43,7 +43,7 @@ fn the_longest_idle_makes_room() {
     });
     assert_eq!(first.call("not idle any more").0, 200);
     fixture.wait_for_parked(3);
-    let mut fourth = fixture.connect_and_displace();
+    let mut fourth = fixture.connect_and_evict();
     second.closed();
     for client in [&mut first, &mut third, &mut fourth] {
         assert_eq!(client.call("still here").0, 200);
@@ -51,7 +51,7 @@ fn the_longest_idle_makes_room() {
 }
 
 #[test]
-fn the_slowest_makes_room_when_none_is_idle() {
+fn the_slowest_is_evicted_when_none_is_idle() {
     let fixture = open(small(2));
     let head = "POST / HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n";
     let [mut slow, mut fast] = [1, 2].map(|count| {
@@ -61,14 +61,14 @@ fn the_slowest_makes_room_when_none_is_idle() {
         fixture.wait_for_parked(count);
         client
     });
-    fixture.connect_and_displace();
+    fixture.connect_and_evict();
     slow.closed();
     fast.send("hi");
     assert_eq!(fast.answer(true).body, "hi");
 }
 
 #[test]
-fn no_running_call_makes_room_and_the_rest_is_503() {
+fn running_calls_are_not_evicted_and_the_rest_is_503() {
     let fixture = open(small(2));
     let (mut first, deferred) = fixture.connect_and_wait();
     let (mut second, other) = fixture.connect_and_wait();
@@ -83,17 +83,17 @@ fn no_running_call_makes_room_and_the_rest_is_503() {
     deferred.send(Reply::xml("first"));
     other.send(Reply::xml("second"));
     assert_eq!((first.answer(true).body, second.answer(true).body), ("first".to_owned(), "second".to_owned()));
-    fixture.connect_and_displace();
+    fixture.connect_and_evict();
 }
 
 #[test]
-fn a_call_that_waits_for_a_change_makes_room_by_an_early_reply() {
+fn an_evicted_watch_gets_an_early_reply() {
     let fixture = open(small(2));
     let (mut first, deferred) = fixture.connect_and_wait();
     let (hurry, is_hurried) = channel();
     deferred.if_hurried(Box::new(move || hurry.send(()).unwrap()));
     let (_second, _other) = fixture.connect_and_wait();
-    let mut third = fixture.connect_and_displace();
+    let mut third = fixture.connect_and_evict();
     is_hurried.recv_timeout(PATIENCE).expect("word that the place is needed");
     deferred.send(Reply::xml("nothing yet"));
     let answer = first.answer(true);
@@ -102,9 +102,9 @@ fn a_call_that_waits_for_a_change_makes_room_by_an_early_reply() {
     assert_eq!(third.call("still here").0, 200);
 }
 
-/// Beside 32 places two are kept for other nodes.
+/// Beside 32 slots two are kept for other nodes.
 #[test]
-fn nodes_find_a_place_and_keep_it() {
+fn peers_get_reserved_slots_and_keep_them() {
     let fixture = open(small(32));
     let running: Vec<_> = (0..32).map(|_| fixture.connect_and_wait()).collect();
     let mut node = fixture.connect();

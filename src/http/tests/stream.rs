@@ -69,7 +69,7 @@ fn a_stream_has_no_length_and_ends_with_its_connection() {
 }
 
 #[test]
-fn a_stream_whose_client_leaves_gives_its_place_back() {
+fn a_stream_whose_client_leaves_frees_its_slot() {
     let fixture = open(patient());
     let mut client = fixture.connect();
     client.ask_for_stream("for-ever");

@@ -7,11 +7,11 @@ use shuttle::rand::Rng;
 use shuttle::sync::mpsc::Sender;
 
 use super::Deferred;
-use super::connections::ConnectionSlot;
+use super::connection_table::ConnectionSlot;
 use super::deferred::{Deferral, ReplySender, ReplyState};
-use super::parked::{Rank, Stay};
+use super::fakes::Read;
+use super::parked::{EvictionRank, ParkInfo};
 use super::poller::Poller;
-use super::socket::Read;
 use crate::sync::{Instant, TcpStream};
 
 pub(super) struct Connection {
@@ -20,7 +20,7 @@ pub(super) struct Connection {
     service: Sender<Deferred>,
     is_deferred: bool,
     is_drained: bool,
-    own_thread: Option<Arc<()>>,
+    dedicated_thread: Option<Arc<()>>,
     began: Instant,
     /// Whether the next reply is the last.
     is_leaving: bool,
@@ -42,7 +42,7 @@ impl Connection {
             service,
             is_deferred: false,
             is_drained: false,
-            own_thread: None,
+            dedicated_thread: None,
             began,
             is_leaving: false,
             slot,
@@ -74,12 +74,12 @@ impl Connection {
     }
 
     pub(super) fn rest(&mut self) {
-        self.own_thread = None;
+        self.dedicated_thread = None;
     }
 
-    pub(super) fn resume(&mut self, own_threads: &Arc<()>) -> bool {
+    pub(super) fn resume(&mut self, dedicated_threads: &Arc<()>) -> bool {
         let has_one = shuttle::rand::thread_rng().gen_ratio(1, 2);
-        self.own_thread = has_one.then(|| Arc::clone(own_threads));
+        self.dedicated_thread = has_one.then(|| Arc::clone(dedicated_threads));
         has_one
     }
 
@@ -88,31 +88,31 @@ impl Connection {
         self.is_drained && !self.is_leaving
     }
 
-    pub(super) const fn has_place(&self) -> bool {
+    pub(super) const fn holds_slot(&self) -> bool {
         !self.is_leaving
     }
 
-    pub(super) fn give_up_place(&mut self) -> bool {
-        self.is_leaving = self.slot.give_up_place();
+    pub(super) fn release_slot(&mut self) -> bool {
+        self.is_leaving = self.slot.release_slot();
         self.is_leaving
     }
 
     /// A shutdown ends an idle connection soon, as it does in `connection.rs`.
-    pub(super) fn stay(&self) -> Stay {
+    pub(super) fn park_info(&self) -> ParkInfo {
         let timeout = match self.slot.shutdown_signal().is_raised() {
             _ if self.is_deferred => Duration::MAX,
             true => Duration::from_millis(10),
             false => Duration::from_secs(60),
         };
         let can_leave = !self.is_leaving && (!self.is_deferred || self.reply_sender.can_hurry());
-        let rank = can_leave.then_some(Rank::Idle(self.began));
-        Stay { due: self.began + timeout, rank, address: None }
+        let rank = can_leave.then_some(EvictionRank::Idle(self.began));
+        ParkInfo { due: self.began + timeout, rank, address: None }
     }
 
     pub(super) fn serve(mut self: Box<Self>) -> Option<Box<Self>> {
         loop {
             if self.is_deferred {
-                let timeout = if self.own_thread.is_some() { Duration::from_millis(10) } else { Duration::ZERO };
+                let timeout = if self.dedicated_thread.is_some() { Duration::from_millis(10) } else { Duration::ZERO };
                 match self.reply_sender.take(timeout) {
                     None => return Some(self),
                     Some(ReplyState::Sent) => {}
@@ -134,7 +134,7 @@ impl Connection {
                     self.service.send((number, self.reply_sender.defer(deferral))).unwrap();
                     self.is_deferred = true;
                 }
-                Read::Nothing if Instant::now() < self.stay().due => return Some(self),
+                Read::Nothing if Instant::now() < self.park_info().due => return Some(self),
                 Read::Nothing | Read::End => return None,
             }
         }

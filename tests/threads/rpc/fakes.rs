@@ -1,4 +1,4 @@
-//! Stand-ins for sockets, for the system that watches them, and for what else the door's files name.
+//! Stand-ins for sockets, for the system that watches them, and for what else the HTTP server's files name.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use shuttle::sync::mpsc::{Receiver, Sender, channel};
 
-use self::watcher::{Event, Happened};
+use self::watcher::{Event, Readiness};
 
 /// The server's end of a socket.
 pub(crate) struct TcpStream {
@@ -55,7 +55,7 @@ fn change(calls: &Mutex<Calls>, change: impl FnOnce(&mut Calls)) {
     drop(calls);
     if let Some((id, watcher)) = event {
         // The poller may have ended.
-        _ = watcher.send(Some(Event { id, happened: Happened::new(has_ended) }));
+        _ = watcher.send(Some(Event { id, readiness: Readiness::new(has_ended) }));
     }
 }
 
@@ -122,17 +122,17 @@ pub(super) mod watcher {
 
     pub(in crate::rpc) struct Event {
         pub(in crate::rpc) id: u64,
-        pub(in crate::rpc) happened: Happened,
+        pub(in crate::rpc) readiness: Readiness,
     }
 
     #[derive(Clone, Copy, Default)]
-    pub(in crate::rpc) struct Happened {
+    pub(in crate::rpc) struct Readiness {
         pub(in crate::rpc) is_readable: bool,
         pub(in crate::rpc) is_writable: bool,
         pub(in crate::rpc) is_read_closed: bool,
     }
 
-    impl Happened {
+    impl Readiness {
         pub(super) const fn new(is_read_closed: bool) -> Self {
             Self { is_readable: true, is_writable: false, is_read_closed }
         }
@@ -150,7 +150,7 @@ pub(super) mod watcher {
             let (has_call, is_read_closed) = (!calls.unread.is_empty(), calls.has_ended);
             drop(calls);
             if (has_call || is_read_closed) && !is_planted(Race::UnseenEvent) {
-                _ = self.0.send(Some(Event { id, happened: Happened::new(is_read_closed) }));
+                _ = self.0.send(Some(Event { id, readiness: Readiness::new(is_read_closed) }));
             }
             Ok(())
         }
@@ -181,7 +181,7 @@ pub(super) mod watcher {
     }
 }
 
-pub(super) mod send {
+pub(super) mod socket {
     use std::io;
 
     use shuttle::rand::Rng;
@@ -220,7 +220,7 @@ pub(super) mod reply {
             Self::new(status.into())
         }
 
-        pub(in crate::rpc) fn suit(&mut self, _: impl FnOnce() -> bool) {}
+        pub(in crate::rpc) fn negotiate_encoding(&mut self, _: impl FnOnce() -> bool) {}
 
         pub(in crate::rpc) fn print(self, _: HTTPVersion, _: Option<&str>, _: bool, out: &mut Vec<u8>) {
             out.extend(self.body);
@@ -228,7 +228,7 @@ pub(super) mod reply {
     }
 }
 
-pub(super) mod wire {
+pub(super) mod buffered {
     use std::time::Duration;
 
     use crate::sync::Instant;

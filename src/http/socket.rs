@@ -13,7 +13,7 @@ use rustix::io::retry_on_intr;
 
 /// How long a thread waits at a busy connection before it leaves the connection to the poller: a client that calls
 /// again within this time wakes only one thread.
-pub(super) const WARM: Duration = Duration::from_millis(10);
+pub(super) const INLINE_WAIT: Duration = Duration::from_millis(10);
 /// For how long a thread of the pool sends the rest of a reply to a client that takes it without a pause.
 const LONGEST_SEND: Duration = Duration::from_millis(100);
 
@@ -59,12 +59,12 @@ pub fn send_within(stream: &TcpStream, bytes: &[u8], timeout: Duration) -> io::R
     }
 }
 
-/// Sends until the client pauses for [`WARM`], and for at most [`LONGEST_SEND`]. Returns the number of bytes sent.
+/// Sends until the client pauses for [`INLINE_WAIT`], and for at most [`LONGEST_SEND`]. Returns the number of bytes sent.
 pub(super) fn send_without_pause(stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
     let end = Instant::now() + LONGEST_SEND;
     let mut sent = 0;
     while sent < bytes.len() && Instant::now() < end {
-        match send_within(stream, &bytes[sent..], WARM)? {
+        match send_within(stream, &bytes[sent..], INLINE_WAIT)? {
             0 => break,
             count => sent += count,
         }
@@ -120,7 +120,7 @@ mod tests {
         while let sent @ 1.. = send_now(&server, &chunk).unwrap() {
             total += sent;
         }
-        while let sent @ 1.. = send_within(&server, &chunk, WARM).unwrap() {
+        while let sent @ 1.. = send_within(&server, &chunk, INLINE_WAIT).unwrap() {
             total += sent;
         }
         let reader = thread::spawn(move || io::copy(&mut client, &mut io::sink()).unwrap());
@@ -135,7 +135,7 @@ mod tests {
         let (server, mut client) = accepted();
         let mut buffer = [0; 8];
         assert!(!is_readable(&server));
-        assert_eq!(receive_within(&server, &mut buffer, WARM).unwrap_err().kind(), ErrorKind::WouldBlock);
+        assert_eq!(receive_within(&server, &mut buffer, INLINE_WAIT).unwrap_err().kind(), ErrorKind::WouldBlock);
         client.write_all(b"x").unwrap();
         assert_eq!(receive_within(&server, &mut buffer, PATIENCE).unwrap(), 1);
         drop(client);

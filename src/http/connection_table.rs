@@ -8,26 +8,26 @@ use std::sync::Arc;
 use super::shutdown::ShutdownSignal;
 use crate::sync::{Condvar, Instant, Mutex, TcpStream};
 
-/// The most places that are kept for other nodes of the cluster.
-const MAX_KEPT: usize = 64;
-/// There is one such place for so many others, if that is fewer.
-const KEPT_SHARE: usize = 16;
+/// The most slots reserved for other nodes of the cluster.
+const MAX_RESERVED: usize = 64;
+/// There is one such slot for so many others, if that is fewer.
+const RESERVED_SHARE: usize = 16;
 /// At least and at most this many connections above the cap stay open until they have read their last reply, such as a
 /// 503. The server closes further ones at once.
-const MIN_LAST: usize = 8;
-const MAX_LAST: usize = 64;
+const MIN_CLOSING: usize = 8;
+const MAX_CLOSING: usize = 64;
 
 /// How many connections a server may have beyond its limit.
-pub(super) fn beyond(max_served: usize) -> usize {
-    kept(max_served) + last(max_served)
+pub(super) fn extra_slots(max_served: usize) -> usize {
+    reserved_slots(max_served) + closing_slots(max_served)
 }
 
-fn kept(max_served: usize) -> usize {
-    MAX_KEPT.min(max_served / KEPT_SHARE)
+fn reserved_slots(max_served: usize) -> usize {
+    MAX_RESERVED.min(max_served / RESERVED_SHARE)
 }
 
-fn last(max_served: usize) -> usize {
-    (max_served / KEPT_SHARE).clamp(MIN_LAST, MAX_LAST)
+fn closing_slots(max_served: usize) -> usize {
+    (max_served / RESERVED_SHARE).clamp(MIN_CLOSING, MAX_CLOSING)
 }
 
 /// All connections of a server.
@@ -46,7 +46,7 @@ struct State {
     next_id: u64,
     served: usize,
     /// How many connections are at their last reply.
-    last: usize,
+    closing: usize,
     entries: HashMap<u64, Entry>,
     /// How many connections each address has. Loopback does not count: many clients call from there.
     addresses: HashMap<IpAddr, usize>,
@@ -55,25 +55,25 @@ struct State {
 struct Entry {
     /// Shared with the connection: a clone would cost each connection a second file descriptor.
     stream: Arc<TcpStream>,
-    place: Place,
+    kind: SlotKind,
     address: Option<IpAddr>,
 }
 
-/// The place that a connection takes in the table.
+/// The kind of slot that a connection takes in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum SlotKind {
     /// Any client may have it.
-    Open,
-    /// It is kept for the other nodes of the cluster.
-    Kept,
+    General,
+    /// Reserved for the other nodes of the cluster.
+    Reserved,
     /// The connection stays only until the client has read its last reply, such as a refusal.
-    Last,
+    Closing,
 }
 
-/// Why there is no place.
+/// Why there is no slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Full {
-    /// All places of this kind are taken.
+    /// All slots of this kind are taken.
     Table,
     /// The client's address has more than its share.
     Address(IpAddr),
@@ -84,42 +84,44 @@ impl ConnectionTable {
         Ok(Self { max_served, state: Mutex::default(), freed: Condvar::new(), shutdown_signal: ShutdownSignal::new()? })
     }
 
-    /// Enters a connection from `address`, if there is a free place of this kind.
+    /// Enters a connection from `address`, if there is a free slot of this kind.
     pub(super) fn admit(
         self: &Arc<Self>,
         stream: &Arc<TcpStream>,
         address: IpAddr,
-        place: Place,
+        kind: SlotKind,
     ) -> Result<ConnectionSlot, Full> {
-        let address = counted(address);
+        let address = counted_address(address);
         let mut state = self.state.lock();
         let has = address.map_or(0, |address| state.addresses.get(&address).copied().unwrap_or(0));
-        match (place, address) {
-            // A quarter of the places is left to other addresses.
-            (Place::Open, Some(address)) if has >= (self.max_served - self.max_served / 4).max(1) => {
+        match (kind, address) {
+            // A quarter of the slots is left to other addresses.
+            (SlotKind::General, Some(address)) if has >= (self.max_served - self.max_served / 4).max(1) => {
                 return Err(Full::Address(address));
             }
-            (Place::Open, _) if state.served >= self.max_served => return Err(Full::Table),
-            (Place::Kept, _) if state.served >= self.max_served + kept(self.max_served) => return Err(Full::Table),
-            (Place::Last, _) if state.last >= last(self.max_served) => return Err(Full::Table),
-            (Place::Open | Place::Kept, _) => state.served += 1,
-            (Place::Last, _) => state.last += 1,
+            (SlotKind::General, _) if state.served >= self.max_served => return Err(Full::Table),
+            (SlotKind::Reserved, _) if state.served >= self.max_served + reserved_slots(self.max_served) => {
+                return Err(Full::Table);
+            }
+            (SlotKind::Closing, _) if state.closing >= closing_slots(self.max_served) => return Err(Full::Table),
+            (SlotKind::General | SlotKind::Reserved, _) => state.served += 1,
+            (SlotKind::Closing, _) => state.closing += 1,
         }
         if let Some(address) = address {
             *state.addresses.entry(address).or_default() += 1;
         }
         let id = state.next_id;
         state.next_id += 1;
-        state.entries.insert(id, Entry { stream: Arc::clone(stream), place, address });
-        Ok(ConnectionSlot { connections: Arc::clone(self), id, place })
+        state.entries.insert(id, Entry { stream: Arc::clone(stream), kind, address });
+        Ok(ConnectionSlot { connections: Arc::clone(self), id, kind })
     }
 
     /// Waits until few enough connections are at their last reply, if too many are. Returns whether it has waited for that,
     /// and not in vain.
-    pub(super) fn wait_for_leaving(&self, end: Instant) -> bool {
-        let (mut state, most) = (self.state.lock(), last(self.max_served));
-        let is_full = state.last >= most;
-        while state.last >= most {
+    pub(super) fn wait_for_closing_slot(&self, end: Instant) -> bool {
+        let (mut state, most) = (self.state.lock(), closing_slots(self.max_served));
+        let is_full = state.closing >= most;
+        while state.closing >= most {
             if self.freed.wait_until(&mut state, end).timed_out() {
                 return false;
             }
@@ -161,7 +163,7 @@ impl ConnectionTable {
 }
 
 /// The address by which a client's connections are counted; `None` for loopback, behind which there are many clients.
-pub(super) fn counted(address: IpAddr) -> Option<IpAddr> {
+pub(super) fn counted_address(address: IpAddr) -> Option<IpAddr> {
     let address = address.to_canonical();
     (!address.is_loopback()).then_some(address)
 }
@@ -170,7 +172,7 @@ pub(super) fn counted(address: IpAddr) -> Option<IpAddr> {
 pub(super) struct ConnectionSlot {
     connections: Arc<ConnectionTable>,
     id: u64,
-    place: Place,
+    kind: SlotKind,
 }
 
 impl ConnectionSlot {
@@ -179,22 +181,22 @@ impl ConnectionSlot {
         self.id
     }
 
-    /// The place that the connection has.
-    pub(super) fn place(&self) -> Place {
-        self.place
+    /// The kind of slot that the connection has.
+    pub(super) fn kind(&self) -> SlotKind {
+        self.kind
     }
 
-    /// Leaves the place to others, because the next reply is the last. Returns `false` if too many connections are at
+    /// Leaves the slot to others, because the next reply is the last. Returns `false` if too many connections are at
     /// their last reply already.
-    pub(super) fn give_up_place(&mut self) -> bool {
+    pub(super) fn release_slot(&mut self) -> bool {
         let mut state = self.connections.state.lock();
-        if self.place == Place::Last || state.last >= last(self.connections.max_served) {
+        if self.kind == SlotKind::Closing || state.closing >= closing_slots(self.connections.max_served) {
             return false;
         }
         state.served -= 1;
-        state.last += 1;
-        state.entries.get_mut(&self.id).into_iter().for_each(|entry| entry.place = Place::Last);
-        self.place = Place::Last;
+        state.closing += 1;
+        state.entries.get_mut(&self.id).into_iter().for_each(|entry| entry.kind = SlotKind::Closing);
+        self.kind = SlotKind::Closing;
         true
     }
 
@@ -208,9 +210,9 @@ impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut state = self.connections.state.lock();
         if let Some(entry) = state.entries.remove(&self.id) {
-            match entry.place {
-                Place::Open | Place::Kept => state.served -= 1,
-                Place::Last => state.last -= 1,
+            match entry.kind {
+                SlotKind::General | SlotKind::Reserved => state.served -= 1,
+                SlotKind::Closing => state.closing -= 1,
             }
             if let Some(address) = entry.address
                 && let Some(count) = state.addresses.get_mut(&address)

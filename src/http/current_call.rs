@@ -4,52 +4,53 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use super::deferred::ReplySender;
-use super::send::is_readable;
+use super::socket::is_readable;
 
 /// The connection whose call a thread serves.
-struct Served {
+struct CurrentCall {
     reply_sender: Arc<ReplySender>,
     /// Whether the caller is another node of the cluster.
     is_node: bool,
 }
 
 thread_local! {
-    static SERVED: RefCell<Option<Served>> = const { RefCell::new(None) };
+    static CURRENT_CALL: RefCell<Option<CurrentCall>> = const { RefCell::new(None) };
 }
 
 /// Notes that this thread serves a call from now on.
 pub(super) fn begin(reply_sender: Arc<ReplySender>, is_node: bool) {
-    SERVED.set(Some(Served { reply_sender, is_node }));
+    CURRENT_CALL.set(Some(CurrentCall { reply_sender, is_node }));
 }
 
 /// Notes the end of the call. Returns whether its client is another node of the cluster.
 pub(super) fn end() -> bool {
-    SERVED.take().is_some_and(|served| served.is_node)
+    CURRENT_CALL.take().is_some_and(|served| served.is_node)
 }
 
 /// Whether the client of the call that this thread serves has ended its connection, so that it will not read the
 /// answer. A client that ends only its own side counts as gone, too, as with a [`Stream`](super::Stream).
 #[doc(hidden)]
 pub fn caller_is_gone() -> bool {
-    SERVED.with_borrow(|served| {
-        let Some(Served { reply_sender, .. }) = served else { return false };
+    CURRENT_CALL.with_borrow(|served| {
+        let Some(CurrentCall { reply_sender, .. }) = served else { return false };
         let socket = reply_sender.socket();
         // Readable can mean the end, an error, or a request that comes too early.
         is_readable(socket) && !socket.peek(&mut [0]).is_ok_and(|count| count > 0)
     })
 }
 
-/// Notes that the client of the call that this thread serves is another node of the cluster. Its connection never makes
-/// room for others.
+/// Notes that the client of the call that this thread serves is another node of the cluster. Its connection is never
+/// evicted.
 #[doc(hidden)]
 pub fn caller_is_a_node() {
-    SERVED.with_borrow_mut(|served| served.iter_mut().for_each(|served| served.is_node = true));
+    CURRENT_CALL.with_borrow_mut(|served| served.iter_mut().for_each(|served| served.is_node = true));
 }
 
 /// Runs something that blocks this thread. If the thread serves a call, another one serves further calls meanwhile.
 #[doc(hidden)]
 pub fn while_blocked<T>(run: impl FnOnce() -> T) -> T {
-    let reply_sender = SERVED.with_borrow(|served| served.as_ref().map(|served| Arc::clone(&served.reply_sender)));
+    let reply_sender =
+        CURRENT_CALL.with_borrow(|served| served.as_ref().map(|served| Arc::clone(&served.reply_sender)));
     match reply_sender {
         Some(reply_sender) => reply_sender.poller().while_blocked(run),
         None => run(),

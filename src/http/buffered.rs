@@ -1,4 +1,4 @@
-//! A socket with its buffers. Nothing here knows HTTP, and nothing here waits for longer than [`WARM`].
+//! A socket with its buffers. Nothing here knows HTTP, and nothing here waits for longer than [`INLINE_WAIT`].
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::mem;
@@ -7,7 +7,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::send::{WARM, is_readable, receive_within, send_within};
+use super::socket::{INLINE_WAIT, is_readable, receive_within, send_within};
 use super::tls::Session;
 
 /// The size of a read buffer, in bytes. Most calls fit into it.
@@ -29,29 +29,29 @@ pub(super) fn after(start: Instant, timeout: Duration) -> Instant {
 
 /// Why a read or a write has ended without success.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Stop {
+pub(super) enum SocketError {
     /// The client has ended its side of the connection.
     #[error("the peer has ended the connection")]
-    End,
+    Closed,
     /// The client has sent no more bytes yet, or takes none at the moment.
     #[error("the peer is not ready")]
-    Later,
+    WouldBlock,
     /// The connection is broken.
     #[error("the connection is broken: {0}")]
     Broken(#[source] io::Error),
 }
 
-impl From<io::Error> for Stop {
+impl From<io::Error> for SocketError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => Self::Later,
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => Self::WouldBlock,
             _ => Self::Broken(error),
         }
     }
 }
 
 /// A socket, with or without TLS; the bytes that were read from it and not yet used; and the bytes to send.
-pub(super) struct Wire {
+pub(super) struct BufferedSocket {
     socket: Socket,
     /// Boxed, so that a connection without TLS does not need its memory.
     session: Option<Box<Session>>,
@@ -64,7 +64,7 @@ pub(super) struct Wire {
     sent: usize,
 }
 
-impl Wire {
+impl BufferedSocket {
     /// Takes over a new, non-blocking socket.
     pub(super) const fn new(stream: Arc<TcpStream>) -> Self {
         let socket = Socket { stream, waits: false, is_drained: false };
@@ -77,7 +77,7 @@ impl Wire {
     }
 
     /// Continues the TLS handshake; `Ok` when it is complete.
-    pub(super) fn handshake(&mut self) -> Result<(), Stop> {
+    pub(super) fn handshake(&mut self) -> Result<(), SocketError> {
         self.socket.waits = false;
         self.session.as_mut().map_or(Ok(()), |session| session.handshake(&mut self.socket))
     }
@@ -92,7 +92,7 @@ impl Wire {
         self.session.is_some()
     }
 
-    pub(super) const fn socket(&self) -> &Arc<TcpStream> {
+    pub(super) const fn stream(&self) -> &Arc<TcpStream> {
         &self.socket.stream
     }
 
@@ -117,7 +117,7 @@ impl Wire {
         self.socket.is_drained && self.session.is_none() && self.arrived().is_empty()
     }
 
-    /// Marks the first `count` bytes of [`Wire::arrived`] as used.
+    /// Marks the first `count` bytes of [`BufferedSocket::arrived`] as used.
     pub(super) fn consume(&mut self, count: usize) {
         debug_assert!(count <= self.end - self.start);
         self.start += count;
@@ -146,10 +146,10 @@ impl Wire {
         }
     }
 
-    /// Reads at least one more byte, and returns the number of bytes. If nothing has arrived, this waits for [`WARM`]
+    /// Reads at least one more byte, and returns the number of bytes. If nothing has arrived, this waits for [`INLINE_WAIT`]
     /// or not at all. If the buffer is full of unused bytes, its size doubles; a caller that uses none of them must
     /// bound that.
-    pub(super) fn fill(&mut self, waits: bool) -> Result<usize, Stop> {
+    pub(super) fn fill(&mut self, waits: bool) -> Result<usize, SocketError> {
         self.socket.waits = waits;
         if self.end == self.buffer.len() {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -158,13 +158,13 @@ impl Wire {
         if self.end == self.buffer.len() {
             self.buffer.resize((self.buffer.len() * 2).max(BUFFER_BYTES), 0);
         }
-        let room = &mut self.buffer[self.end..];
+        let spare = &mut self.buffer[self.end..];
         let count = match &mut self.session {
-            None => self.socket.read(room)?,
-            Some(session) => session.read(&mut self.socket, room)?,
+            None => self.socket.read(spare)?,
+            Some(session) => session.read(&mut self.socket, spare)?,
         };
         if count == 0 {
-            return Err(Stop::End);
+            return Err(SocketError::Closed);
         }
         self.end += count;
         Ok(count)
@@ -185,8 +185,8 @@ impl Wire {
     }
 
     /// Sends what it can of the bytes to send, and returns their number. If the client takes none, this waits for
-    /// [`WARM`] or not at all.
-    pub(super) fn flush(&mut self, waits: bool) -> Result<usize, Stop> {
+    /// [`INLINE_WAIT`] or not at all.
+    pub(super) fn flush(&mut self, waits: bool) -> Result<usize, SocketError> {
         self.socket.waits = waits;
         let unsent = &self.out[self.sent..];
         let count = match &mut self.session {
@@ -199,13 +199,13 @@ impl Wire {
     }
 
     /// Sends all bytes, however long that takes up to `timeout`: for a thread that stays with its connection.
-    pub(super) fn flush_within(&mut self, timeout: Duration) -> Result<(), Stop> {
+    pub(super) fn flush_within(&mut self, timeout: Duration) -> Result<(), SocketError> {
         let end = deadline(timeout);
         while self.has_unsent() {
             match self.flush(true) {
-                Ok(_) | Err(Stop::Later) if Instant::now() < end || !self.has_unsent() => {}
-                Ok(_) => return Err(Stop::Later),
-                Err(stop) => return Err(stop),
+                Ok(_) | Err(SocketError::WouldBlock) if Instant::now() < end || !self.has_unsent() => {}
+                Ok(_) => return Err(SocketError::WouldBlock),
+                Err(error) => return Err(error),
             }
         }
         Ok(())
@@ -236,13 +236,13 @@ impl Wire {
     }
 }
 
-impl Drop for Wire {
+impl Drop for BufferedSocket {
     fn drop(&mut self) {
         self.close_session();
     }
 }
 
-/// A socket that waits for [`WARM`] or not at all, as its owner says before each operation.
+/// A socket that waits for [`INLINE_WAIT`] or not at all, as its owner says before each operation.
 pub(super) struct Socket {
     stream: Arc<TcpStream>,
     waits: bool,
@@ -258,7 +258,9 @@ impl Read for Socket {
         let read =
             if waits && self.is_drained { Err(ErrorKind::WouldBlock.into()) } else { (&*self.stream).read(buffer) };
         let count = match read {
-            Err(error) if waits && error.kind() == ErrorKind::WouldBlock => receive_within(&self.stream, buffer, WARM)?,
+            Err(error) if waits && error.kind() == ErrorKind::WouldBlock => {
+                receive_within(&self.stream, buffer, INLINE_WAIT)?
+            }
             read => read?,
         };
         self.is_drained = 0 < count && count < buffer.len();
@@ -269,7 +271,7 @@ impl Read for Socket {
 impl Write for Socket {
     /// Sends at least one byte, or returns [`ErrorKind::WouldBlock`].
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let timeout = if mem::take(&mut self.waits) { WARM } else { Duration::ZERO };
+        let timeout = if mem::take(&mut self.waits) { INLINE_WAIT } else { Duration::ZERO };
         match send_within(&self.stream, bytes, timeout)? {
             0 if !bytes.is_empty() => Err(ErrorKind::WouldBlock.into()),
             count => Ok(count),
