@@ -23,8 +23,9 @@ use jiff::Timestamp;
 use tempfile::NamedTempFile;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::files::sync_directory;
 use super::sqlite::Sqlite;
-use super::{Store, StoreError, sync_directory};
+use super::{Store, StoreError};
 use crate::protocol::Record;
 use crate::protocol::cluster::{Cluster, Stored};
 use crate::protocol::log::memory::{Record as LogRecord, Snapshot};
@@ -133,8 +134,8 @@ impl Writer {
     pub fn create(path: &Path) -> Result<Self, BackupError> {
         let create = || -> io::Result<NamedTempFile> {
             // The error below would name a file that the user has never heard of.
-            fs::metadata(folder(path))?;
-            let mut file = NamedTempFile::with_prefix_in(".synod-backup", folder(path))?;
+            fs::metadata(parent_dir(path))?;
+            let mut file = NamedTempFile::with_prefix_in(".synod-backup", parent_dir(path))?;
             file.write_all(&[0; HEAD_BYTES])?;
             Ok(file)
         };
@@ -168,7 +169,7 @@ impl Writer {
         };
         write().map_err(io_error(&path))?;
         file.persist(&path).map_err(|error| error.error).map_err(io_error(&path))?;
-        sync_directory(folder(&path))?;
+        sync_directory(parent_dir(&path))?;
         Ok(head)
     }
 }
@@ -247,10 +248,10 @@ pub fn restore(path: &Path, dirs: &[PathBuf], random: u64) -> Result<(u64, Vec<N
     ];
     let (mut made, mut missing) = (Vec::new(), Vec::new());
     for (dir, id) in dirs.iter().zip(&ids) {
-        let mut above = folder(dir);
+        let mut above = parent_dir(dir);
         while !above.exists() {
             missing.push(above);
-            above = folder(above);
+            above = parent_dir(above);
         }
         let new = tempfile::Builder::new().prefix(".synod-restore").tempdir_in(above).map_err(io_error(dir))?;
         let mut store = Sqlite::open(&new.path().join("node"), *id)?;
@@ -260,10 +261,10 @@ pub fn restore(path: &Path, dirs: &[PathBuf], random: u64) -> Result<(u64, Vec<N
     }
     let mut named = Vec::new();
     let done: Result<(), BackupError> = dirs.iter().zip(&made).try_for_each(|(dir, new)| {
-        let name = || fs::create_dir_all(folder(dir)).and_then(|()| fs::rename(new.path().join("node"), dir));
+        let name = || fs::create_dir_all(parent_dir(dir)).and_then(|()| fs::rename(new.path().join("node"), dir));
         name().map_err(io_error(dir))?;
         named.push(dir);
-        Ok(sync_directory(folder(dir))?)
+        Ok(sync_directory(parent_dir(dir))?)
     });
     if done.is_err() {
         named.iter().for_each(|dir| _ = fs::remove_dir_all(dir));
@@ -296,7 +297,7 @@ fn owners(dirs: &[PathBuf]) -> Result<Vec<NodeId>, BackupError> {
 }
 
 /// The directory that a path is in.
-fn folder(path: &Path) -> &Path {
+fn parent_dir(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 

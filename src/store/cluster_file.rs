@@ -17,9 +17,9 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 
-use super::files::io_error;
-use super::reserve::is_want_of_room;
-use super::{StoreError, sync_directory};
+use super::StoreError;
+use super::files::{io_error, sync_directory};
+use super::reserve::is_out_of_space;
 use crate::protocol::cluster::Stored;
 use crate::protocol::durable::Durable;
 use crate::protocol::log::entries::Command;
@@ -60,7 +60,7 @@ pub(super) fn write(dir: &Path, stored: &Stored) -> Result<(), StoreError> {
     };
     match replace() {
         Ok(()) => sync_directory(dir),
-        Err(error) if is_want_of_room(&error) => Err(StoreError::NoRoom { file, why: error.to_string() }),
+        Err(error) if is_out_of_space(&error) => Err(StoreError::NoRoom { file, why: error.to_string() }),
         Err(error) => Err(io_error(&file)(error)),
     }
 }

@@ -3,17 +3,42 @@
 //! On macOS `fsync` leaves the data in the drive's cache, and only `F_FULLFSYNC` flushes it. `File::sync_all` and
 //! `File::sync_data` use that; `rustix::fs::fsync` does not, and SQLite only after [`open_database`].
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use rusqlite::Connection;
 
-use super::{StoreError, sync_directory};
+use super::StoreError;
+
+const LOCK_POLL: Duration = Duration::from_millis(20);
 
 pub(super) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> StoreError + use<> {
     let path = path.to_owned();
     move |source| StoreError::Io { path, source }
+}
+
+/// Locks a directory for this process, and waits up to `patience` for a process that is just stopping.
+pub(super) fn lock(dir: &Path, patience: Duration) -> Result<File, StoreError> {
+    let path = dir.join("lock");
+    let io = |source| StoreError::Io { path: path.clone(), source };
+    let lock = File::options().create(true).append(true).open(&path).map_err(io)?;
+    let deadline = Instant::now() + patience;
+    while let Err(error) = lock.try_lock() {
+        match error {
+            TryLockError::WouldBlock if Instant::now() < deadline => thread::sleep(LOCK_POLL),
+            TryLockError::WouldBlock => return Err(StoreError::InUse { dir: dir.to_owned() }),
+            TryLockError::Error(source) => return Err(io(source)),
+        }
+    }
+    Ok(lock)
+}
+
+/// Syncs a directory, so that new and renamed files in it are durable.
+pub(super) fn sync_directory(dir: &Path) -> Result<(), StoreError> {
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error(dir))
 }
 
 /// Opens a connection whose commits and checkpoints flush the drive's cache. Only macOS needs the pragmas.

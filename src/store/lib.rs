@@ -38,15 +38,16 @@ use synod_protocol as protocol;
 // END
 
 pub mod backup;
+mod checkpointer;
 #[doc(hidden)]
 pub mod cluster_file;
+mod conversion;
 pub mod decided_files;
 mod digest;
+mod entry_salvage;
 mod files;
-mod folder;
-mod formats;
 mod loading;
-mod log_reading;
+mod log_scan;
 mod log_tables;
 pub mod memory;
 mod migration;
@@ -59,15 +60,14 @@ mod restarts;
 mod salvage;
 mod schema;
 mod seal;
+mod snapshot_files;
 pub mod sqlite;
-mod states;
 pub mod verify;
 
 #[doc(hidden)]
 pub use schema::{FORMAT, OLDEST_FORMAT};
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::protocol::Record;
@@ -92,7 +92,7 @@ pub trait Store: Send {
     ///
     /// # Errors
     /// With [`StoreError::NoRoom`] none of the records was stored, and all earlier ones are intact; later writes may
-    /// succeed when there is room again. After any other error the state of the records is unknown. The caller stops
+    /// succeed when there is space again. After any other error the state of the records is unknown. The caller stops
     /// the node and does not try again: after a failed sync the system may have dropped the pages that it could not
     /// write, and a second sync would succeed without them.
     fn write(&mut self, records: &[Record], at: &str, sync: bool) -> Result<(), StoreError>;
@@ -116,10 +116,10 @@ pub trait Store: Send {
         false
     }
 
-    /// Checks whether a store that ran out of room has enough again.
+    /// Checks whether a store that ran out of space has enough again.
     ///
     /// # Errors
-    /// As for [`Store::write`]; but if there is still no room, it returns `false`.
+    /// As for [`Store::write`]; but if there is still no space, it returns `false`.
     fn find_room(&mut self) -> Result<bool, StoreError> {
         Ok(!self.is_short())
     }
@@ -225,14 +225,6 @@ pub enum StoreError {
         /// The cause.
         source: rusqlite::Error,
     },
-}
-
-/// Syncs a directory, so that new and renamed files in it are durable.
-///
-/// # Errors
-/// The directory cannot be opened or synced.
-fn sync_directory(dir: &Path) -> Result<(), StoreError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(|source| StoreError::Io { path: dir.to_owned(), source })
 }
 
 #[cfg(test)]

@@ -14,13 +14,13 @@ use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 
 use super::digest::{Counts, Digests, Scan, Writer, scan};
-use super::log_reading::{self, Known};
+use super::log_scan::{self, Evidence};
 use super::log_tables::{self, Epochs, note_of, slots_of};
 use super::recovery_tables::{self, DATABASE};
 use super::restarts;
 use super::schema::{Cell, INHERITED, Table, as_bits, as_blob, as_fields, as_flag, as_int, as_text, int, shown, text};
-use super::seal::Line;
-use super::states::Location;
+use super::seal::SealRecord;
+use super::snapshot_files::Location;
 use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 use crate::protocol::log::members::Membership;
@@ -32,20 +32,20 @@ use crate::protocol::types::{Ballot, Instance, NodeId, Value};
 
 /// One finding of damage.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Note {
+pub(super) struct Finding {
     pub(super) table: &'static str,
     pub(super) what: String,
     /// Whether the damage remains until another node repairs it. Damage that the store repairs itself is reported once.
-    pub(super) lasts: bool,
+    pub(super) needs_peer: bool,
 }
 
-impl Note {
-    pub(super) const fn lasting(table: &'static str, what: String) -> Self {
-        Self { table, what, lasts: true }
+impl Finding {
+    pub(super) const fn unrepaired(table: &'static str, what: String) -> Self {
+        Self { table, what, needs_peer: true }
     }
 
-    pub(super) const fn passing(table: &'static str, what: String) -> Self {
-        Self { table, what, lasts: false }
+    pub(super) const fn repaired(table: &'static str, what: String) -> Self {
+        Self { table, what, needs_peer: false }
     }
 
     pub(super) fn damage(&self, at: &str) -> Damage {
@@ -55,7 +55,7 @@ impl Note {
 
 /// The result of examining a table.
 #[derive(Debug)]
-pub(super) struct Examined {
+pub(super) struct TableScan {
     pub(super) table: Table,
     pub(super) scan: Scan,
     /// Whether the digest matches the rows.
@@ -69,11 +69,11 @@ pub(super) struct Inspection {
     /// The intact part of the node's memory.
     pub(super) durable: Durable,
     /// The damage found now, without what was noted earlier.
-    pub(super) notes: Vec<Note>,
+    pub(super) notes: Vec<Finding>,
     /// The parts of the memory that this damage puts in doubt.
     pub(super) parts: BTreeSet<Part>,
-    pub(super) tables: Vec<Examined>,
-    pub(super) log: log_reading::Found,
+    pub(super) tables: Vec<TableScan>,
+    pub(super) log: log_scan::LogScan,
     /// The number of batches of the log, by the database or the seal, whichever counts more; `counts` likewise.
     pub(super) batches: u64,
     pub(super) counts: Counts,
@@ -86,7 +86,7 @@ pub(super) struct Inspection {
 }
 
 /// The evidence of the seal and the row of counts, combined.
-struct Witness {
+struct Expected {
     /// The digests that the tables should have.
     digests: Digests,
     /// Whether the seal is as new as the database, or newer only by entries of the log.
@@ -98,43 +98,43 @@ struct Witness {
     is_row_wrong: bool,
 }
 
-impl Witness {
-    fn new(row: Option<Counts>, found: &Digests, log: u64, line: Option<&Line>) -> Self {
-        let newer = |line: &Line, noted: u64| {
+impl Expected {
+    fn new(row: Option<Counts>, found: &Digests, log: u64, line: Option<&SealRecord>) -> Self {
+        let newer = |line: &SealRecord, noted: u64| {
             let counts = row.unwrap_or_else(|| Counts { single: 0, noted: 0, ..Counts::default() });
             line.log >= log && line.single >= counts.single && noted >= counts.noted
         };
-        let more = line.and_then(|line| line.more.filter(|more| newer(line, more.noted)));
-        let mut witness = Self {
+        let state = line.and_then(|line| line.state.filter(|state| newer(line, state.noted)));
+        let mut expected = Self {
             digests: row.map_or(*found, |row| row.digests),
             is_sealed: false,
             doubts_all: None,
             gone: 0,
             is_row_wrong: row.is_none_or(|row| row.digests != *found),
         };
-        if more.is_some_and(|more| more.digest == found.combined()) {
+        if state.is_some_and(|state| state.digest == found.combined()) {
             // The tables are as they were when the seal was written, whatever the row says.
-            (witness.is_sealed, witness.digests) = (true, *found);
-            return witness;
+            (expected.is_sealed, expected.digests) = (true, *found);
+            return expected;
         }
-        witness.is_row_wrong = row.is_none();
+        expected.is_row_wrong = row.is_none();
         let Some(row) = row else {
-            witness.doubts_all = Some("the counts of the batches and the digests cannot be read".to_owned());
-            return witness;
+            expected.doubts_all = Some("the counts of the batches and the digests cannot be read".to_owned());
+            return expected;
         };
-        if more.is_some_and(|more| more.digest == row.digests.combined()) {
-            witness.is_sealed = true;
-            return witness;
+        if state.is_some_and(|state| state.digest == row.digests.combined()) {
+            expected.is_sealed = true;
+            return expected;
         }
-        let Some(line) = line else { return witness };
+        let Some(line) = line else { return expected };
         if line.single > row.single {
-            witness.doubts_all = Some(missing(line.single - row.single));
-        } else if more.is_some_and(|more| (line.log, line.single, more.noted) == (log, row.single, row.noted)) {
-            witness.doubts_all =
+            expected.doubts_all = Some(missing(line.single - row.single));
+        } else if state.is_some_and(|state| (line.log, line.single, state.noted) == (log, row.single, row.noted)) {
+            expected.doubts_all =
                 Some("it counts as many batches as the seal, and they come to something else".to_owned());
         }
-        witness.gone = line.log.saturating_sub(log);
-        witness
+        expected.gone = line.log.saturating_sub(log);
+        expected
     }
 }
 
@@ -145,7 +145,12 @@ fn missing(batches: u64) -> String {
 
 impl Inspection {
     /// Inspects the whole database, and the state in `dir` that it names.
-    pub(super) fn of(connection: &Connection, dir: &Path, id: NodeId, line: Option<&Line>) -> rusqlite::Result<Self> {
+    pub(super) fn of(
+        connection: &Connection,
+        dir: &Path,
+        id: NodeId,
+        line: Option<&SealRecord>,
+    ) -> rusqlite::Result<Self> {
         let mut durable = Durable::empty();
         let row = Counts::read(connection)?;
         // The generation only grows, so the larger of the two values is the newer one.
@@ -161,7 +166,7 @@ impl Inspection {
                 Table::Accepted => read_accepted(row, &mut durable),
                 Table::Decided => read_decided(row, &mut durable),
                 Table::LogEpoch => Epochs::parse(row).map(|read| epochs = Some(read)),
-                Table::LogLost => read_place(row).map(|read| known_lost = Some(read)),
+                Table::LogLost => read_link(row).map(|read| known_lost = Some(read)),
                 Table::Snapshot => {
                     let read = read_snapshot(row, dir);
                     snapshot = read.unwrap_or_else(|error| {
@@ -183,18 +188,18 @@ impl Inspection {
             // What the disk does not return now may still be whole.
             return Err(rusqlite::Error::ToSqlConversionFailure(error.into()));
         }
-        let log_batches = log_reading::whole_batches(connection)?.max(epochs.map_or(0, |epochs| epochs.batch));
-        let witness = Witness::new(row, &found, log_batches, line);
+        let log_batches = log_scan::highest_intact_batch(connection)?.max(epochs.map_or(0, |epochs| epochs.batch));
+        let expected = Expected::new(row, &found, log_batches, line);
         let tables = scans.into_iter().map(|(table, scan)| {
-            let is_right = scan.digest == witness.digests.of(table);
-            Examined { table, scan, is_right }
+            let is_right = scan.digest == expected.digests.of(table);
+            TableScan { table, scan, is_right }
         });
-        let tables: Vec<Examined> = tables.collect();
+        let tables: Vec<TableScan> = tables.collect();
 
         let (damages, bad_notes) = recovery_tables::read_notes(connection)?;
         durable.recovery.damages = damages;
         let counts = row.unwrap_or_default();
-        let noted = line.and_then(|line| line.more).map_or(0, |more| more.noted);
+        let noted = line.and_then(|line| line.state).map_or(0, |state| state.noted);
         (durable.generation, durable.followed) = own;
         let counts = Counts {
             generation: own.0,
@@ -209,7 +214,7 @@ impl Inspection {
             notes: Vec::new(),
             parts: BTreeSet::new(),
             tables,
-            log: log_reading::Found::default(),
+            log: log_scan::LogScan::default(),
             batches: log_batches.max(line.map_or(0, |line| line.log)),
             counts,
             epochs: epochs.unwrap_or_default(),
@@ -218,10 +223,10 @@ impl Inspection {
             is_committed_bad: false,
             is_snapshot_bad: false,
         };
-        inspection.judge_tables();
-        inspection.judge_witness(&witness);
-        let sealed = line.and_then(|line| line.more).filter(|_| witness.is_sealed).map(|more| more.end);
-        inspection.judge_log(connection, snapshot, sealed)?;
+        inspection.check_tables();
+        inspection.check_counts(&expected);
+        let sealed = line.and_then(|line| line.state).filter(|_| expected.is_sealed).map(|state| state.end);
+        inspection.check_log(connection, snapshot, sealed)?;
         inspection.conclude();
         Ok(inspection)
     }
@@ -230,19 +235,19 @@ impl Inspection {
         self.tables.iter().any(|found| found.table == table && !(found.is_right && found.scan.bad.is_empty()))
     }
 
-    fn judge_tables(&mut self) {
-        for Examined { table, scan, is_right } in &self.tables {
+    fn check_tables(&mut self) {
+        for TableScan { table, scan, is_right } in &self.tables {
             let name = table.name();
             // A damaged copy of a key is dropped and fetched again from its source; the digest tells whether other rows
             // are missing.
             let is_copy = matches!(table, Table::Protocol(table) if table.is_copy) && *is_right;
-            let is_made_good = is_copy || *table == Table::Node;
+            let is_repaired = is_copy || *table == Table::Node;
             for key in &scan.bad {
-                self.notes.push(Note { table: name, what: format!("row {}", shown(key)), lasts: !is_made_good });
+                self.notes.push(Finding { table: name, what: format!("row {}", shown(key)), needs_peer: !is_repaired });
             }
             if !is_right && scan.bad.is_empty() {
                 let what = "rows are gone, or older than they should be".to_owned();
-                self.notes.push(Note { table: name, what, lasts: !is_made_good });
+                self.notes.push(Finding { table: name, what, needs_peer: !is_repaired });
             }
             let is_whole = *is_right && scan.bad.is_empty();
             if !is_copy && !is_whole {
@@ -250,25 +255,25 @@ impl Inspection {
             }
         }
         for key in &self.bad_notes {
-            self.notes.push(Note::passing("damage", format!("row {key}")));
+            self.notes.push(Finding::repaired("damage", format!("row {key}")));
         }
     }
 
-    fn judge_witness(&mut self, witness: &Witness) {
-        if witness.is_row_wrong {
-            self.notes.push(Note::passing("batches", "the row of counts".to_owned()));
+    fn check_counts(&mut self, expected: &Expected) {
+        if expected.is_row_wrong {
+            self.notes.push(Finding::repaired("batches", "the row of counts".to_owned()));
         }
-        if let Some(why) = &witness.doubts_all {
-            self.notes.push(Note::lasting(DATABASE, why.clone()));
+        if let Some(why) = &expected.doubts_all {
+            self.notes.push(Finding::unrepaired(DATABASE, why.clone()));
             self.parts.extend(Part::ALL);
         }
-        if witness.gone > 0 {
-            self.notes.push(Note::lasting(Table::LogEpoch.name(), missing(witness.gone)));
+        if expected.gone > 0 {
+            self.notes.push(Finding::unrepaired(Table::LogEpoch.name(), missing(expected.gone)));
             self.parts.insert(Part::Log);
         }
     }
 
-    fn judge_log(
+    fn check_log(
         &mut self,
         connection: &Connection,
         snapshot: Option<Snapshot>,
@@ -279,34 +284,34 @@ impl Inspection {
         let committed = log_tables::read_committed(connection)?;
         self.is_committed_bad = committed.is_none();
         if self.is_committed_bad {
-            self.notes.push(Note::passing("log_committed", "the row of the commit index".to_owned()));
+            self.notes.push(Finding::repaired("log_committed", "the row of the commit index".to_owned()));
         }
-        let known = Known {
+        let known = Evidence {
             snapshot: snapshot.as_ref(),
             epochs: self.epochs,
-            is_epoch_whole: !self.is_damaged(Table::LogEpoch),
+            is_epoch_intact: !self.is_damaged(Table::LogEpoch),
             committed: committed.unwrap_or(0),
             lost: self.known_lost,
             sealed,
         };
-        let mut found = log_reading::read(connection, &known)?;
+        let mut found = log_scan::read(connection, &known)?;
         for what in &found.notes {
             if !self.is_noted(what) {
-                self.notes.push(Note::lasting("log", what.clone()));
+                self.notes.push(Finding::unrepaired("log", what.clone()));
             }
         }
-        for what in &found.passing {
-            self.notes.push(Note::passing("log", what.clone()));
+        for what in &found.repaired {
+            self.notes.push(Finding::repaired("log", what.clone()));
         }
         if found.is_in_doubt {
             self.parts.insert(Part::Log);
             if found.notes.is_empty() {
-                self.notes.push(Note::lasting("log", "entries at its end".to_owned()));
+                self.notes.push(Finding::unrepaired("log", "entries at its end".to_owned()));
             }
         }
         if found.newest > self.epochs.accepted {
             let what = "entries are of a newer epoch than the one accepted last".to_owned();
-            self.notes.push(Note::lasting(Table::LogEpoch.name(), what));
+            self.notes.push(Finding::unrepaired(Table::LogEpoch.name(), what));
             self.parts.insert(Part::Log);
             self.epochs.accepted = found.newest;
         }
@@ -317,7 +322,7 @@ impl Inspection {
         let is_from_beginning = found.entries.base() == 0 && found.entries.length() > 0;
         if self.is_snapshot_bad && is_from_beginning {
             let of_snapshot = self.notes.iter_mut().filter(|note| note.table == Table::Snapshot.name());
-            of_snapshot.for_each(|note| note.lasts = false);
+            of_snapshot.for_each(|note| note.needs_peer = false);
         } else if self.is_snapshot_bad {
             self.epochs.proven = false;
         }
@@ -363,8 +368,8 @@ impl Inspection {
     }
 
     /// Adds the damage that was found before the load.
-    pub(super) fn add(&mut self, notes: Vec<Note>) {
-        if notes.iter().any(|note| note.lasts) {
+    pub(super) fn add(&mut self, notes: Vec<Finding>) {
+        if notes.iter().any(|note| note.needs_peer) {
             // Lasting damage found that early puts the whole database in doubt, so all parts are.
             self.parts.extend(Part::ALL);
             self.conclude();
@@ -391,7 +396,7 @@ impl Inspection {
     /// Writes the findings to the database inside a transaction; returns the counts and digests after that.
     pub(super) fn repair(&self, connection: &Connection, at: &str) -> rusqlite::Result<Counts> {
         let mut writer = Writer::new(connection, self.counts.digests, self.counts.generation);
-        for Examined { table, scan, .. } in &self.tables {
+        for TableScan { table, scan, .. } in &self.tables {
             for key in &scan.bad {
                 let key: Vec<ValueRef<'_>> = key.iter().map(Cell::value).collect();
                 writer.remove(*table, &key)?;
@@ -410,7 +415,7 @@ impl Inspection {
         for key in &self.bad_notes {
             connection.execute("DELETE FROM damage WHERE seq = ?1", [key])?;
         }
-        for note in self.notes.iter().filter(|note| note.lasts) {
+        for note in self.notes.iter().filter(|note| note.needs_peer) {
             recovery_tables::note(connection, &note.damage(at))?;
         }
         let counts = Counts { noted: self.counts.noted + 1, digests: writer.digests, ..self.counts };
@@ -503,7 +508,7 @@ pub(super) fn decisions(connection: &Connection, generation: u64) -> rusqlite::R
 /// Whether any batch was synced: then there was a seal.
 pub(super) fn counts_batches(connection: &Connection) -> rusqlite::Result<bool> {
     let others = Counts::read(connection)?.is_some_and(|counts| counts.single > 0);
-    Ok(others || log_reading::whole_batches(connection)? > 0)
+    Ok(others || log_scan::highest_intact_batch(connection)? > 0)
 }
 
 /// Whose database it is, as far as a row that is what was written says so.
@@ -558,7 +563,7 @@ fn read_decided(row: &[ValueRef<'_>], durable: &mut Durable) -> Option<()> {
     Some(())
 }
 
-fn read_place(row: &[ValueRef<'_>]) -> Option<(u64, u64)> {
+fn read_link(row: &[ValueRef<'_>]) -> Option<(u64, u64)> {
     let &[_, through, hash] = row else { return None };
     Some((as_bits(through)?, as_bits(hash)?))
 }

@@ -1,5 +1,5 @@
 //! The replicated log in SQLite: a row per batch of entries, a row for the promised and accepted epochs, and one that says
-//! where the newest snapshot is (`store::states`).
+//! where the newest snapshot is (`store::snapshot_files`).
 //!
 //! A row's checksum covers everything but its entries; the hash chain covers those, and the row stores the hashes
 //! before and after them. So the rows after damaged entries or missing rows can still be verified, and stay.
@@ -9,7 +9,7 @@ use rusqlite::{Connection, OptionalExtension, params};
 
 use super::digest::{Writer, damaged};
 use super::schema::{self, Table, as_bits, as_flag, as_text, bits, int, text};
-use super::states::Location;
+use super::snapshot_files::Location;
 use crate::protocol::log::entries::{Entry, decode, encode};
 use crate::protocol::log::memory::{Record, Snapshot};
 use crate::protocol::types::Ballot;
@@ -93,7 +93,7 @@ pub(super) fn clear(writer: &mut Writer<'_>, proven: bool, batch: u64) -> rusqli
 }
 
 /// How many rows of discarded entries a transaction deletes at most. It inserts one, so this keeps up.
-const FORGOTTEN_ROWS: u8 = 8;
+const COMPACTED_ROWS: u8 = 8;
 
 /// Writes one record inside the transaction of the batch with this number; `state` says where the state of its snapshot
 /// is. Returns the new end of the log, if the record changes it.
@@ -120,7 +120,7 @@ pub(super) fn write(
                 insert(writer.connection, (*after, before), entries, batch)?;
                 return Ok(Some((after + entries.len() as u64, end.hash)));
             }
-            let end = place(writer.connection, *after, entries, batch)?;
+            let end = splice(writer.connection, *after, entries, batch)?;
             let before = epochs(writer)?;
             if before.floor.0 > end.0 {
                 Epochs { start: end.0, floor: end, batch, ..before }.write(writer)?;
@@ -139,7 +139,7 @@ pub(super) fn write(
             Epochs { promised: epoch, accepted: epoch, start, since: batch, floor, batch, ..before }.write(writer)?;
         }
         Record::Fill { after, entries } => {
-            let end = place(writer.connection, *after, entries, batch)?;
+            let end = splice(writer.connection, *after, entries, batch)?;
             close_notes(writer.connection, end.0)?;
             if lost(writer.connection)? == Some(end) {
                 writer.clear(Table::LogLost)?;
@@ -181,8 +181,8 @@ pub(super) fn forget(connection: &Connection, through: u64) -> rusqlite::Result<
             "DELETE FROM log WHERE first IN (SELECT first FROM log WHERE first <= ?1 AND last <= ?1
              AND first < (SELECT max(first) FROM log) ORDER BY first LIMIT ?2)",
         )?
-        .execute(params![signed(through), FORGOTTEN_ROWS])?;
-    Ok(deleted == usize::from(FORGOTTEN_ROWS))
+        .execute(params![signed(through), COMPACTED_ROWS])?;
+    Ok(deleted == usize::from(COMPACTED_ROWS))
 }
 
 /// The end of the log, damaged entries included, and the hash of the chain up to there.
@@ -239,7 +239,7 @@ pub(super) fn slots_of(note: &str) -> Option<(u64, u64)> {
 
 /// Stores entries after a slot and replaces the rows there up to the next gap; rows after that gap stay. Returns the
 /// end of the new entries.
-fn place(connection: &Connection, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
+fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
     let holding = "SELECT last FROM log WHERE first <= ?1 ORDER BY first DESC LIMIT 1";
     let following = "SELECT last FROM log WHERE first = ?1";
     let last = |words: &str, slot: u64| -> rusqlite::Result<Option<u64>> {

@@ -1,6 +1,6 @@
 //! Migrates a database of an older format to the current one, without putting its data at risk.
 //!
-//! 1. Convert the source into a new file (`store::formats`), and sync that file. The source is only read.
+//! 1. Convert the source into a new file (`store::conversion`), and sync that file. The source is only read.
 //! 2. Reopen the copy and verify it against the source ([`check`]). If that fails, delete the copy and refuse to start.
 //! 3. Checkpoint the source, so that it is a single file, and link it into `before-upgrade/` together with its seal.
 //! 4. Rename the copy to `node.db`.
@@ -18,10 +18,10 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 use synod_base::{info, warn};
 
-use super::files::{build_database, io_error, link_or_copy, remove};
+use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};
 use super::schema::FORMAT;
-use super::seal::Line;
-use super::{StoreError, formats, sync_directory};
+use super::seal::SealRecord;
+use super::{StoreError, conversion};
 use crate::protocol::types::NodeId;
 
 /// The converted database, until it is verified.
@@ -45,7 +45,7 @@ pub(super) struct Migration<'a> {
     pub(super) id: NodeId,
     /// The format of the source.
     pub(super) found: i64,
-    pub(super) seal: Option<&'a Line>,
+    pub(super) seal: Option<&'a SealRecord>,
     pub(super) if_corrupt: IfCorrupt,
 }
 
@@ -70,7 +70,7 @@ impl Migration<'_> {
         // A refusal leaves the files byte for byte as they were.
         skip_checkpoint(fs::metadata(&wal).is_ok_and(|wal| wal.len() > 0)).map_err(|error| error.to_string())?;
 
-        build_database(copy, |new| formats::convert(&source, new, self.found))
+        build_database(copy, |new| conversion::convert(&source, new, self.found))
             .map_err(|error| format!("cannot write the copy, which needs as much free space as node.db: {error}"))?;
         self.verify(&source, copy).map_err(|error| format!("cannot verify the copy: {error}"))??;
 

@@ -17,20 +17,20 @@ use rusqlite::{Connection, ErrorCode};
 use synod_base::warn;
 
 use super::digest::Counts;
-use super::files::{build_database, io_error, open_database, remove};
-use super::loading::{self, Note};
+use super::files::{build_database, io_error, open_database, remove, sync_directory};
+use super::loading::{self, Finding};
 use super::migration::{self, IfCorrupt, Migration};
 use super::recovery_tables::DATABASE;
 use super::schema::{self, FORMAT, OLDEST_FORMAT};
-use super::seal::Line;
-use super::{StoreError, formats, salvage, seal, sync_directory};
+use super::seal::SealRecord;
+use super::{StoreError, conversion, salvage, seal};
 use crate::protocol::types::NodeId;
 
 /// An opened database.
 pub(super) struct Opening {
     pub(super) connection: Connection,
     /// The damage that was found and repaired.
-    pub(super) notes: Vec<Note>,
+    pub(super) notes: Vec<Finding>,
     /// Whether it was converted from an earlier format.
     pub(super) was_old: bool,
     /// Whether it was created now.
@@ -58,7 +58,12 @@ const CACHE_KIB: i64 = 4 << 10;
 const ATTEMPTS: usize = 5;
 
 impl Opening {
-    pub(super) fn of(dir: &Path, id: NodeId, seal: Option<&Line>, if_corrupt: IfCorrupt) -> Result<Self, StoreError> {
+    pub(super) fn of(
+        dir: &Path,
+        id: NodeId,
+        seal: Option<&SealRecord>,
+        if_corrupt: IfCorrupt,
+    ) -> Result<Self, StoreError> {
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
         finish_exchange(dir)?;
@@ -123,7 +128,7 @@ fn read_through(dir: &Path) -> Result<(), StoreError> {
 }
 
 /// Builds a new database from the readable rows of a damaged one, and keeps the damaged one beside it.
-fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Result<Note, StoreError> {
+fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Result<Finding, StoreError> {
     let file = dir.join("node.db");
     let found = salvage::Source::open(dir).map_err(|source| refusal(&file, source))?;
     if let Some(owner) = found.owner.filter(|owner| *owner != id.number()) {
@@ -150,7 +155,7 @@ fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Res
     let what = format!("{why}; {what}, and kept as {aside}");
     warn!("{}: {what}", file.display());
     // The digests show which rows could not be read, unless not even those were readable, or the format had none.
-    Ok(Note { table: DATABASE, what, lasts: !is_read || is_old })
+    Ok(Finding { table: DATABASE, what, needs_peer: !is_read || is_old })
 }
 
 /// Classifies an error of SQLite: an error of the disk, or one that the store cannot repair.
@@ -187,13 +192,13 @@ pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
 /// # Errors
 /// The file cannot be read.
 pub(super) fn examine(connection: &Connection) -> rusqlite::Result<Kind> {
-    match look(connection) {
+    match classify(connection) {
         Err(error) if is_damage(&error) => Ok(Kind::Damaged(error.to_string())),
         kind => kind,
     }
 }
 
-fn look(connection: &Connection) -> rusqlite::Result<Kind> {
+fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
     let tables = schema::description(connection)?;
     let encoding: String = connection.pragma_query_value(None, "encoding", |row| row.get(0))?;
     if encoding != "UTF-8" {
@@ -219,8 +224,8 @@ fn look(connection: &Connection) -> rusqlite::Result<Kind> {
         }
         return Ok(Kind::Current);
     }
-    Ok(if let Some(told) = formats::told(connection) {
-        Kind::Old(told)
+    Ok(if let Some(format) = conversion::format_from_counts(connection) {
+        Kind::Old(format)
     } else if is_expected && found == FORMAT {
         Kind::Current
     } else if is_expected {
@@ -238,7 +243,7 @@ fn check_owner(connection: &Connection, dir: &Path, id: NodeId) -> Result<(), St
 }
 
 fn check_owner_of_old(connection: &Connection, dir: &Path, id: NodeId) -> Result<(), StoreError> {
-    let owner = formats::owner(connection).map_err(|source| refusal(&dir.join("node.db"), source))?;
+    let owner = conversion::owner(connection).map_err(|source| refusal(&dir.join("node.db"), source))?;
     is_ours(owner, dir, id)
 }
 

@@ -11,8 +11,8 @@ use rusqlite::types::ToSqlOutput;
 use rusqlite::{Connection, OpenFlags, Row, params_from_iter};
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::files::{build_database, io_error, link_or_copy, remove};
-use super::{StoreError, schema, states, sync_directory};
+use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};
+use super::{StoreError, schema, snapshot_files};
 
 /// Saves the committed rows of `dir/node.db` that the open transaction of `repairing` no longer has. Returns the file.
 pub(super) fn keep(dir: &Path, repairing: &Connection, with_states: bool) -> Result<PathBuf, StoreError> {
@@ -25,7 +25,7 @@ pub(super) fn keep(dir: &Path, repairing: &Connection, with_states: bool) -> Res
     };
     build_database(&file, fill).inspect_err(|_| _ = remove(&file))?;
     if with_states {
-        for (number, state) in states::files(dir).map_err(io_error(dir))? {
+        for (number, state) in snapshot_files::files(dir).map_err(io_error(dir))? {
             let kept = file.with_extension(format!("state-{number}"));
             remove(&kept)?;
             link_or_copy(&state, &kept)?;

@@ -7,10 +7,11 @@ use std::time::Duration;
 use jiff::Zoned;
 use tempfile::TempDir;
 
+use super::files::{io_error, lock};
 use super::migration::IfCorrupt;
-use super::sqlite::{self, Sqlite};
+use super::sqlite::Sqlite;
 use super::verify::{VerifyError, verify};
-use super::{Store, StoreError, seal, states};
+use super::{Store, StoreError, seal, snapshot_files};
 use crate::protocol::recovery::resort::Resort;
 use crate::protocol::types::NodeId;
 
@@ -57,25 +58,21 @@ const SEALS: &str = "seals";
 
 /// Copies all files that hold the node's memory.
 fn copy_of(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<TempDir, StoreError> {
-    let io = |path: &Path| {
-        let path = path.to_owned();
-        move |source| StoreError::Io { path, source }
-    };
     // A directory without a lock file was never in use.
-    let _lock = if dir.join("lock").exists() { Some(sqlite::lock(dir, Duration::ZERO)?) } else { None };
-    let copy = tempfile::tempdir().map_err(io(&std::env::temp_dir()))?;
+    let _lock = if dir.join("lock").exists() { Some(lock(dir, Duration::ZERO)?) } else { None };
+    let copy = tempfile::tempdir().map_err(io_error(&std::env::temp_dir()))?;
     let same = |name: &str| (dir.join(name), copy.path().join(name));
     let mut files = ["node.db", "node.db-wal", "node.db.new", "seal", super::cluster_file::FILE].map(same).to_vec();
-    for (_, state) in states::files(dir).map_err(io(dir))? {
+    for (_, state) in snapshot_files::files(dir).map_err(io_error(dir))? {
         files.extend(state.file_name().map(|name| (state.clone(), copy.path().join(name))));
     }
     if seal_dir.is_some() {
         let seals = copy.path().join(SEALS);
-        fs::create_dir(&seals).map_err(io(&seals))?;
+        fs::create_dir(&seals).map_err(io_error(&seals))?;
         files.push((seal::path(dir, id, seal_dir), seal::path(copy.path(), id, Some(&seals))));
     }
     for (from, to) in files.iter().filter(|(from, _)| from.exists()) {
-        fs::copy(from, to).map_err(io(from))?;
+        fs::copy(from, to).map_err(io_error(from))?;
     }
     Ok(copy)
 }

@@ -2,7 +2,7 @@
 //!
 //! What a node must save to go on (a promise, a commit index, a new epoch) is small compared with clients' writes. So
 //! when the disk is full, the store deletes the file; with this space the node goes on, but refuses its clients'
-//! writes. The store recreates the file when there is room for one and a half times its size; otherwise the disk would
+//! writes. The store recreates the file when there is space for one and a half times its size; otherwise the disk would
 //! soon be full again.
 //!
 //! *Caveat*: the reserve does not help against a limit on the size of each file, because it is a file of its own.
@@ -30,12 +30,12 @@ pub(super) struct Reserve {
 }
 
 impl Reserve {
-    /// Opens the reserve, or creates it if there is room. If the disk has no room besides, it is given up at once.
+    /// Opens the reserve, or creates it if there is space. If the disk has no space besides, it is given up at once.
     pub(super) fn open(dir: &Path) -> Self {
         let path = dir.join("reserve");
         let is_held = fs::metadata(&path).is_ok_and(|file| file.len() == BYTES);
         let mut reserve = Self { path, is_held };
-        if is_held && reserve.refusal(0).is_some() {
+        if is_held && reserve.probe(0).is_some() {
             reserve.spend();
         } else {
             reserve.make();
@@ -60,7 +60,7 @@ impl Reserve {
     pub(super) fn make(&mut self) -> bool {
         if let Err(error) = self.write() {
             _ = fs::remove_file(&self.path);
-            if !is_want_of_room(&error) {
+            if !is_out_of_space(&error) {
                 warn!("{}: {error}", self.path.display());
             }
             return false;
@@ -91,16 +91,16 @@ impl Reserve {
 
     /// Why the disk refuses to extend a file of this length; `None` if it does not, so that the error had another
     /// cause.
-    pub(super) fn refusal(&self, length: u64) -> Option<io::Error> {
+    pub(super) fn probe(&self, length: u64) -> Option<io::Error> {
         let path = self.path.with_extension("probe");
         let probed = File::create(&path).and_then(|file| file.write_all_at(&[1; CHUNK], length));
         _ = fs::remove_file(&path);
-        probed.err().filter(is_want_of_room)
+        probed.err().filter(is_out_of_space)
     }
 }
 
 /// Whether an error means that a disk, a quota or a limit is exhausted, and nothing is broken.
-pub(super) fn is_want_of_room(error: &io::Error) -> bool {
+pub(super) fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
@@ -130,12 +130,12 @@ mod tests {
     fn a_disk_that_takes_more_refuses_nothing() {
         let dir = TempDir::new().unwrap();
         let reserve = Reserve::open(dir.path());
-        assert!(reserve.refusal(1 << 30).is_none());
+        assert!(reserve.probe(1 << 30).is_none());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "the probe is gone");
     }
 
     #[test]
-    fn only_want_of_room_is_want_of_room() {
+    fn only_full_disks_and_quotas_are_out_of_space() {
         for (errno, is_one) in [
             (Errno::NOSPC, true),
             (Errno::DQUOT, true),
@@ -144,7 +144,7 @@ mod tests {
             (Errno::ACCESS, false),
         ] {
             let error = io::Error::from(errno);
-            assert_eq!(is_want_of_room(&error), is_one, "{error}");
+            assert_eq!(is_out_of_space(&error), is_one, "{error}");
         }
     }
 }

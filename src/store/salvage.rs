@@ -23,7 +23,7 @@ use synod_base::debug;
 use tempfile::TempDir;
 
 use super::schema::{self, Cell, FORMAT, OLDEST_FORMAT};
-use super::{formats, loading};
+use super::{conversion, loading};
 
 /// A damaged database.
 pub(super) struct Source {
@@ -54,7 +54,7 @@ impl Source {
         let is_old =
             (OLDEST_FORMAT..FORMAT).contains(&format) && description.as_ref().is_ok_and(|tables| *tables != expected);
         if let (Ok(tables), true) = (&description, is_old) {
-            let owner = formats::owner(&direct).unwrap_or(None);
+            let owner = conversion::owner(&direct).unwrap_or(None);
             let tables = tables.iter().map(|(name, _, sql)| (name.clone(), sql.clone()));
             let tables = tables.filter(|(_, sql)| sql.starts_with("CREATE TABLE")).collect();
             return Ok(Self { connection: direct, format, tables, owner, _copy: None });
@@ -63,7 +63,7 @@ impl Source {
         let mut source = Self { connection: direct, format: FORMAT, tables: Vec::new(), owner: None, _copy: None };
         if description.is_ok_and(|tables| tables == expected) && encoding == "UTF-8" {
             source.tables = expected.into_iter().map(|(name, _, sql)| (name, sql)).collect();
-        } else if let Some((connection, copy)) = mended(dir) {
+        } else if let Some((connection, copy)) = with_restored_schema(dir) {
             source = Self {
                 connection,
                 format: FORMAT,
@@ -102,9 +102,10 @@ impl Source {
         }
         for (name, rows) in read {
             let Some(width) = rows.first().map(Vec::len) else { continue };
-            let places: Vec<String> = (1..=width).map(|at| format!("?{at}")).collect();
+            let placeholders: Vec<String> = (1..=width).map(|at| format!("?{at}")).collect();
             // A row that does not fit the table is damaged.
-            let mut insert = new.prepare(&format!("INSERT OR IGNORE INTO {name} VALUES ({})", places.join(", ")))?;
+            let mut insert =
+                new.prepare(&format!("INSERT OR IGNORE INTO {name} VALUES ({})", placeholders.join(", ")))?;
             for row in rows.iter().filter(|row| row.len() == width) {
                 if let Err(error) = insert.execute(params_from_iter(row)) {
                     match error {
@@ -228,7 +229,7 @@ impl Reader<'_> {
 }
 
 /// A copy whose description of the tables comes from a new database.
-fn mended(dir: &Path) -> Option<(Connection, TempDir)> {
+fn with_restored_schema(dir: &Path) -> Option<(Connection, TempDir)> {
     let copy = tempfile::Builder::new().prefix("salvage").tempdir_in(dir).ok()?;
     let template = copy.path().join("template.db");
     let connection = Connection::open(&template).ok()?;
@@ -257,6 +258,6 @@ fn mended(dir: &Path) -> Option<(Connection, TempDir)> {
         fs::copy(dir.join("node.db-wal"), copy.path().join("node.db-wal")).ok()?;
     }
     let connection = Connection::open(file).ok()?;
-    let is_mended = schema::description(&connection).ok()? == schema::expected().ok()?;
-    is_mended.then_some((connection, copy))
+    let is_restored = schema::description(&connection).ok()? == schema::expected().ok()?;
+    is_restored.then_some((connection, copy))
 }

@@ -232,11 +232,11 @@ static STATEMENTS: LazyLock<Vec<Statements>> = LazyLock::new(|| {
         // `IS`, because a damaged key may be NULL.
         let key: Vec<String> = (0..keys).map(|at| format!("{} IS ?{}", columns[at], at + 1)).collect();
         let key = key.join(" AND ");
-        let places: Vec<String> = (1..=columns.len() + 1).map(|at| format!("?{at}")).collect();
+        let placeholders: Vec<String> = (1..=columns.len() + 1).map(|at| format!("?{at}")).collect();
         Statements {
             scan: format!("SELECT {}, crc FROM {name} ORDER BY {}", columns.join(", "), columns[..keys].join(", ")),
             crc: format!("SELECT crc FROM {name} WHERE {key}"),
-            replace: format!("INSERT OR REPLACE INTO {name} VALUES ({})", places.join(", ")),
+            replace: format!("INSERT OR REPLACE INTO {name} VALUES ({})", placeholders.join(", ")),
             remove: format!("DELETE FROM {name} WHERE {key}"),
             clear: format!("DELETE FROM {name}"),
         }

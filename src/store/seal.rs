@@ -31,24 +31,25 @@ use std::path::{Path, PathBuf};
 
 use synod_base::warn;
 
+use super::StoreError;
+use super::files::sync_directory;
 use super::schema::{self, bits, int, text};
-use super::{StoreError, sync_directory};
 use crate::protocol::types::NodeId;
 
 /// The content of the seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Line {
+pub(super) struct SealRecord {
     /// Synced batches with records of the replicated log.
     pub(super) log: u64,
     /// Synced batches with other records.
     pub(super) single: u64,
     /// `None` in a seal of an older format.
-    pub(super) more: Option<More>,
+    pub(super) state: Option<SealState>,
 }
 
 /// The state after these batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct More {
+pub(super) struct SealState {
     /// Batches that changed a digest and belong to no other count.
     pub(super) noted: u64,
     /// The last slot of the log, and the hash of the chain up to it.
@@ -57,11 +58,11 @@ pub(super) struct More {
     pub(super) digest: u64,
 }
 
-impl Line {
+impl SealRecord {
     /// Formats a line of constant length, so that it can be overwritten in place.
     fn shown(&self, id: NodeId) -> String {
-        let Self { log, single, more } = *self;
-        let Some(More { noted, end: (length, hash), digest }) = more else {
+        let Self { log, single, state } = *self;
+        let Some(SealState { noted, end: (length, hash), digest }) = state else {
             let crc = schema::checksum("seal", &[text(&log.to_string()), text(&single.to_string())]);
             return format!("{log:020} {single:020} {crc:010}\n");
         };
@@ -75,10 +76,10 @@ impl Line {
     fn parse(text: &str) -> Option<(Option<NodeId>, Self)> {
         let numbers: Vec<u64> = text.split_whitespace().map(|word| word.parse().ok()).collect::<Option<_>>()?;
         let (id, line) = match numbers[..] {
-            [log, single, _] => (None, Self { log, single, more: None }),
+            [log, single, _] => (None, Self { log, single, state: None }),
             [id, log, single, noted, length, hash, digest, _] => {
-                let more = More { noted, end: (length, hash), digest };
-                (Some(NodeId::new(u32::try_from(id).ok()?)?), Self { log, single, more: Some(more) })
+                let state = SealState { noted, end: (length, hash), digest };
+                (Some(NodeId::new(u32::try_from(id).ok()?)?), Self { log, single, state: Some(state) })
             }
             _ => return None,
         };
@@ -95,18 +96,18 @@ impl Line {
 
 /// The result of reading the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum SealContent {
     /// The file is missing or empty.
-    Nothing,
+    Missing,
     /// The content.
-    Told(Line),
+    Valid(SealRecord),
     /// The content is damaged.
     Unreadable,
 }
 
-impl Found {
-    pub(super) const fn line(&self) -> Option<Line> {
-        if let Self::Told(line) = self { Some(*line) } else { None }
+impl SealContent {
+    pub(super) const fn record(&self) -> Option<SealRecord> {
+        if let Self::Valid(line) = self { Some(*line) } else { None }
     }
 }
 
@@ -120,13 +121,13 @@ pub(super) struct Seal {
 
 impl Seal {
     /// Opens or creates the seal, and returns its content.
-    pub(super) fn open(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(Self, Found), StoreError> {
+    pub(super) fn open(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(Self, SealContent), StoreError> {
         let path = path(dir, id, elsewhere);
         let mut found = read(&path, dir, id)?;
         if let Some(elsewhere) = elsewhere {
             let io = |source| StoreError::Io { path: elsewhere.to_owned(), source };
             fs::create_dir_all(elsewhere).map_err(io)?;
-            if found == Found::Nothing {
+            if found == SealContent::Missing {
                 // Before this directory was configured, the seal was in the node's own directory.
                 found = read(&dir.join("seal"), dir, id)?;
             }
@@ -135,14 +136,14 @@ impl Seal {
         let file = open().map_err(|source| StoreError::Io { path: path.clone(), source })?;
         sync_directory(elsewhere.unwrap_or(dir))?;
         let seal = Self { file, path, id };
-        if found == Found::Unreadable {
+        if found == SealContent::Unreadable {
             warn!("{} cannot be read, so it does not show whether node.db is whole", seal.path.display());
             seal.file.set_len(0).map_err(|source| seal.failed(source))?;
         }
         Ok((seal, found))
     }
 
-    pub(super) fn write(&self, line: &Line) -> Result<(), StoreError> {
+    pub(super) fn write(&self, line: &SealRecord) -> Result<(), StoreError> {
         self.file.write_all_at(line.shown(self.id).as_bytes(), 0).map_err(|source| self.failed(source))
     }
 
@@ -161,25 +162,25 @@ pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf 
 }
 
 /// Reads a seal, and does not create a missing one.
-pub(super) fn read(path: &Path, dir: &Path, id: NodeId) -> Result<Found, StoreError> {
+pub(super) fn read(path: &Path, dir: &Path, id: NodeId) -> Result<SealContent, StoreError> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Found::Nothing),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(SealContent::Missing),
         Err(source) => return Err(StoreError::Io { path: path.to_owned(), source }),
     };
     if bytes.is_empty() {
-        return Ok(Found::Nothing);
+        return Ok(SealContent::Missing);
     }
-    match std::str::from_utf8(&bytes).ok().and_then(Line::parse) {
+    match std::str::from_utf8(&bytes).ok().and_then(SealRecord::parse) {
         Some((Some(owner), _)) if owner != id => {
             Err(StoreError::Foreign { dir: dir.to_owned(), owner: owner.number(), id: id.number() })
         }
-        Some((_, line)) => Ok(Found::Told(line)),
-        None => Ok(Found::Unreadable),
+        Some((_, line)) => Ok(SealContent::Valid(line)),
+        None => Ok(SealContent::Unreadable),
     }
 }
 
 /// The node that a seal names, if any.
 pub(super) fn owner(path: &Path) -> Option<NodeId> {
-    Line::parse(&fs::read_to_string(path).ok()?)?.0
+    SealRecord::parse(&fs::read_to_string(path).ok()?)?.0
 }

@@ -11,13 +11,13 @@
 //! (`store::reserve`) and repeats the write. It repeats only writes, never a sync.
 //!
 //! **Checkpoints.** The store copies the write-ahead log into the database when the node is idle, or when the log has
-//! grown long; then mostly in another thread (`store::folder`).
+//! grown long; then mostly in another thread (`store::checkpointer`).
 //!
 //! **Outside readers.** A read transaction of another process stops checkpoints, and the store never waits for it. The
 //! write-ahead log grows meanwhile, and the store syncs it where it would have checkpointed, so durability and the seal
 //! are unaffected. When the reader has gone, the other thread copies the backlog, and the store truncates the log.
 //!
-//! **Snapshots.** Their states have files of their own (`store::states`), which another thread may write. The rows of
+//! **Snapshots.** Their states have files of their own (`store::snapshot_files`), which another thread may write. The rows of
 //! entries that a snapshot replaces are deleted a few at a time, in the transactions that follow.
 //!
 //! **Damage.** The seal (`store::seal`) shows that synced batches are missing, and the digests (`store::digest`) that
@@ -25,27 +25,27 @@
 //! (`store::loading`). The store repairs or notes the damage found then. Damage that SQLite finds later, while the node
 //! runs, stops the node; the next start finds it again and repairs it.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jiff::Zoned;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ffi};
 use synod_base::warn;
 
+use super::checkpointer::{self, Checkpointer};
 use super::digest::{Counts, Writer};
-use super::folder::{self, Folder};
-use super::loading::{self, Inspection, Note};
+use super::files::{io_error, lock};
+use super::loading::{self, Finding, Inspection};
 use super::migration::{self, IfCorrupt};
 use super::opening::Opening;
-use super::reserve::{Reserve, is_want_of_room};
+use super::reserve::{Reserve, is_out_of_space};
 use super::restarts;
 use super::schema::{INHERITED, Table, text};
-use super::seal::{Found, Line, More, Seal};
-use super::states::{Location, States};
+use super::seal::{Seal, SealContent, SealRecord, SealState};
+use super::snapshot_files::{Location, SnapshotFiles};
 use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
 use crate::protocol::Record;
 use crate::protocol::durable::Durable;
@@ -67,13 +67,12 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the next process waits for the directory: a stopping node closes its port before its store.
 const LOCK_PATIENCE: Duration = Duration::from_secs(3);
-const LOCK_POLL: Duration = Duration::from_millis(20);
 
 /// A node's database, locked for this process.
 #[derive(Debug)]
 pub struct Sqlite {
     /// The first field, to be dropped first: the last connection to be closed runs the final checkpoint.
-    folder: Folder,
+    checkpointer: Checkpointer,
     connection: Connection,
     file: PathBuf,
     id: NodeId,
@@ -84,24 +83,24 @@ pub struct Sqlite {
     backlog: Option<usize>,
     seal: Seal,
     /// The content of the seal.
-    sealed: Option<Line>,
+    sealed: Option<SealRecord>,
     /// The number of synced batches with records of the log.
     log: u64,
     /// The numbers of other batches, and the digests.
     counts: Counts,
     /// The last slot of the log, and the hash of the chain up to there.
     end: (u64, u64),
-    states: Arc<States>,
+    states: Arc<SnapshotFiles>,
     /// The slot up to which entries are discarded, while rows of them are left.
     forgotten: Option<u64>,
     /// The damage found before the load.
-    notes: Vec<Note>,
+    notes: Vec<Finding>,
     is_loaded: bool,
     /// Whether the original of a migration is still kept.
     has_original: bool,
     reserve: Reserve,
-    /// Whether the store needed the reserve and has found no room since.
-    is_short: bool,
+    /// Whether the store needed the reserve and has found no space since.
+    is_disk_low: bool,
     /// Held while the store is open; the system releases it when the process dies.
     _lock: File,
 }
@@ -131,33 +130,33 @@ impl Sqlite {
         seal_dir: Option<&Path>,
         if_corrupt: IfCorrupt,
     ) -> Result<Self, StoreError> {
-        fs::create_dir_all(dir).map_err(|source| StoreError::Io { path: dir.to_owned(), source })?;
+        fs::create_dir_all(dir).map_err(io_error(dir))?;
         let lock = lock(dir, LOCK_PATIENCE)?;
-        // First of all: on a full disk this frees the reserve, and SQLite needs room for its own files.
+        // First of all: on a full disk this frees the reserve, and SQLite needs space for its own files.
         let reserve = Reserve::open(dir);
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
-        let sealed = found.line();
+        let sealed = found.record();
         let Opening { connection, mut notes, was_old, is_new } = Opening::of(dir, id, sealed.as_ref(), if_corrupt)?;
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
-        let folder = Folder::open(&file).map_err(failed)?;
+        let checkpointer = Checkpointer::open(&file).map_err(failed)?;
         match found {
-            Found::Unreadable => notes.push(Note::passing("seal", "it cannot be read".to_owned())),
-            Found::Told(line) if is_new && line.counts() => {
+            SealContent::Unreadable => notes.push(Finding::repaired("seal", "it cannot be read".to_owned())),
+            SealContent::Valid(line) if is_new && line.counts() => {
                 let what = "it is gone, and the seal counts batches in it".to_owned();
-                notes.push(Note::lasting(recovery_tables::DATABASE, what));
+                notes.push(Finding::unrepaired(recovery_tables::DATABASE, what));
             }
-            Found::Nothing if !is_new && !was_old => {
+            SealContent::Missing if !is_new && !was_old => {
                 if loading::counts_batches(&connection).map_err(failed)? {
                     warn!("{}: its seal is gone, so it does not show whether node.db is whole", dir.display());
-                    notes.push(Note::passing("seal", "it is gone".to_owned()));
+                    notes.push(Finding::repaired("seal", "it is gone".to_owned()));
                 }
             }
-            Found::Told(_) | Found::Nothing => {}
+            SealContent::Valid(_) | SealContent::Missing => {}
         }
-        let is_short = !reserve.is_held();
+        let is_disk_low = !reserve.is_held();
         let mut store = Self {
-            folder,
+            checkpointer,
             connection,
             file,
             id,
@@ -168,17 +167,17 @@ impl Sqlite {
             log: 0,
             counts: Counts::default(),
             end: (0, 0),
-            states: Arc::new(States::of(dir)),
+            states: Arc::new(SnapshotFiles::of(dir)),
             forgotten: None,
             notes,
             is_loaded: false,
             has_original: migration::has_original(dir),
             reserve,
-            is_short,
+            is_disk_low,
             _lock: lock,
         };
-        if store.is_short {
-            warn!("{}: there is too little room for a reserve: {SHORT}", store.reserve.path().display());
+        if store.is_disk_low {
+            warn!("{}: there is too little room for a reserve: {DISK_LOW}", store.reserve.path().display());
         }
         // Makes durable what an earlier process wrote without a sync, because the node relies on it from now on.
         store.checkpoint()?;
@@ -215,7 +214,7 @@ impl Sqlite {
     }
 
     /// Writes the state of the last snapshot among the records, if no other thread has. Returns where it is.
-    fn keep_state(&mut self, records: &[Record]) -> Result<Option<Location>, StoreError> {
+    fn write_state(&mut self, records: &[Record]) -> Result<Option<Location>, StoreError> {
         let last = records.iter().rev().find_map(|record| match record {
             Record::Log(record) => record.snapshot(),
             _ => None,
@@ -223,8 +222,8 @@ impl Sqlite {
         let Some(snapshot) = last else { return Ok(None) };
         let kept = match self.states.keep(&snapshot.state) {
             Err(StoreError::NoRoom { why, .. }) if self.reserve.spend() => {
-                warn!("{}: {why}: {SHORT}", self.file.display());
-                self.is_short = true;
+                warn!("{}: {why}: {DISK_LOW}", self.file.display());
+                self.is_disk_low = true;
                 self.states.keep(&snapshot.state)
             }
             kept => kept,
@@ -233,7 +232,7 @@ impl Sqlite {
     }
 
     /// Writes the last identity of the cluster among the records.
-    fn keep_cluster(&mut self, records: &[Record]) -> Result<(), StoreError> {
+    fn write_cluster_file(&mut self, records: &[Record]) -> Result<(), StoreError> {
         let last = records.iter().rev().find_map(|record| match record {
             Record::Recovery(recovery::Record::Cluster(stored)) => Some(stored),
             _ => None,
@@ -241,8 +240,8 @@ impl Sqlite {
         let Some(stored) = last else { return Ok(()) };
         match cluster_file::write(self.dir(), stored) {
             Err(StoreError::NoRoom { why, .. }) if self.reserve.spend() => {
-                warn!("{}: {why}: {SHORT}", self.file.display());
-                self.is_short = true;
+                warn!("{}: {why}: {DISK_LOW}", self.file.display());
+                self.is_disk_low = true;
                 cluster_file::write(self.dir(), stored)
             }
             written => written,
@@ -323,16 +322,16 @@ impl Sqlite {
     }
 
     /// The content for the seal.
-    fn line(&self) -> Line {
-        let more = More { noted: self.counts.noted, end: self.end, digest: self.counts.digests.combined() };
-        Line { log: self.log, single: self.counts.single, more: Some(more) }
+    fn seal_record(&self) -> SealRecord {
+        let state = SealState { noted: self.counts.noted, end: self.end, digest: self.counts.digests.combined() };
+        SealRecord { log: self.log, single: self.counts.single, state: Some(state) }
     }
 
     fn write_seal(&mut self) -> Result<(), StoreError> {
-        let line = self.line();
+        let line = self.seal_record();
         match self.seal.write(&line) {
             // An outdated seal reports no false damage, so a full disk is no error here.
-            Err(StoreError::Io { source, .. }) if is_want_of_room(&source) => Ok(()),
+            Err(StoreError::Io { source, .. }) if is_out_of_space(&source) => Ok(()),
             Err(error) => Err(error),
             Ok(()) => {
                 self.sealed = Some(line);
@@ -342,20 +341,20 @@ impl Sqlite {
     }
 
     /// Loads everything, and stores the damage found for the next start.
-    fn look(&mut self) -> Result<Durable, StoreError> {
+    fn load_and_repair(&mut self) -> Result<Durable, StoreError> {
         let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref());
         let mut inspection = inspected.map_err(|source| self.failed(source))?;
         let is_lost = cluster_file::is_lost(self.dir(), &inspection.durable);
         let cluster = cluster_file::read(self.dir())?.filter(|_| !is_lost);
         if cluster.is_none() {
             let what = if is_lost { "the file is missing" } else { "the file is corrupt" };
-            self.notes.push(Note::lasting(cluster_file::FILE, what.to_owned()));
+            self.notes.push(Finding::unrepaired(cluster_file::FILE, what.to_owned()));
         }
         inspection.add(std::mem::take(&mut self.notes));
         (self.log, self.counts) = (inspection.batches, inspection.counts);
         let at = Zoned::now().strftime("%Y-%m-%d %H:%M:%S").to_string();
         if !inspection.is_whole() {
-            for Note { table, what, .. } in &inspection.notes {
+            for Finding { table, what, .. } in &inspection.notes {
                 warn!("{}: damage in {table}: {what}", self.file.display());
             }
             self.with_reserve(|store| {
@@ -370,7 +369,7 @@ impl Sqlite {
             None => {
                 let file = self.dir().join(cluster_file::FILE);
                 if !is_lost {
-                    fs::rename(&file, file.with_extension("corrupt")).map_err(super::files::io_error(&file))?;
+                    fs::rename(&file, file.with_extension("corrupt")).map_err(io_error(&file))?;
                 }
                 cluster_file::write(self.dir(), &inspection.durable.recovery.cluster)?;
             }
@@ -382,7 +381,7 @@ impl Sqlite {
             self.states.resume(location, &snapshot.state);
         }
         self.forgotten = None;
-        if self.sealed != Some(self.line()) {
+        if self.sealed != Some(self.seal_record()) {
             self.write_seal()?;
             self.seal.sync()?;
         }
@@ -418,19 +417,19 @@ impl Sqlite {
     }
 
     /// Copies the write-ahead log into the database. Data written without a sync are durable afterwards; if there is no
-    /// room for its content, or a reader needs it, the log stays.
+    /// space for its content, or a reader needs it, the log stays.
     fn checkpoint(&mut self) -> Result<(), StoreError> {
         if self.backlog.is_none() {
             self.since_checkpoint = 0;
         }
-        self.checkpoint_with(Self::fold)
+        self.checkpoint_with(Self::run_checkpoint)
     }
 
     fn checkpoint_with(&mut self, run: impl FnMut(&mut Self) -> rusqlite::Result<()>) -> Result<(), StoreError> {
         match self.with_reserve(run) {
             Err(StoreError::NoRoom { .. }) => Ok(()),
             Err(error) => {
-                self.fold_no_more();
+                self.disable_checkpoint_on_close();
                 Err(error)
             }
             Ok(()) => Ok(()),
@@ -439,15 +438,15 @@ impl Sqlite {
 
     /// Turns off the checkpoint on close. After a failed sync a later successful one proves nothing; the next start
     /// copies what is really on disk.
-    fn fold_no_more(&self) {
+    fn disable_checkpoint_on_close(&self) {
         _ = self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
     }
 
-    fn fold(&mut self) -> rusqlite::Result<()> {
+    fn run_checkpoint(&mut self) -> rusqlite::Result<()> {
         if self.backlog.is_none() {
-            self.folder.finish()?;
+            self.checkpointer.finish()?;
             // This mode never waits. After a complete checkpoint the next write restarts the log.
-            if folder::checkpoint(&self.connection, "PASSIVE")? {
+            if checkpointer::checkpoint(&self.connection, "PASSIVE")? {
                 return Ok(());
             }
             self.backlog = Some(0);
@@ -462,14 +461,14 @@ impl Sqlite {
     /// records were written since the last one.
     fn drain_backlog(&mut self, retry: bool) -> rusqlite::Result<()> {
         let Some(mut backlog) = self.backlog else { return Ok(()) };
-        if self.folder.has_ended() && self.folder.finish()? {
+        if self.checkpointer.has_ended() && self.checkpointer.finish()? {
             // The store copies the rest itself once that is short, or once further rounds would not catch up.
             if self.since_checkpoint < CHECKPOINT_RECORDS || self.since_checkpoint > backlog / 2 {
                 return self.truncate_wal();
             }
             backlog = 0;
         }
-        if self.folder.is_busy() || !(retry || self.since_checkpoint >= CHECKPOINT_RECORDS) {
+        if self.checkpointer.is_busy() || !(retry || self.since_checkpoint >= CHECKPOINT_RECORDS) {
             return Ok(());
         }
         let grown = backlog + std::mem::take(&mut self.since_checkpoint);
@@ -477,13 +476,13 @@ impl Sqlite {
             warn!("{} keeps growing: another process has a read transaction open; close it", self.wal().display());
         }
         self.backlog = Some(grown);
-        if self.folder.begin() { Ok(()) } else { self.truncate_wal() }
+        if self.checkpointer.begin() { Ok(()) } else { self.truncate_wal() }
     }
 
     /// Ends a backlog and frees its disk space, unless a reader is in the way.
     fn truncate_wal(&mut self) -> rusqlite::Result<()> {
         self.connection.busy_timeout(Duration::ZERO)?;
-        let truncated = folder::checkpoint(&self.connection, "TRUNCATE");
+        let truncated = checkpointer::checkpoint(&self.connection, "TRUNCATE");
         self.connection.busy_timeout(BUSY_TIMEOUT)?;
         if truncated? {
             (self.backlog, self.since_checkpoint) = (None, 0);
@@ -499,18 +498,18 @@ impl Sqlite {
     fn with_reserve(&mut self, mut run: impl FnMut(&mut Self) -> rusqlite::Result<()>) -> Result<(), StoreError> {
         loop {
             let Err(source) = run(self) else { return Ok(()) };
-            let Some(why) = self.want_of_room(&source) else { return Err(self.failed(source)) };
-            self.is_short = true;
+            let Some(why) = self.out_of_space_reason(&source) else { return Err(self.failed(source)) };
+            self.is_disk_low = true;
             if !self.reserve.spend() {
                 return Err(StoreError::NoRoom { file: self.file.clone(), why });
             }
-            warn!("{}: {why}: {SHORT}", self.file.display());
+            warn!("{}: {why}: {DISK_LOW}", self.file.display());
         }
     }
 
-    /// Why there is no room, if the disk is full. SQLite's error does not tell a full disk from a broken one, so the
+    /// Why there is no space, if the disk is full. SQLite's error does not tell a full disk from a broken one, so the
     /// store tries a write of its own beside the database.
-    fn want_of_room(&self, source: &rusqlite::Error) -> Option<String> {
+    fn out_of_space_reason(&self, source: &rusqlite::Error) -> Option<String> {
         let rusqlite::Error::SqliteFailure(error, _) = source else { return None };
         if error.code == rusqlite::ErrorCode::DiskFull {
             return Some(source.to_string());
@@ -518,16 +517,16 @@ impl Sqlite {
         let length = |file: &Path| fs::metadata(file).map_or(0, |file| file.len());
         let longest = length(&self.file).max(length(&self.wal()));
         let is_write = error.extended_code == ffi::SQLITE_IOERR_WRITE;
-        is_write.then(|| self.reserve.refusal(longest)).flatten().map(|refusal| refusal.to_string())
+        is_write.then(|| self.reserve.probe(longest)).flatten().map(|refusal| refusal.to_string())
     }
 
     /// Whether a checkpoint is running in the other thread.
     #[cfg(test)]
-    pub(super) const fn is_folding(&self) -> bool {
-        self.folder.is_busy()
+    pub(super) const fn is_checkpointing(&self) -> bool {
+        self.checkpointer.is_busy()
     }
 
-    /// Simulates a disk with room for so many pages.
+    /// Simulates a disk with space for so many pages.
     #[cfg(test)]
     pub(super) fn limit_pages(&self, pages: Option<u32>) {
         let pages = pages.unwrap_or(u32::MAX - 1);
@@ -535,14 +534,14 @@ impl Sqlite {
     }
 
     /// Starts a checkpoint if the write-ahead log is long.
-    fn mind_log(&mut self) -> Result<(), StoreError> {
+    fn checkpoint_if_due(&mut self) -> Result<(), StoreError> {
         if self.backlog.is_some() {
             return self.checkpoint_with(|store| store.drain_backlog(false));
         }
         let is_long = self.since_checkpoint >= CHECKPOINT_RECORDS;
-        if is_long && !self.is_short && self.folder.begin() {
+        if is_long && !self.is_disk_low && self.checkpointer.begin() {
             self.since_checkpoint = 0;
-        } else if is_long || self.folder.has_ended() {
+        } else if is_long || self.checkpointer.has_ended() {
             self.checkpoint()?;
         }
         Ok(())
@@ -550,19 +549,19 @@ impl Sqlite {
 
     /// Runs a checkpoint, and writes something that changes nothing.
     fn try_to_write(&mut self) -> rusqlite::Result<()> {
-        self.fold()?;
+        self.run_checkpoint()?;
         self.connection.prepare_cached("UPDATE batches SET single = single")?.execute([]).map(|_| ())
     }
 }
 
 impl Store for Sqlite {
     fn load(&mut self) -> Result<Durable, StoreError> {
-        self.look()
+        self.load_and_repair()
     }
 
     fn write(&mut self, records: &[Record], at: &str, sync: bool) -> Result<(), StoreError> {
         if !self.is_loaded {
-            self.look()?;
+            self.load_and_repair()?;
         }
         let mode = |connection: &Connection, mode: &str| -> rusqlite::Result<()> {
             connection.prepare_cached(&format!("PRAGMA synchronous={mode}"))?.execute([]).map(|_| ())
@@ -570,8 +569,8 @@ impl Store for Sqlite {
         if !sync {
             mode(&self.connection, "NORMAL").map_err(|source| self.failed(source))?;
         }
-        let was_short = self.is_short;
-        let written = self.keep_cluster(records).and_then(|()| self.keep_state(records)).and_then(|location| {
+        let was_disk_low = self.is_disk_low;
+        let written = self.write_cluster_file(records).and_then(|()| self.write_state(records)).and_then(|location| {
             let state = location.map_or_else(Vec::new, Location::encode);
             self.with_reserve(|store| store.commit(records, at, sync, &state))?;
             if let Some(location) = location.filter(|_| sync) {
@@ -580,7 +579,7 @@ impl Store for Sqlite {
             Ok(())
         });
         if !matches!(written, Ok(()) | Err(StoreError::NoRoom { .. })) {
-            self.fold_no_more();
+            self.disable_checkpoint_on_close();
             return written;
         }
         if !sync {
@@ -591,12 +590,12 @@ impl Store for Sqlite {
             self.write_seal()?;
             self.discard_original_after_vote(records)?;
         }
-        if self.is_short && !was_short {
-            // After a checkpoint SQLite overwrites the log from its beginning, and needs no more room for long.
+        if self.is_disk_low && !was_disk_low {
+            // After a checkpoint SQLite overwrites the log from its beginning, and needs no more space for long.
             self.since_checkpoint = CHECKPOINT_RECORDS;
         }
         self.since_checkpoint += records.iter().map(weight).sum::<usize>();
-        self.mind_log()
+        self.checkpoint_if_due()
     }
 
     fn decisions(&mut self) -> Result<Vec<Decision>, StoreError> {
@@ -619,7 +618,7 @@ impl Store for Sqlite {
     }
 
     fn is_short(&self) -> bool {
-        self.is_short
+        self.is_disk_low
     }
 
     fn find_room(&mut self) -> Result<bool, StoreError> {
@@ -630,19 +629,19 @@ impl Store for Sqlite {
         }
         match self.try_to_write() {
             Ok(()) => {
-                (self.is_short, self.since_checkpoint) = (false, 0);
+                (self.is_disk_low, self.since_checkpoint) = (false, 0);
                 Ok(true)
             }
-            Err(source) if self.want_of_room(&source).is_some() => Ok(false),
+            Err(source) if self.out_of_space_reason(&source).is_some() => Ok(false),
             Err(source) => {
-                self.fold_no_more();
+                self.disable_checkpoint_on_close();
                 Err(self.failed(source))
             }
         }
     }
 
     fn idle(&mut self) -> Result<(), StoreError> {
-        if self.since_checkpoint > 0 || self.folder.is_busy() || self.backlog.is_some() {
+        if self.since_checkpoint > 0 || self.checkpointer.is_busy() || self.backlog.is_some() {
             self.checkpoint_with(|store| store.drain_backlog(true))?;
             self.checkpoint()?;
             // Now everything is on disk, including data written without a sync.
@@ -678,7 +677,7 @@ const fn is_vote(record: &Record) -> bool {
 }
 
 /// What a full disk means for the node.
-const SHORT: &str = "this node lives on what room there is, and takes no writes of clients until there is more";
+const DISK_LOW: &str = "this node lives on what room there is, and takes no writes of clients until there is more";
 
 /// Whether a synced batch counts for the log, and whether for the rest. Snapshots and commit indexes do not count:
 /// losing them does no harm.
@@ -689,22 +688,6 @@ fn kinds(records: &[Record]) -> (bool, bool) {
         _ => false,
     };
     (records.iter().any(counts), records.iter().any(|record| !matches!(record, Record::Log(_))))
-}
-
-/// Locks a directory for this process, and waits up to `patience` for a process that is just stopping.
-pub(super) fn lock(dir: &Path, patience: Duration) -> Result<File, StoreError> {
-    let path = dir.join("lock");
-    let io = |source| StoreError::Io { path: path.clone(), source };
-    let lock = File::options().create(true).append(true).open(&path).map_err(io)?;
-    let deadline = Instant::now() + patience;
-    while let Err(error) = lock.try_lock() {
-        match error {
-            TryLockError::WouldBlock if Instant::now() < deadline => thread::sleep(LOCK_POLL),
-            TryLockError::WouldBlock => return Err(StoreError::InUse { dir: dir.to_owned() }),
-            TryLockError::Error(source) => return Err(io(source)),
-        }
-    }
-    Ok(lock)
 }
 
 /// The size of a record in the write-ahead log, in records of the usual size.

@@ -276,7 +276,7 @@ fn killed(dir: &Path) -> TempDir {
 
 /// Copies these files, and those with the states of snapshots.
 fn copy(from: &Path, to: &Path, names: &[&str]) {
-    let states = states::files(from).unwrap().into_iter().map(|(_, state)| state);
+    let states = snapshot_files::files(from).unwrap().into_iter().map(|(_, state)| state);
     for file in names.iter().map(|name| from.join(name)).chain(states) {
         std::fs::copy(&file, to.join(file.file_name().unwrap())).unwrap();
     }
@@ -298,7 +298,7 @@ fn single_promise(round: u64) -> Record {
 }
 
 #[test]
-fn damage_that_looks_like_the_end_of_the_log_of_writes_is_noticed() {
+fn corruption_that_looks_like_the_end_of_the_wal_is_detected() {
     for is_cut in [false, true] {
         let dir = TempDir::new().unwrap();
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
@@ -383,7 +383,7 @@ fn beginnings(dir: &Path) -> u32 {
 }
 
 #[test]
-fn a_long_log_of_writes_is_folded_beside_the_writes_and_begun_anew() {
+fn a_long_wal_is_checkpointed_in_the_background_and_restarted() {
     let dir = TempDir::new().unwrap();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
     let records = values(64);
@@ -395,7 +395,7 @@ fn a_long_log_of_writes_is_folded_beside_the_writes_and_begun_anew() {
     while beginnings(dir.path()) < first + 3 {
         assert!(Instant::now() < deadline, "after {} beginnings", beginnings(dir.path()) - first);
         store.write(&records, "now", true).unwrap();
-        if store.is_folding() {
+        if store.is_checkpointing() {
             // A process may be killed at any time.
             let killed = killed(dir.path());
             assert_eq!(Sqlite::open(killed.path(), id(8000)).unwrap().load().unwrap(), written);
@@ -406,7 +406,7 @@ fn a_long_log_of_writes_is_folded_beside_the_writes_and_begun_anew() {
     let frames = std::fs::metadata(dir.path().join("node.db-wal")).unwrap().len() / 4096;
     assert!(frames < 8 * 1024, "{frames}");
     store.idle().unwrap();
-    assert!(!store.is_folding());
+    assert!(!store.is_checkpointing());
     drop(store);
     assert_eq!(Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap(), written);
 }
@@ -422,7 +422,7 @@ fn values(count: u64) -> Vec<Record> {
 }
 
 #[test]
-fn a_batch_for_which_there_is_no_room_leaves_nothing_behind() {
+fn a_batch_that_hits_a_full_disk_leaves_nothing_behind() {
     let dir = TempDir::new().unwrap();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
     let reserve = dir.path().join("reserve");

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use rusqlite::Connection;
 
+use super::files::{io_error, lock};
 use super::loading::{self, Inspection};
 use super::opening::{Kind, examine, owner};
 use super::schema::{FORMAT, OLDEST_FORMAT, shown};
-use super::seal::{self, Found};
-use super::{StoreError, formats, sqlite};
+use super::seal::{self, SealContent};
+use super::{StoreError, conversion};
 use crate::protocol::recovery::memory::Damage;
 use crate::protocol::types::NodeId;
 
@@ -90,21 +91,17 @@ pub enum VerifyError {
 /// # Errors
 /// The directory belongs to no node, is in use, or cannot be read.
 pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError> {
-    let io = |path: &Path| {
-        let path = path.to_owned();
-        move |source| StoreError::Io { path, source }
-    };
     let (file, own_seal) = (dir.join("node.db"), dir.join("seal"));
     // Without read permission for the directory its owner is unknown.
-    fs::metadata(dir).map_err(io(dir))?;
-    let is_there = |path: &Path| path.try_exists().map_err(io(path));
+    fs::metadata(dir).map_err(io_error(dir))?;
+    let is_there = |path: &Path| path.try_exists().map_err(io_error(path));
     if !is_there(&file)? && !is_there(&own_seal)? && !is_there(&dir.join("node.db.new"))? {
         return Err(VerifyError::NotANode(dir.to_owned()));
     }
     // A directory without a lock file was never in use, or no longer is.
-    let _lock = if dir.join("lock").exists() { Some(sqlite::lock(dir, Duration::ZERO)?) } else { None };
+    let _lock = if dir.join("lock").exists() { Some(lock(dir, Duration::ZERO)?) } else { None };
     let mut report = Report { dir: dir.to_owned(), id: seal::owner(&own_seal), ..Report::default() };
-    let copy = tempfile::tempdir().map_err(io(&std::env::temp_dir()))?;
+    let copy = tempfile::tempdir().map_err(io_error(&std::env::temp_dir()))?;
     if super::cluster_file::read(dir)?.is_none() {
         report.damages.push("cluster: the file is corrupt".to_owned());
     }
@@ -116,7 +113,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     for name in ["node.db", "node.db-wal"] {
         let from = dir.join(name);
         if from.exists() {
-            fs::copy(&from, copy.path().join(name)).map_err(io(&from))?;
+            fs::copy(&from, copy.path().join(name)).map_err(io_error(&from))?;
         }
     }
     let failed = |source| StoreError::Sqlite { file: file.clone(), source };
@@ -128,7 +125,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
         Kind::Old(found) if (OLDEST_FORMAT..FORMAT).contains(&found) => {
             report.older_format = Some(found);
             let new = Connection::open(copy.path().join("converted.db")).map_err(failed)?;
-            formats::convert(&connection, &new, found).map_err(failed)?;
+            conversion::convert(&connection, &new, found).map_err(failed)?;
             connection = new;
         }
         Kind::Old(found) => return Err(StoreError::Format { file, found, expected: FORMAT }.into()),
@@ -141,10 +138,10 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     report.id = owner.and_then(NodeId::new);
     let found = seal_of(&report, dir, seal_dir)?;
     report.seal = seal_in_words(&found);
-    if found == Found::Unreadable {
+    if found == SealContent::Unreadable {
         report.damages.push("seal: it cannot be read".to_owned());
     }
-    if found == Found::Nothing
+    if found == SealContent::Missing
         && report.older_format.is_none()
         && loading::counts_batches(&connection).map_err(failed)?
     {
@@ -152,7 +149,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     }
     // Without an id no row fits, and the report says so.
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
-    let inspection = Inspection::of(&connection, dir, id, found.line().as_ref()).map_err(failed)?;
+    let inspection = Inspection::of(&connection, dir, id, found.record().as_ref()).map_err(failed)?;
     fill(&mut report, &inspection);
     if super::cluster_file::is_lost(dir, &inspection.durable) {
         report.damages.push("cluster: the file is missing".to_owned());
@@ -160,20 +157,20 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     Ok(report)
 }
 
-fn seal_of(report: &Report, dir: &Path, seal_dir: Option<&Path>) -> Result<Found, StoreError> {
-    let Some(id) = report.id.or_else(|| NodeId::new(1)) else { return Ok(Found::Nothing) };
+fn seal_of(report: &Report, dir: &Path, seal_dir: Option<&Path>) -> Result<SealContent, StoreError> {
+    let Some(id) = report.id.or_else(|| NodeId::new(1)) else { return Ok(SealContent::Missing) };
     match seal::read(&seal::path(dir, id, seal_dir), dir, id)? {
-        Found::Nothing => seal::read(&dir.join("seal"), dir, id),
+        SealContent::Missing => seal::read(&dir.join("seal"), dir, id),
         found => Ok(found),
     }
 }
 
-fn seal_in_words(found: &Found) -> String {
+fn seal_in_words(found: &SealContent) -> String {
     match found {
-        Found::Nothing => "none".to_owned(),
-        Found::Unreadable => "it cannot be read".to_owned(),
-        Found::Told(line) => {
-            let end = line.more.map(|more| format!("; the log ends with entry {}", more.end.0)).unwrap_or_default();
+        SealContent::Missing => "none".to_owned(),
+        SealContent::Unreadable => "it cannot be read".to_owned(),
+        SealContent::Valid(line) => {
+            let end = line.state.map(|state| format!("; the log ends with entry {}", state.end.0)).unwrap_or_default();
             format!("{} batches of the log, {} others{end}", line.log, line.single)
         }
     }

@@ -89,7 +89,7 @@ fn refused_write(log: &Memory, most: KvUsed) -> Option<u64> {
 
 /// What the loaded copy lacks, compared with the source's entries, decisions and snapshot.
 fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite::Result<Option<String>> {
-    if let Some(note) = loaded.notes.iter().find(|note| note.lasts || !loaded.parts.is_empty()) {
+    if let Some(note) = loaded.notes.iter().find(|note| note.needs_peer || !loaded.parts.is_empty()) {
         return Ok(Some(format!("{}: {}", note.table, note.what)));
     }
     let (log, decided) = (&loaded.durable.log, loaded.durable.decided.len());

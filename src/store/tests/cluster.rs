@@ -294,7 +294,7 @@ pub(super) struct Beds {
 
 /// The newest file with states.
 fn state_file(dir: &Path) -> PathBuf {
-    states::files(dir).unwrap().into_iter().max().unwrap().1
+    snapshot_files::files(dir).unwrap().into_iter().max().unwrap().1
 }
 
 fn copy(from: &Path, to: &Path) {

@@ -319,7 +319,7 @@ fn a_repair_sets_aside_every_row_that_it_removes() {
             let kept = [rows_of(&database, table), rows_of(&quarantine, table)].concat();
             assert!(before.iter().all(|row| kept.contains(row)), "{what}: a row of {table} is gone");
         }
-        for (number, state) in states::files(dir.path()).unwrap() {
+        for (number, state) in snapshot_files::files(dir.path()).unwrap() {
             let kept = fs::read(dir.path().join(format!("quarantine-1.state-{number}"))).ok();
             assert_eq!(kept, what.starts_with("UPDATE snapshot").then(|| fs::read(state).unwrap()), "{what}");
         }

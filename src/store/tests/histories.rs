@@ -139,7 +139,7 @@ proptest! {
 /// A write-ahead log that ends at any of its commits, as after a power failure, restores the complete state of that
 /// time.
 #[test]
-fn any_end_of_the_log_of_writes_is_a_whole_memory() {
+fn any_wal_truncation_recovers_consistent_state() {
     let dir = TempDir::new().unwrap();
     let mut memory = Memory::default();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();

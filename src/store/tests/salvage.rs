@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use super::super::log_reading::salvage::{self, Run};
+use super::super::entry_salvage::{self, Run};
 use super::*;
 use crate::protocol::log::entries::{Entries, encode};
 use crate::protocol::log::memory::{Memory as Log, Record as LogRecord};
@@ -75,7 +75,7 @@ impl Row {
     fn lost(&self, bytes: &[u8], accepted: Option<Ballot>) -> Vec<u64> {
         let link = |slot| (slot, self.log.hash_at(slot).unwrap());
         let (mut lost, mut end) = (Vec::new(), BASE);
-        for Run { start, entries } in salvage::runs(bytes, link(BASE), link(self.log.length()), accepted) {
+        for Run { start, entries } in entry_salvage::runs(bytes, link(BASE), link(self.log.length()), accepted) {
             assert!(start.0 >= end && start == link(start.0), "a run after slot {}", start.0);
             assert_eq!(entries, self.log.page(start.0, entries.len(), usize::MAX));
             lost.extend(end + 1..=start.0);

@@ -62,11 +62,11 @@ fn a_crash_leaves_the_old_state_or_the_new_one() {
             store = Sqlite::open(dir.path(), id(8000)).unwrap();
             store.load().unwrap();
         }
-        let files = states::files(dir.path()).unwrap();
+        let files = snapshot_files::files(dir.path()).unwrap();
         let bytes: u64 = files.iter().map(|(_, file)| std::fs::metadata(file).unwrap().len()).sum();
         assert!(files.len() <= 2 && bytes < 40_000, "{files:?}: {bytes} bytes");
     }
-    let newest = states::files(dir.path()).unwrap().into_iter().max().unwrap().0;
+    let newest = snapshot_files::files(dir.path()).unwrap().into_iter().max().unwrap().0;
     assert!(newest > 2, "no file was replaced");
 }
 
@@ -94,7 +94,7 @@ fn discarded_entries_go_a_few_at_a_time() {
 #[test]
 fn a_state_that_is_not_what_was_written_is_known() {
     let bed = Bed::new();
-    let file = |dir: &Path| states::files(dir).unwrap().into_iter().max().unwrap().1;
+    let file = |dir: &Path| snapshot_files::files(dir).unwrap().into_iter().max().unwrap().1;
     let whole = std::fs::read(file(bed.last.path())).unwrap();
     let earlier = std::fs::read(file(bed.earlier.path())).unwrap();
     let flipped = (0..whole.len()).step_by(499).map(|at| {
@@ -139,7 +139,7 @@ fn a_state_whose_parts_came_before_is_written_quickly() {
     let dir = TempDir::new().unwrap();
     let (mut store, entries) = filled(dir.path());
     write(&mut store, LogRecord::Compact { snapshot: snapshot(&entries, 9, &"old".repeat(500)), through: 0 });
-    let newest = || states::files(dir.path()).unwrap().into_iter().max().unwrap();
+    let newest = || snapshot_files::files(dir.path()).unwrap().into_iter().max().unwrap();
     let (before, _) = newest();
     let state = large_state(5000);
     let (mut builder, mut next, mut lengths) = (Builder::default(), Some(Vec::new()), Vec::new());

@@ -18,13 +18,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::reserve::is_want_of_room;
-use super::{StoreError, sync_directory};
+use super::StoreError;
+use super::files::sync_directory;
+use super::reserve::is_out_of_space;
 use crate::protocol::service::Services;
 use crate::protocol::service::pieces::Place;
 
 /// The length below which no new file is begun.
-const SHORT_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
+const MIN_ROTATION_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
 /// A sync of the database may have to wait for what is written here, so that is synced in parts.
 const UNSYNCED_BYTES: usize = 4 << 20;
 /// The first bytes of a location. The text of a state, which earlier formats have in its place, begins otherwise.
@@ -88,7 +89,7 @@ pub(super) fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
 
 /// Writes states, from any thread.
 #[derive(Debug)]
-pub(super) struct States {
+pub(super) struct SnapshotFiles {
     dir: PathBuf,
     /// The number of the file that the database names.
     named: AtomicU64,
@@ -104,7 +105,7 @@ struct Last {
     state: Services,
 }
 
-impl States {
+impl SnapshotFiles {
     pub(super) fn of(dir: &Path) -> Self {
         Self { dir: dir.to_owned(), named: AtomicU64::new(0), last: Mutex::default() }
     }
@@ -117,12 +118,12 @@ impl States {
         }
         let named = self.named.load(Ordering::Relaxed);
         let kept = last.write(&self.dir, named, state);
-        if kept.as_ref().is_err_and(|error| !is_want_of_room(error)) {
+        if kept.as_ref().is_err_and(|error| !is_out_of_space(error)) {
             // What the system could not write it may have dropped, so nothing more goes to that file.
             last.file = None;
         }
         let path = path(&self.dir, last.at.number);
-        kept.map_err(|source| match is_want_of_room(&source) {
+        kept.map_err(|source| match is_out_of_space(&source) {
             true => StoreError::NoRoom { file: path, why: source.to_string() },
             false => StoreError::Io { path, source },
         })
@@ -149,7 +150,7 @@ impl Last {
         }
         let Location { first_end, place, .. } = self.at;
         // The parts of another node's state share nothing with what is here.
-        let is_over = first_end > 0 && (state.is_part() || place.end > SHORT_BYTES.max(2 * first_end));
+        let is_over = first_end > 0 && (state.is_part() || place.end > MIN_ROTATION_BYTES.max(2 * first_end));
         let file = match &mut self.file {
             Some(file) if !is_over => file,
             file => {
@@ -163,9 +164,9 @@ impl Last {
         let Location { number, first_end, place } = self.at;
         // After a crash a part of another state may follow.
         file.set_len(place.end)?;
-        let written = state.write(&self.state, place, &mut Steady { file, unsynced: 0 });
+        let written = state.write(&self.state, place, &mut PeriodicSync { file, unsynced: 0 });
         let written = written.and_then(|place| file.sync_data().map(|()| place));
-        // On a full disk others need the room.
+        // On a full disk others need the space.
         let place = written.inspect_err(|_| _ = file.set_len(place.end))?;
         let is_first = first_end == 0 && !state.is_part();
         self.at = Location { number, first_end: if is_first { place.end } else { first_end }, place };
@@ -175,12 +176,12 @@ impl Last {
 }
 
 /// Syncs a file again and again while it is written.
-struct Steady<'a> {
+struct PeriodicSync<'a> {
     file: &'a File,
     unsynced: usize,
 }
 
-impl Write for Steady<'_> {
+impl Write for PeriodicSync<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.unsynced >= UNSYNCED_BYTES {
             self.file.sync_data()?;

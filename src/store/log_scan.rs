@@ -5,49 +5,44 @@
 //! from one to the other are the right ones. Three sources tell where the log ends: `log_epoch` holds its length when
 //! the epoch began; `log_lost` holds the end of a gap at the end that was found earlier; and the seal holds its length,
 //! if the seal is as new as the database. Within a corrupt row, only the entries that cannot be verified become gaps
-//! ([`salvage`]).
-
-pub(super) mod salvage;
+//! ([`entry_salvage`]).
 
 use std::collections::VecDeque;
 
 use rusqlite::Connection;
 
-use self::salvage::Run;
+use super::entry_salvage::{self, Link, Run};
 use super::log_tables::{Epochs, note_of, row_checksum, slots_of};
 use super::schema::{as_bits, as_blob, as_int};
 use crate::protocol::log::entries::{Entries, Entry, decode};
 use crate::protocol::log::memory::{Gap, Snapshot};
 use crate::protocol::types::Ballot;
 
-/// A slot and the hash of the chain up to it.
-type Place = (u64, u64);
-
 /// What the store knows about the log besides its rows.
 #[derive(Debug, Default)]
-pub(super) struct Known<'a> {
+pub(super) struct Evidence<'a> {
     pub(super) snapshot: Option<&'a Snapshot>,
     pub(super) epochs: Epochs,
     /// Whether the row of `log_epoch` is intact.
-    pub(super) is_epoch_whole: bool,
+    pub(super) is_epoch_intact: bool,
     /// The commit index: entries up to this slot are chosen, so no other log has different ones.
     pub(super) committed: u64,
     /// The end of the gap at the log's end, if one was found earlier.
-    pub(super) lost: Option<Place>,
+    pub(super) lost: Option<Link>,
     /// The end of the log by the seal, if the seal is as new as the database.
-    pub(super) sealed: Option<Place>,
+    pub(super) sealed: Option<Link>,
 }
 
 /// The result of reading the log.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct LogScan {
     pub(super) rows: u64,
     pub(super) entries: Entries,
     pub(super) gaps: VecDeque<Gap>,
     /// The damage that remains, without what was noted earlier.
     pub(super) notes: Vec<String>,
     /// The damage that the store repairs from the remaining data.
-    pub(super) passing: Vec<String>,
+    pub(super) repaired: Vec<String>,
     /// Whether the log may have had more entries than any source tells.
     pub(super) is_in_doubt: bool,
     /// The highest epoch of an entry.
@@ -59,11 +54,11 @@ pub(super) struct Found {
     /// The verified entries of corrupt rows, with the key of their row. The repair writes each run as a new row.
     pub(super) salvaged: Vec<(i64, Run)>,
     /// The end of the gap at the log's end, if there is one.
-    pub(super) lost: Option<Place>,
+    pub(super) lost: Option<Link>,
 }
 
 /// The highest batch number among the rows whose checksum is correct; their entries may be damaged.
-pub(super) fn whole_batches(connection: &Connection) -> rusqlite::Result<u64> {
+pub(super) fn highest_intact_batch(connection: &Connection) -> rusqlite::Result<u64> {
     let mut newest = 0;
     let mut statement = connection.prepare("SELECT first, last, before, hash, batch, crc FROM log")?;
     let mut rows = statement.query([])?;
@@ -141,8 +136,8 @@ impl Row {
 }
 
 /// Reads all rows of the log.
-pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Result<Found> {
-    let mut found = Found { batch: known.epochs.batch, ..Found::default() };
+pub(super) fn read(connection: &Connection, known: &Evidence<'_>) -> rusqlite::Result<LogScan> {
+    let mut found = LogScan { batch: known.epochs.batch, ..LogScan::default() };
     let covered = known.snapshot.map_or((0, 0), |snapshot| (snapshot.slot, snapshot.hash));
     let mut begun = false;
     // Whether rows were skipped whose end is unknown.
@@ -160,9 +155,9 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
             found.batch = found.batch.max(row.batch);
         }
         let (start, since) = (known.epochs.start, known.epochs.since);
-        if row.is_whole && known.is_epoch_whole && row.last > start && row.batch < since {
+        if row.is_whole && known.is_epoch_intact && row.last > start && row.batch < since {
             // The row came back with a stale page; other rows may have been lost with it.
-            found.passing.push(format!("the row of entry {} is of an earlier time", row.first()));
+            found.repaired.push(format!("the row of entry {} is of an earlier time", row.first()));
             found.bad.push(row.key);
             found.is_in_doubt = true;
             continue;
@@ -175,7 +170,7 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
                 first if leads || first.wrapping_sub(1) > covered.0 => covered,
                 first => {
                     // The snapshot covers the entries up to its slot; the next row tells how far this one went beyond.
-                    found.passing.push(format!("the row of entry {first}"));
+                    found.repaired.push(format!("the row of entry {first}"));
                     found.bad.push(row.key);
                     is_open = true;
                     continue;
@@ -189,7 +184,7 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
             && let Some(entries) = row.leading(hash)
         {
             if !row.is_whole || row.before != hash {
-                found.passing.push(format!("the row of entry {}", row.first()));
+                found.repaired.push(format!("the row of entry {}", row.first()));
                 found.salvaged.push((row.key, Run { start: (end, hash), entries: entries.to_vec() }));
             }
             found.extend(entries.to_vec());
@@ -197,16 +192,16 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
         } else if row.is_whole && row.first() > end {
             if row.first() == end + 1 && row.before != hash {
                 // One of the two rows is stale. Both agree on chosen entries; the later slots decide about the rest.
-                found.retreat(known.committed.max(covered.0));
+                found.truncate(known.committed.max(covered.0));
                 found.is_in_doubt = true;
             }
             let start = row.first() - 1;
             match row.leading(row.before) {
-                Some(entries) => found.lack(Gap { through: start, hash: row.before, rest: entries.to_vec() }, true),
+                Some(entries) => found.add_gap(Gap { through: start, hash: row.before, rest: entries.to_vec() }, true),
                 None => {
                     let bytes = as_blob(stored.get_ref(6)?).unwrap_or_default();
-                    let accepted = known.epochs.accepted.filter(|_| known.is_epoch_whole);
-                    let runs = salvage::runs(bytes, (start, row.before), (row.last, row.hash), accepted);
+                    let accepted = known.epochs.accepted.filter(|_| known.is_epoch_intact);
+                    let runs = entry_salvage::runs(bytes, (start, row.before), (row.last, row.hash), accepted);
                     found.replace_row(row.key, runs);
                 }
             }
@@ -217,7 +212,7 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
             // A row that overlaps the one before came with a stale page; other rows may have been lost with it.
             found.is_in_doubt |= row.first() <= end;
             if row.first() <= end {
-                found.passing.push(format!("the row of entry {}", row.first()));
+                found.repaired.push(format!("the row of entry {}", row.first()));
             }
         }
     }
@@ -225,21 +220,21 @@ pub(super) fn read(connection: &Connection, known: &Known<'_>) -> rusqlite::Resu
         found.entries = Entries::after(covered.0, covered.1);
     }
     found.is_in_doubt |= is_open;
-    if known.is_epoch_whole {
+    if known.is_epoch_intact {
         found.drop_stale(&known.epochs);
     }
     found.settle_end(known);
     found.skip_covered(covered);
     let is_covered = |note: &String| slots_of(note).is_some_and(|(_, last)| last <= covered.0);
-    let (passing, notes) = std::mem::take(&mut found.notes).into_iter().partition(is_covered);
+    let (repaired, notes) = std::mem::take(&mut found.notes).into_iter().partition(is_covered);
     found.notes = notes;
-    found.passing.extend::<Vec<String>>(passing);
+    found.repaired.extend::<Vec<String>>(repaired);
     Ok(found)
 }
 
-impl Found {
+impl LogScan {
     /// The end of the rows read so far.
-    fn end(&self) -> Place {
+    fn end(&self) -> Link {
         let Some(gap) = self.gaps.back() else { return (self.entries.length(), self.entries.last_hash()) };
         let hash = gap.rest.last().map_or(gap.hash, |entry| entry.hash);
         (gap.through + gap.rest.len() as u64, hash)
@@ -275,21 +270,21 @@ impl Found {
         self.bad.push(key);
         if runs.iter().any(|run| !run.entries.is_empty()) {
             // The row must be rewritten even if it leaves no new gap.
-            self.passing.push(format!("the row of entry {key}"));
+            self.repaired.push(format!("the row of entry {key}"));
         }
         for run in runs {
             let ((through, hash), rest) = (run.start, run.entries.clone());
             if run.start == self.end() {
                 self.extend(rest);
             } else {
-                self.lack(Gap { through, hash, rest }, true);
+                self.add_gap(Gap { through, hash, rest }, true);
             }
             self.salvaged.push((key, run));
         }
     }
 
     /// Records that entries are missing up to the end of `gap`.
-    fn lack(&mut self, mut gap: Gap, is_news: bool) {
+    fn add_gap(&mut self, mut gap: Gap, is_news: bool) {
         if is_news {
             let first = self.end().0 + 1;
             self.notes.push(note_of(first, gap.through));
@@ -304,7 +299,7 @@ impl Found {
     }
 
     /// Drops the entries after a slot, back to the last gap at most.
-    fn retreat(&mut self, slot: u64) {
+    fn truncate(&mut self, slot: u64) {
         match self.gaps.back_mut() {
             Some(gap) => gap.rest.truncate(usize::try_from(slot.saturating_sub(gap.through)).unwrap_or(usize::MAX)),
             None => self.entries.truncate(slot),
@@ -339,12 +334,12 @@ impl Found {
         while self.gaps.back().is_some_and(|gap| gap.through >= slot) {
             self.gaps.pop_back();
         }
-        self.retreat(slot);
+        self.truncate(slot);
     }
 
     /// Compares the end of the rows with the three other sources.
-    fn settle_end(&mut self, known: &Known<'_>) {
-        let floor = Some(known.epochs.floor).filter(|floor| floor.0 > 0 && known.is_epoch_whole);
+    fn settle_end(&mut self, known: &Evidence<'_>) {
+        let floor = Some(known.epochs.floor).filter(|floor| floor.0 > 0 && known.is_epoch_intact);
         if let Some((slot, hash)) = floor
             && self.hash_at(slot).is_some_and(|found| found != hash)
         {
@@ -353,11 +348,11 @@ impl Found {
             self.cut(known.committed.min(slot));
             self.is_in_doubt = true;
         }
-        for (place, is_news) in [(known.lost, false), (floor, true), (known.sealed, true)] {
-            let Some((through, hash)) = place else { continue };
+        for (link, is_news) in [(known.lost, false), (floor, true), (known.sealed, true)] {
+            let Some((through, hash)) = link else { continue };
             let (end, _) = self.end();
             if through > end {
-                self.lack(Gap { through, hash, rest: Vec::new() }, is_news && known.lost != place);
+                self.add_gap(Gap { through, hash, rest: Vec::new() }, is_news && known.lost != link);
             } else if self.hash_at(through).is_some_and(|found| found != hash) {
                 self.is_in_doubt = true;
                 self.notes.push(format!("another entry {through} than was written"));
@@ -371,7 +366,7 @@ impl Found {
     }
 
     /// Drops the gaps that the snapshot covers: their entries are no longer needed.
-    fn skip_covered(&mut self, (covered, hash): Place) {
+    fn skip_covered(&mut self, (covered, hash): Link) {
         while let Some(gap) = self.gaps.front()
             && gap.through <= covered
         {

@@ -72,7 +72,7 @@ pub(super) fn owner(old: &Connection) -> rusqlite::Result<Option<u32>> {
 }
 
 /// The earlier format of a database, 5 or 6, whatever its header says: its row of counts is what was written.
-pub(super) fn told(connection: &Connection) -> Option<i64> {
+pub(super) fn format_from_counts(connection: &Connection) -> Option<i64> {
     (5..FORMAT).find(|format| Counts::read_of(connection, *format).is_ok_and(|counts| counts.is_some()))
 }
 
@@ -82,8 +82,8 @@ fn copy(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<()> 
     for table in schema::tables(old)?.into_iter().filter(|table| table != "batches") {
         let mut rows = old.prepare(&format!("SELECT * FROM {table}"))?;
         let width = rows.column_count();
-        let places: Vec<String> = (1..=width).map(|at| format!("?{at}")).collect();
-        let mut insert = new.prepare(&format!("INSERT INTO {table} VALUES ({})", places.join(", ")))?;
+        let placeholders: Vec<String> = (1..=width).map(|at| format!("?{at}")).collect();
+        let mut insert = new.prepare(&format!("INSERT INTO {table} VALUES ({})", placeholders.join(", ")))?;
         let mut rows = rows.query([])?;
         while let Some(row) = rows.next()? {
             let fields: Vec<Cell> = (0..width).map(|at| row.get_ref(at).map(Cell::from)).collect::<Result<_, _>>()?;

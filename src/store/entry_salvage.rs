@@ -40,14 +40,14 @@ const LOOKAHEAD: usize = 4;
 const BUDGET_FACTOR: usize = 256;
 
 /// A slot and the chain hash up to it.
-type Link = (u64, u64);
+pub(super) type Link = (u64, u64);
 
 /// Consecutive verified entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Run {
+pub(super) struct Run {
     /// The link before the first entry.
-    pub(crate) start: Link,
-    pub(crate) entries: Vec<Entry>,
+    pub(super) start: Link,
+    pub(super) entries: Vec<Entry>,
 }
 
 impl Run {
@@ -62,7 +62,7 @@ impl Run {
 
 /// The verified runs of a row that leads from `start` to `end`, in order. The last run ends at `end`; only it may be
 /// empty. `accepted` is the epoch that the node accepted last, if that is known.
-pub(crate) fn runs(bytes: &[u8], start: Link, end: Link, accepted: Option<Ballot>) -> Vec<Run> {
+pub(super) fn runs(bytes: &[u8], start: Link, end: Link, accepted: Option<Ballot>) -> Vec<Run> {
     let (mut runs, mut last) = Scanner::new(bytes, end).forward(start);
     if last.end() != end {
         let prefix = runs.into_iter().next().unwrap_or(last);

@@ -15,10 +15,10 @@ use rusqlite::config::DbConfig;
 use super::files::open_database;
 
 /// Whether a checkpoint was complete.
-type Folded = rusqlite::Result<bool>;
+type Outcome = rusqlite::Result<bool>;
 
 /// Runs a checkpoint in this mode. It is incomplete if another connection still reads an older state, or holds a lock.
-pub(super) fn checkpoint(connection: &Connection, mode: &str) -> Folded {
+pub(super) fn checkpoint(connection: &Connection, mode: &str) -> Outcome {
     connection.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |row| {
         let (is_busy, frames, copied): (bool, i64, i64) = row.try_into()?;
         Ok(!is_busy && frames == copied)
@@ -27,38 +27,38 @@ pub(super) fn checkpoint(connection: &Connection, mode: &str) -> Folded {
 
 /// The thread and the state of its work.
 #[derive(Debug)]
-pub(super) struct Folder {
+pub(super) struct Checkpointer {
     /// `None` tells the thread to end.
-    orders: Option<SyncSender<()>>,
-    folded: Receiver<Folded>,
+    requests: Option<SyncSender<()>>,
+    outcomes: Receiver<Outcome>,
     thread: Option<JoinHandle<()>>,
     /// Whether a checkpoint is running, or the store has not taken its outcome yet.
     is_busy: bool,
-    outcome: Option<Folded>,
+    outcome: Option<Outcome>,
 }
 
-impl Folder {
+impl Checkpointer {
     /// Opens a second connection to this database.
     pub(super) fn open(file: &Path) -> rusqlite::Result<Self> {
         let connection = connect(file)?;
-        let (orders, ordered) = sync_channel(1);
-        let (tell, folded) = sync_channel(1);
+        let (requests, requested) = sync_channel(1);
+        let (report, outcomes) = sync_channel(1);
         let run = move || {
-            while ordered.recv().is_ok() {
+            while requested.recv().is_ok() {
                 let outcome = checkpoint(&connection, "PASSIVE");
-                if tell.send(outcome).is_err() {
+                if report.send(outcome).is_err() {
                     break;
                 }
             }
         };
         // Without a thread the store runs all checkpoints itself.
-        let thread = thread::Builder::new().name("folder".to_owned()).spawn(run).ok();
-        Ok(Self { orders: Some(orders), folded, thread, is_busy: false, outcome: None })
+        let thread = thread::Builder::new().name("checkpointer".to_owned()).spawn(run).ok();
+        Ok(Self { requests: Some(requests), outcomes, thread, is_busy: false, outcome: None })
     }
 
     /// Starts a checkpoint. `false` if the thread is busy, missing, or its last outcome was not taken yet.
     pub(super) fn begin(&mut self) -> bool {
-        let begins = !self.is_busy && self.orders.as_ref().is_some_and(|orders| orders.send(()).is_ok());
+        let begins = !self.is_busy && self.requests.as_ref().is_some_and(|requests| requests.send(()).is_ok());
         self.is_busy |= begins;
         begins
     }
@@ -66,7 +66,7 @@ impl Folder {
     /// Whether a checkpoint has ended and its outcome waits to be taken.
     pub(super) fn has_ended(&mut self) -> bool {
         if self.is_busy && self.outcome.is_none() {
-            self.outcome = self.folded.try_recv().ok();
+            self.outcome = self.outcomes.try_recv().ok();
         }
         self.outcome.is_some()
     }
@@ -76,18 +76,18 @@ impl Folder {
     }
 
     /// Waits for the running checkpoint, if any, and takes its outcome.
-    pub(super) fn finish(&mut self) -> Folded {
+    pub(super) fn finish(&mut self) -> Outcome {
         if !std::mem::take(&mut self.is_busy) {
             return Ok(false);
         }
         // If the thread panicked, the store repeats the checkpoint itself.
-        self.outcome.take().or_else(|| self.folded.recv().ok()).unwrap_or(Ok(false))
+        self.outcome.take().or_else(|| self.outcomes.recv().ok()).unwrap_or(Ok(false))
     }
 }
 
-impl Drop for Folder {
+impl Drop for Checkpointer {
     fn drop(&mut self) {
-        self.orders = None;
+        self.requests = None;
         if let Some(thread) = self.thread.take() {
             _ = thread.join();
         }
