@@ -16,7 +16,7 @@ use shuttle::rand::Rng;
 use shuttle::sync::mpsc::{Receiver, Sender, channel};
 use shuttle::thread;
 
-use self::batch_queue::{BatchQueues, Uses};
+use self::batch_queue::{BatchQueues, Demand};
 use self::combining_queue::CombiningQueue;
 use self::driver::Driver;
 use self::input::{Call, Input};
@@ -52,12 +52,12 @@ mod driver {
     use shuttle::sync::mpsc::Sender;
 
     use super::StoreError;
-    use super::batch_queue::{BatchQueues, Uses};
+    use super::batch_queue::{BatchQueues, Demand};
     use super::input::{Call, Input};
     use crate::sync::Instant;
 
     #[derive(Clone, Copy, PartialEq, Eq)]
-    pub(crate) enum After {
+    pub(crate) enum TurnOutcome {
         More,
         Wait,
         Stop,
@@ -77,12 +77,12 @@ mod driver {
             Instant::now() + Duration::from_secs(60)
         }
 
-        fn uses(&self) -> Uses {
-            Uses { commands: !self.is_writing, reads: true }
+        fn demand(&self) -> Demand {
+            Demand { commands: !self.is_writing, reads: true }
         }
 
-        pub(crate) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<After, StoreError> {
-            self.batch_queues.take(self.uses(), &mut batch);
+        pub(crate) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<TurnOutcome, StoreError> {
+            self.batch_queues.take(self.demand(), &mut batch);
             let (mut commands, mut stopping) = (Vec::new(), false);
             for input in batch {
                 match input {
@@ -101,9 +101,9 @@ mod driver {
                 self.follower.send(commands).map_err(|_| StoreError)?;
             }
             Ok(match stopping {
-                true => After::Stop,
-                false if self.batch_queues.listen(self.uses()) => After::Wait,
-                false => After::More,
+                true => TurnOutcome::Stop,
+                false if self.batch_queues.listen(self.demand()) => TurnOutcome::Wait,
+                false => TurnOutcome::More,
             })
         }
     }
@@ -240,17 +240,17 @@ fn queueing() {
         })
     });
     let enough = shuttle::rand::thread_rng().gen_range(1..=CALLS);
-    let (uses, mut answered, mut listened) = (Uses { commands: true, reads: true }, 0, 0);
+    let (demand, mut answered, mut listened) = (Demand { commands: true, reads: true }, 0, 0);
     while answered < enough {
         let mut batch = Vec::new();
-        queues.take(uses, &mut batch);
+        queues.take(demand, &mut batch);
         for input in batch {
             if let Input::Look(call) = input {
                 call.answer();
                 answered += 1;
             }
         }
-        if answered < enough && queues.listen(uses) {
+        if answered < enough && queues.listen(demand) {
             listened += 1;
             woken.recv().unwrap();
         }

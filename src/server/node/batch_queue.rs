@@ -74,25 +74,25 @@ pub(crate) struct BatchQueues {
 
 /// The kinds of calls that the driver can use at the moment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Uses {
+pub(crate) struct Demand {
     pub(crate) commands: bool,
     pub(crate) reads: bool,
 }
 
 impl BatchQueues {
     /// Moves the calls that the driver can use to the end of `batch`.
-    pub(crate) fn take(&self, uses: Uses, batch: &mut impl Extend<Input>) {
-        if uses.commands {
+    pub(crate) fn take(&self, demand: Demand, batch: &mut impl Extend<Input>) {
+        if demand.commands {
             self.commands.take(batch);
         }
-        if uses.reads {
+        if demand.reads {
             self.reads.take(batch);
         }
     }
 
     /// Makes the next call that the driver can use wake it. Returns `false` if such a call is already waiting.
-    pub(crate) fn listen(&self, uses: Uses) -> bool {
-        (!uses.commands || self.commands.listen()) && (!uses.reads || self.reads.listen())
+    pub(crate) fn listen(&self, demand: Demand) -> bool {
+        (!demand.commands || self.commands.listen()) && (!demand.reads || self.reads.listen())
     }
 
     pub(crate) fn close(&self) {

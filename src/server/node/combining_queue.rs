@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::panic::{self, AssertUnwindSafe};
 
 use super::NodeError;
-use super::driver::{After, Driver};
+use super::driver::{Driver, TurnOutcome};
 use super::input::Input;
 use crate::sync::{Condvar, Mutex, race, thread_local};
 
@@ -94,7 +94,7 @@ impl CombiningQueue {
             let Some(mut driver) = self.driver.try_lock() else { return };
             let after = self.turn(&mut driver);
             drop(driver);
-            if after != Some(After::More) && (race!(LostInput) || self.queue.lock().inputs.is_empty()) {
+            if after != Some(TurnOutcome::More) && (race!(LostInput) || self.queue.lock().inputs.is_empty()) {
                 return;
             }
         }
@@ -109,7 +109,7 @@ impl CombiningQueue {
         loop {
             let next_tick = {
                 let mut driver = self.driver.lock();
-                while self.turn(&mut driver) == Some(After::More) {}
+                while self.turn(&mut driver) == Some(TurnOutcome::More) {}
                 driver.as_ref().map(|driver| driver.next_tick())
             };
             let mut queue = self.queue.lock();
@@ -124,12 +124,12 @@ impl CombiningQueue {
     }
 
     /// Runs one turn of the driver in `taken`; does nothing if the driver has ended.
-    fn turn(&self, taken: &mut Option<Box<Driver>>) -> Option<After> {
+    fn turn(&self, taken: &mut Option<Box<Driver>>) -> Option<TurnOutcome> {
         let mut driver = taken.take()?;
         let batch = self.batch();
         // Unwind safe: a driver that panicked is dropped.
         let outcome = match panic::catch_unwind(AssertUnwindSafe(|| driver.turn(batch))) {
-            Ok(Ok(After::Stop)) => Ok(()),
+            Ok(Ok(TurnOutcome::Stop)) => Ok(()),
             Ok(Ok(after)) => {
                 *taken = Some(driver);
                 return Some(after);

@@ -3,6 +3,18 @@
 //! In one turn the driver takes all inputs that are waiting, steps the protocols, writes all records of the batch in
 //! one transaction, and then releases the messages and answers that depend on these records. Only one thread at a time
 //! runs the driver (see `super::combining_queue`), and nothing else touches the protocols, so they have no locks.
+//!
+//! # Full disks
+//!
+//! See also [`crate::protocol::strong::room`].
+//!
+//! - The store has begun to use its reserve: the protocols continue, but refuse clients' writes.
+//! - A save fails in spite of the reserve: the driver loads the state that is on disk again, and tells each client that
+//!   waits what is known of its call. Until there is space again, the node ignores all messages, as if it were down. It
+//!   still answers clients' reads of the state that is on its disk.
+//!
+//! In both cases the driver asks the store once a second whether there is space again. Before it comes to that, [`Room`](super::Room)
+//! tells that the disk is nearly full.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,14 +24,13 @@ use jiff::Zoned;
 use synod_base::{info, warn};
 
 use super::Transport;
-use super::batch_queue::{BatchQueues, Uses};
+use super::batch_queue::{BatchQueues, Demand};
 use super::decided_files::{FileWriter, Job, Task};
-use super::disk_space::DiskSpace;
 use super::input::{Action, Answering, Ending, Input, Reaction, Watch};
-use super::latency::Recent;
+use super::latency::LatencyEstimator;
 use super::reports::Reports;
 use super::snapshot_writer::SnapshotWriter;
-use super::status::{CommitStall, Counters, MemoryStatus};
+use super::status::{self, Counters, InstanceStatus, MemoryStatus, StrongStatus};
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
 use crate::lab::links::Fate;
@@ -35,9 +46,10 @@ use crate::protocol::log::Log;
 use crate::protocol::log::memory::Snapshot;
 use crate::protocol::method::Topic;
 use crate::protocol::paxos::Proposal;
+use crate::protocol::register::Register;
 use crate::protocol::strong::Strong;
 use crate::protocol::strong::snapshots::Due;
-use crate::protocol::types::{Ballot, NodeId, RequestId};
+use crate::protocol::types::{Ballot, Instance, NodeId, RequestId};
 use crate::protocol::values::shown;
 use crate::protocol::{Effect, Event, Out, Record};
 use crate::store::decided_files::Line;
@@ -52,10 +64,14 @@ const MAX_LATE_TICKS: u32 = 5;
 const IDLE_TICKS: u32 = 50;
 /// How often the driver updates the text about what this node may have forgotten, in ticks.
 const MISSING_TICKS: u64 = 20;
+/// The time between two questions to the store.
+const DISK_RETRY: Duration = Duration::from_secs(1);
+/// What a peer or a guest reads whose message this node ignores.
+const IGNORED: &str = "this node's disk is full, and it takes part in nothing until there is room";
 
 /// What the thread that ran a turn does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum After {
+pub(super) enum TurnOutcome {
     /// It runs another turn: a queue holds calls that the driver can use.
     More,
     /// It waits for the next input or tick.
@@ -65,33 +81,33 @@ pub(super) enum After {
 }
 
 pub(crate) struct Driver {
-    pub(super) host: Host,
-    pub(super) store: Box<dyn Store>,
+    host: Host,
+    store: Box<dyn Store>,
     batch_queues: Arc<BatchQueues>,
-    pub(super) peers: Arc<dyn Transport>,
-    pub(super) file_writer: FileWriter,
+    peers: Arc<dyn Transport>,
+    file_writer: FileWriter,
     snapshot_writer: SnapshotWriter,
     /// The clients whose calls are under way.
     waiting: BTreeMap<RequestId, Ending>,
     /// How much space the disk has.
-    pub(super) disk_space: DiskSpace,
+    disk_space: DiskSpace,
     watches: Watches,
-    pub(super) clocks: Clocks,
-    pub(super) tracer: Tracer,
+    clocks: Clocks,
+    tracer: Tracer,
     next_request: u64,
     now_ticks: u64,
     /// The start of the clock that the protocols see.
     began: Instant,
     next_tick: Instant,
     idle_ticks: u32,
-    pub(super) out: Out,
-    pub(super) actions: Vec<Action>,
+    out: Out,
+    actions: Vec<Action>,
     /// Records that the next transaction writes, and the decided files that follow them. Notes wait here for the next
     /// save or tick.
-    pub(super) records: Vec<Record>,
-    pub(super) tasks: Vec<Task>,
-    pub(super) counters: Counters,
-    pub(super) commit_stall: CommitStall,
+    records: Vec<Record>,
+    tasks: Vec<Task>,
+    counters: Counters,
+    commit_stall: CommitStall,
     /// The last known leader and its epoch.
     leader: Option<(NodeId, Ballot)>,
     /// Whether keys and values had nearly reached a limit after the last turn.
@@ -99,9 +115,51 @@ pub(crate) struct Driver {
     /// What the log tells an operator.
     reports: Reports,
     /// How long the last syncs took.
-    syncs: Recent,
+    syncs: LatencyEstimator,
     /// The cluster ID that callers see.
     cluster_id: Option<ClusterId>,
+}
+
+/// How much space the disk has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum DiskSpace {
+    /// The store has reported no shortage.
+    #[default]
+    Enough,
+    /// Only the store's reserve is left.
+    Reserve { next_try: Instant },
+    /// A save has failed.
+    Exhausted { next_try: Instant },
+}
+
+impl DiskSpace {
+    const fn is_exhausted(self) -> bool {
+        matches!(self, Self::Exhausted { .. })
+    }
+
+    const fn shown(self) -> Option<&'static str> {
+        match self {
+            Self::Enough => None,
+            Self::Reserve { .. } => Some("reserve"),
+            Self::Exhausted { .. } => Some("full"),
+        }
+    }
+}
+
+/// Measures [`status::Snapshot::commit_stall`]. It counts ticks, so a pause of the whole process is no stall.
+#[derive(Debug, Default)]
+struct CommitStall {
+    committed: u64,
+    ticks: u32,
+}
+
+impl CommitStall {
+    fn observe(&mut self, host: &Host, ticks: u32) {
+        let Some(log) = host.strong().map(Strong::log) else { return };
+        let (committed, length) = (log.memory().committed, log.memory().length());
+        let is_stalled = log.leads().is_some() && length > committed && committed == self.committed;
+        *self = Self { committed, ticks: if is_stalled { self.ticks.saturating_add(ticks) } else { 0 } };
+    }
 }
 
 impl Driver {
@@ -140,7 +198,7 @@ impl Driver {
             leader: None,
             nearly_full: false,
             reports: Reports::default(),
-            syncs: Recent::default(),
+            syncs: LatencyEstimator::default(),
             cluster_id: None,
         };
         driver.host.addresses().into_iter().for_each(|addresses| driver.peers.set_peers(addresses));
@@ -167,7 +225,7 @@ impl Driver {
     }
 
     /// Steps the protocols with these inputs and with the calls in the batch queues, and carries out the effects.
-    pub(super) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<After, StoreError> {
+    pub(super) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<TurnOutcome, StoreError> {
         if !batch.is_empty() {
             self.idle_ticks = 0;
         }
@@ -178,7 +236,7 @@ impl Driver {
             self.step(input);
         }
         let due = self.ticks_due();
-        self.batch_queues.take(self.uses(due > 0), &mut batch);
+        self.batch_queues.take(self.demand(due > 0), &mut batch);
         // Again, because a TTL must not start before its call was sent.
         self.set_clock();
         for input in batch.drain(..) {
@@ -202,7 +260,7 @@ impl Driver {
             *self.batch_queues.missing.lock() = MemoryStatus::of(&self.host).missing(&self.host);
         }
         if due > 0 {
-            self.reports.look(&self.host);
+            self.reports.observe(&self.host);
             self.commit_stall.observe(&self.host, due);
             self.peers.release_due();
             self.idle_ticks = self.idle_ticks.saturating_add(due);
@@ -212,9 +270,9 @@ impl Driver {
             }
         }
         Ok(match stopping {
-            true => After::Stop,
-            false if self.batch_queues.listen(self.uses(false)) => After::Wait,
-            false => After::More,
+            true => TurnOutcome::Stop,
+            false if self.batch_queues.listen(self.demand(false)) => TurnOutcome::Wait,
+            false => TurnOutcome::More,
         })
     }
 
@@ -232,7 +290,7 @@ impl Driver {
         for _ in 0..ticks {
             self.host.on_tick(&mut self.out);
             self.collect(None);
-            self.tracer.look(&mut self.clocks, self.host.strong());
+            self.tracer.observe(&mut self.clocks, self.host.strong());
         }
         // Twice: the answer of this node's own acceptor to the first messages may release more.
         for _ in 0..2 {
@@ -243,10 +301,10 @@ impl Driver {
 
     /// The driver can use commands unless the log is still writing a batch, and reads unless it is still confirming; at
     /// a tick it takes both. See [`super::batch_queue`].
-    fn uses(&self, ticked: bool) -> Uses {
+    fn demand(&self, ticked: bool) -> Demand {
         let log = self.host.strong().map(Strong::log);
         let commands = ticked || !log.is_some_and(Log::is_writing);
-        Uses { commands, reads: ticked || !log.is_some_and(Log::is_confirming) }
+        Demand { commands, reads: ticked || !log.is_some_and(Log::is_confirming) }
     }
 
     fn ticks_due(&mut self) -> u32 {
@@ -277,7 +335,7 @@ impl Driver {
             Input::Act(act) => {
                 let then = act(Some((&mut self.host, &mut self.out)));
                 self.collect(None);
-                self.tracer.look(&mut self.clocks, self.host.strong());
+                self.tracer.observe(&mut self.clocks, self.host.strong());
                 self.actions.push(Action::Then(then));
             }
             Input::Look(look) => self.actions.push(Action::Look(look)),
@@ -301,7 +359,7 @@ impl Driver {
             Input::Disconnected(peer) => {
                 self.host.disconnected(peer, &mut self.out);
                 self.collect(None);
-                self.tracer.look(&mut self.clocks, self.host.strong());
+                self.tracer.observe(&mut self.clocks, self.host.strong());
             }
             Input::StateWritten(written) => self.finish_snapshot(written),
             Input::Status { from, limit, reply } => self.actions.push(Action::Status { from, limit, reply }),
@@ -314,7 +372,7 @@ impl Driver {
         let Some(strong) = self.host.strong_mut() else { return };
         let Some(due) = written else {
             strong.give_snapshot_up();
-            return self.note_shortage();
+            return self.enter_disk_low();
         };
         let old = strong.log().memory().snapshot.clone();
         let forgotten = strong.snapshot_written(*due, &mut self.out);
@@ -343,7 +401,7 @@ impl Driver {
         self.collect(None);
     }
 
-    pub(super) fn watch(&mut self, topic: Topic, watch: Watch, deadline_ticks: u64) {
+    fn watch(&mut self, topic: Topic, watch: Watch, deadline_ticks: u64) {
         self.watches.add(topic, self.now_ticks.saturating_add(deadline_ticks), watch);
     }
 
@@ -361,7 +419,7 @@ impl Driver {
         self.host.on_message(sender, message, &mut self.out);
         self.collect(reply.map(|reply| (from, reply)));
         if concerns_leader {
-            self.tracer.look(&mut self.clocks, self.host.strong());
+            self.tracer.observe(&mut self.clocks, self.host.strong());
         }
     }
 
@@ -389,7 +447,7 @@ impl Driver {
 
     /// Turns the effects of one step into actions. The first message to the caller becomes the answer to its call.
     /// Messages of the node to itself are handled at once.
-    pub(super) fn collect(&mut self, mut caller: Option<(NodeId, Answering<Reaction>)>) {
+    fn collect(&mut self, mut caller: Option<(NodeId, Answering<Reaction>)>) {
         let me = self.host.id();
         let mut own = VecDeque::new();
         let (generation, clock, fate) = (self.host.generation(), self.clocks.now().clone(), Fate::Passes);
@@ -423,18 +481,18 @@ impl Driver {
                         }
                     }
                     Effect::Notify(event @ Event::Ignored { reason, .. }) => {
-                        self.tracer.told(&mut self.clocks, &event);
+                        self.tracer.notified(&mut self.clocks, &event);
                         reaction.ignored = Some(reason);
                     }
                     // At once: messages of this same step may go to the new peers.
                     Effect::Notify(event @ Event::Correspondents { .. }) => {
-                        self.tracer.told(&mut self.clocks, &event);
+                        self.tracer.notified(&mut self.clocks, &event);
                         if let Event::Correspondents { addresses } = event {
                             self.peers.set_peers(addresses);
                         }
                     }
                     Effect::Notify(event) => {
-                        self.tracer.told(&mut self.clocks, &event);
+                        self.tracer.notified(&mut self.clocks, &event);
                         Self::notify(event, &mut self.waiting, &mut self.counters, &mut self.actions);
                     }
                 }
@@ -531,7 +589,7 @@ impl Driver {
                 Ok(()) => {}
                 Err(error @ StoreError::NoRoom { .. }) => {
                     later.extend(last);
-                    return self.return_to_disk(later, &error);
+                    return self.reload_after_failed_save(later, &error);
                 }
                 Err(error) => {
                     // The clients that wait learn that the node stopped: a record that was not written is never
@@ -578,6 +636,132 @@ impl Driver {
             Action::Then(then) => then(true),
             Action::Save(_) | Action::Note(_) | Action::Write(_) => {}
         }
+    }
+
+    /// The state now, with at most `limit` instances, beginning with `from`.
+    fn snapshot(&self, from: Option<&Instance>, limit: usize) -> status::Snapshot {
+        let paxos = self.host.paxos();
+        let all = paxos.instances();
+        let first = from.cloned().map_or(std::ops::Bound::Unbounded, std::ops::Bound::Included);
+        let instances = all.range((first, std::ops::Bound::Unbounded)).take(limit);
+        let (acceptors, cluster) = (self.host.acceptors(), self.host.cluster());
+        let are_known = cluster.view.is_some() || cluster.initial.is_some() || self.host.decides();
+        status::Snapshot {
+            generation: self.host.generation(),
+            restarts: self.host.restarts(),
+            resets: self.host.resets(),
+            instances: instances
+                .map(|(instance, state)| InstanceStatus {
+                    instance: instance.clone(),
+                    state: state.clone(),
+                    proposing: paxos.running_ballot(instance),
+                })
+                .collect(),
+            instances_total: all.len(),
+            decided_total: paxos.decided_count(),
+            ballots_running: paxos.running(),
+            disk: self.disk_space.shown(),
+            files_pending: self.file_writer.pending() + self.tasks.len(),
+            counters: self.counters,
+            members: self.host.strong().map_or_else(
+                || self.host.members().iter().map(|member| (member, Arc::from(""))).collect(),
+                |strong| strong.log().membership().addresses().clone(),
+            ),
+            founders: acceptors.members.iter().filter(|_| are_known).collect(),
+            cluster: self.host.cluster().clone(),
+            handoff: acceptors.previous.is_some()
+                || self.host.strong().is_some_and(|strong| *strong.log().members() != acceptors.members),
+            members_without_contacts: self.host.members_without_contacts(),
+            strong: self.host.strong().map(StrongStatus::of),
+            register_quorum: self.host.protocol().map(Register::sizes).map(|sizes| sizes.read.max(sizes.write)),
+            memory: MemoryStatus::of(&self.host),
+            clock: self.clocks.now().clone(),
+            commit_stall: TICK * self.commit_stall.ticks,
+        }
+    }
+
+    /// Goes back to the state on disk after a save failed. Nothing of the batch was saved, so no `actions` that depend
+    /// on it may take effect.
+    fn reload_after_failed_save(&mut self, actions: Vec<Action>, error: &StoreError) -> Result<(), StoreError> {
+        warn!("this node takes part in nothing until there is room: {error}");
+        // The driver relies on this state from now on, so it must be synced.
+        self.store.idle()?;
+        let durable = self.store.load()?;
+        self.tracer.record(&mut self.clocks, Kind::Restart, || About::text("the disk is full: back to what is on it"));
+        let reached = self.host.lose_room(durable, &mut self.out);
+        self.records.clear();
+        self.tasks.clear();
+        self.disk_space = DiskSpace::Exhausted { next_try: Instant::now() + DISK_RETRY };
+        self.collect(None);
+        let pending = std::mem::take(&mut self.actions);
+        actions.into_iter().for_each(|action| self.withhold(action, reached));
+        for action in pending {
+            match action {
+                Action::Send(outgoing) => self.peers.send(outgoing),
+                Action::End(end, done) => end(Some(&self.host), done),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops the effect of an action that waited for the failed save, and tells its client what is known of the call.
+    fn withhold(&self, action: Action, reached: u64) {
+        match action {
+            Action::React(_, caller, _) => caller(self.ignored()),
+            Action::End(end, done) => end(Some(&self.host), done.withheld(&self.host, reached)),
+            Action::Look(look) => look(&self.host),
+            Action::Status { from, limit, reply } => _ = reply.send(self.snapshot(from.as_ref(), limit)),
+            Action::Then(then) => then(false),
+            Action::Save(_) | Action::Note(_) | Action::Send(_) | Action::Write(_) => {}
+        }
+    }
+
+    /// The answer to a message that this node ignores.
+    fn ignored(&self) -> Reaction {
+        let (generation, clock) = (self.host.generation(), self.clocks.now().clone());
+        let (from, identity) = (self.host.id(), self.host.identity().clone());
+        Reaction { from, identity, generation, clock, message: None, ignored: Some(IGNORED), fate: Fate::Passes }
+    }
+
+    /// Handles an input while nothing can be saved.
+    fn step_with_full_disk(&mut self, input: Input) {
+        match input {
+            Input::Call { reply, .. } => reply(self.ignored()),
+            Input::Ask { ask, end, .. } => end(Some(&self.host), ask.without_room(self.host.id())),
+            Input::Act(act) => act(None)(false),
+            Input::Look(look) => look(&self.host),
+            Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
+            Input::Restart { reply, .. } | Input::Reset { reply } => reply(None),
+            // The client may have gone.
+            Input::Status { from, limit, reply } => _ = reply.send(self.snapshot(from.as_ref(), limit)),
+            Input::Arrived(_) | Input::Disconnected(_) | Input::StateWritten(_) | Input::Waiting | Input::Stop => {}
+        }
+    }
+
+    /// Refuses clients' writes until the store has space again.
+    fn enter_disk_low(&mut self) {
+        self.host.set_short(true);
+        self.disk_space = DiskSpace::Reserve { next_try: Instant::now() + DISK_RETRY };
+    }
+
+    /// Asks the store whether the disk has become full, or has space again.
+    fn check_disk_space(&mut self) -> Result<(), StoreError> {
+        match self.disk_space {
+            DiskSpace::Enough if self.store.is_short() => self.enter_disk_low(),
+            DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } if next_try <= Instant::now() => {
+                if self.store.find_room()? {
+                    warn!("there is room again: this node takes writes of clients");
+                    self.host.set_short(false);
+                    self.disk_space = DiskSpace::Enough;
+                } else if let DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } = &mut self.disk_space
+                {
+                    *next_try = Instant::now() + DISK_RETRY;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
     }
 }
 

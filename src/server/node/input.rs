@@ -42,7 +42,7 @@ pub(crate) enum Input {
     Watch { topic: Topic, watch: Watch, deadline_ticks: u64 },
     /// A peer's process has ended.
     Disconnected(NodeId),
-    /// The state of the snapshot that was due is on disk; `None` if there was no room for it.
+    /// The state of the snapshot that was due is on disk; `None` if there was no space for it.
     StateWritten(Option<Box<Due>>),
     /// A peer's or a guest's message as a call: the sender waits for this node's answer.
     Call { sender: Sender, message: Message, clock: Option<Stamp>, reply: Answering<Reaction> },

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 /// The last few samples.
 #[derive(Debug, Default, Clone, Copy)]
-pub(crate) struct Recent {
+pub(crate) struct LatencyEstimator {
     samples: [Duration; 5],
     next: usize,
 }
 
-impl Recent {
+impl LatencyEstimator {
     pub(crate) const fn add(&mut self, sample: Duration) {
         self.samples[self.next] = sample;
         self.next = (self.next + 1) % self.samples.len();
@@ -29,7 +29,7 @@ mod tests {
 
     #[test]
     fn follows_a_lasting_change_and_ignores_one_outlier() {
-        let mut recent = Recent::default();
+        let mut recent = LatencyEstimator::default();
         let estimates = [1, 1, 900, 1, 500, 500, 1, 1, 1, 1].map(|ms| {
             recent.add(Duration::from_millis(ms));
             recent.typical().as_millis()

@@ -38,7 +38,7 @@ pub(super) struct Reports {
 
 impl Reports {
     /// Reports another leader and other members, and that the other nodes have left this one behind.
-    pub(super) fn look(&mut self, host: &Host) {
+    pub(super) fn observe(&mut self, host: &Host) {
         if let Some(later) = host.later_generation().filter(|later| self.later_generation != Some(*later)) {
             warn!("{}", left_behind(host.id(), host.generation(), later));
             self.later_generation = Some(later);

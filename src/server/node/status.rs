@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::driver::{Driver, TICK};
 use super::measure::Histogram;
 use crate::protocol::clock::Stamp;
 use crate::protocol::cluster::Cluster;
@@ -15,7 +14,6 @@ use crate::protocol::host::Host;
 use crate::protocol::log::Log;
 use crate::protocol::recovery::Lack;
 use crate::protocol::recovery::memory::{Damage, Part};
-use crate::protocol::register::Register;
 use crate::protocol::strong::Strong;
 pub use crate::protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
 use crate::protocol::types::{Ballot, Instance, NodeId};
@@ -63,66 +61,6 @@ pub struct Snapshot {
     pub clock: Stamp,
     /// How long this node has led with uncommitted entries while its commit index stood still; zero on a follower.
     pub commit_stall: Duration,
-}
-
-/// Measures [`Snapshot::commit_stall`]. It counts ticks, so a pause of the whole process is no stall.
-#[derive(Debug, Default)]
-pub(super) struct CommitStall {
-    committed: u64,
-    ticks: u32,
-}
-
-impl CommitStall {
-    pub(super) fn observe(&mut self, host: &Host, ticks: u32) {
-        let Some(log) = host.strong().map(Strong::log) else { return };
-        let (committed, length) = (log.memory().committed, log.memory().length());
-        let is_stalled = log.leads().is_some() && length > committed && committed == self.committed;
-        *self = Self { committed, ticks: if is_stalled { self.ticks.saturating_add(ticks) } else { 0 } };
-    }
-}
-
-impl Driver {
-    /// The state now, with at most `limit` instances, beginning with `from`.
-    pub(super) fn snapshot(&self, from: Option<&Instance>, limit: usize) -> Snapshot {
-        let paxos = self.host.paxos();
-        let all = paxos.instances();
-        let first = from.cloned().map_or(std::ops::Bound::Unbounded, std::ops::Bound::Included);
-        let instances = all.range((first, std::ops::Bound::Unbounded)).take(limit);
-        let (acceptors, cluster) = (self.host.acceptors(), self.host.cluster());
-        let are_known = cluster.view.is_some() || cluster.initial.is_some() || self.host.decides();
-        Snapshot {
-            generation: self.host.generation(),
-            restarts: self.host.restarts(),
-            resets: self.host.resets(),
-            instances: instances
-                .map(|(instance, state)| InstanceStatus {
-                    instance: instance.clone(),
-                    state: state.clone(),
-                    proposing: paxos.running_ballot(instance),
-                })
-                .collect(),
-            instances_total: all.len(),
-            decided_total: paxos.decided_count(),
-            ballots_running: paxos.running(),
-            disk: self.disk_space.shown(),
-            files_pending: self.file_writer.pending() + self.tasks.len(),
-            counters: self.counters,
-            members: self.host.strong().map_or_else(
-                || self.host.members().iter().map(|member| (member, Arc::from(""))).collect(),
-                |strong| strong.log().membership().addresses().clone(),
-            ),
-            founders: acceptors.members.iter().filter(|_| are_known).collect(),
-            cluster: self.host.cluster().clone(),
-            handoff: acceptors.previous.is_some()
-                || self.host.strong().is_some_and(|strong| *strong.log().members() != acceptors.members),
-            members_without_contacts: self.host.members_without_contacts(),
-            strong: self.host.strong().map(StrongStatus::of),
-            register_quorum: self.host.protocol().map(Register::sizes).map(|sizes| sizes.read.max(sizes.write)),
-            memory: MemoryStatus::of(&self.host),
-            clock: self.clocks.now().clone(),
-            commit_stall: TICK * self.commit_stall.ticks,
-        }
-    }
 }
 
 /// What a node remembers, and what it may have forgotten: see [`crate::protocol::recovery`].

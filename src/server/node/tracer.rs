@@ -41,7 +41,7 @@ impl Tracer {
 
     /// Records an event that the protocols report. Of finished clients' calls it records only proposals: the others are
     /// too many.
-    pub(super) fn told(&self, clocks: &mut Clocks, event: &Event) {
+    pub(super) fn notified(&self, clocks: &mut Clocks, event: &Event) {
         if !matches!(event, Event::Done { done, .. } if !matches!(done, Done::Chosen(_))) {
             self.record(clocks, Kind::Tell, || event.about());
         }
@@ -64,7 +64,7 @@ impl Tracer {
     }
 
     /// Records a change of the node's part in the election.
-    pub(super) fn look(&mut self, clocks: &mut Clocks, strong: Option<&Strong>) {
+    pub(super) fn observe(&mut self, clocks: &mut Clocks, strong: Option<&Strong>) {
         let Some(strong) = strong.filter(|_| self.ring.is_on()) else { return };
         let status = strong.bully().status();
         let view = (status.state, status.epoch);
@@ -73,18 +73,18 @@ impl Tracer {
             let nodes: Vec<String> = status.hears.iter().map(ToString::to_string).collect();
             format!("hears {}", if nodes.is_empty() { "nobody".to_owned() } else { nodes.join(", ") })
         };
-        let mut tell = |name: &'static str, ballot: Option<Ballot>| {
+        let mut record = |name: &'static str, ballot: Option<Ballot>| {
             self.ring.record(Kind::Tell, &clocks.tick(), || About { ballot, ..About::named(name, hears()) });
         };
         if before.0 == State::Coordinating && view.0 != State::Coordinating {
-            tell("StepsDown", before.1);
+            record("StepsDown", before.1);
         } else if before.0 == State::Following && matches!(view.0, State::Looking | State::Electing | State::Yielding) {
-            tell("Looks", before.1);
+            record("Looks", before.1);
         }
         match view.0 {
-            State::Electing => tell("Stands", None),
-            State::Coordinating => tell("Coordinates", view.1),
-            State::Following => tell("Follows", view.1),
+            State::Electing => record("Stands", None),
+            State::Coordinating => record("Coordinates", view.1),
+            State::Following => record("Follows", view.1),
             State::Looking | State::Yielding | State::Won => {}
         }
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use synod_base::info;
 
-use crate::node::latency::Recent;
+use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
 use crate::protocol::types::NodeId;
 use crate::rpc::client::Traffic;
@@ -27,7 +27,7 @@ const STALE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 struct Timing {
-    round_trips: Recent,
+    round_trips: LatencyEstimator,
     last: Option<Instant>,
     /// By how much the peer's lab link delayed its last response.
     delay: Duration,
