@@ -74,6 +74,7 @@ mod clients;
 mod compat;
 mod directories;
 mod doctor;
+#[cfg(target_os = "linux")]
 mod door;
 mod durability;
 mod expiry;

@@ -1,14 +1,18 @@
 //! Output that cannot be written: every subcommand says so, with an exit code of its own, and does nothing that only its
 //! output tells of.
 
+#[cfg(target_os = "linux")]
 use std::fs::{self, File};
 use std::io::pipe;
+#[cfg(target_os = "linux")]
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+#[cfg(target_os = "linux")]
 use tempfile::TempDir;
 
 use crate::support::nodes::{Nodes, address_of};
+#[cfg(target_os = "linux")]
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 
@@ -24,10 +28,12 @@ fn run(stdout: impl Into<Stdio>, args: &[&str]) -> Ran {
 }
 
 /// A device that is always full.
+#[cfg(target_os = "linux")]
 fn full() -> File {
     File::options().write(true).open("/dev/full").unwrap()
 }
 
+#[cfg(target_os = "linux")]
 #[track_caller]
 fn is_unwritten(args: &[&str]) {
     let ran = run(full(), args);
@@ -35,6 +41,7 @@ fn is_unwritten(args: &[&str]) {
     ran.complains(&["cannot write to stdout"]);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn what_the_shell_says_must_be_written() {
     let nodes = Nodes::lab(3);
@@ -57,6 +64,7 @@ fn what_the_shell_says_must_be_written() {
     assert_eq!(ran.code, Some(1), "{}", ran.stderr);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn what_subcommands_say_must_be_written() {
     let histories = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories/valid");
@@ -76,6 +84,7 @@ fn what_subcommands_say_must_be_written() {
     is_unwritten(&["recover", data.to_str().unwrap()]);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_secret_that_nobody_has_seen_is_in_no_file() {
     let dir = TempDir::new().unwrap();

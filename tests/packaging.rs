@@ -3,10 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
-use std::process::{Command, Stdio, id};
+use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
@@ -100,8 +99,15 @@ fn the_service_manager_hears_when_a_node_is_ready_and_when_it_stops() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("notify");
     node_tells(&UnixDatagram::bind(&path).unwrap(), path.to_str().unwrap());
+}
 
-    let name = format!("synod-test-{}", id());
+#[cfg(target_os = "linux")]
+#[test]
+fn the_notify_socket_may_be_abstract() {
+    use std::os::linux::net::SocketAddrExt;
+    use std::os::unix::net::SocketAddr;
+
+    let name = format!("synod-test-{}", std::process::id());
     let address = SocketAddr::from_abstract_name(&name).unwrap();
     node_tells(&UnixDatagram::bind_addr(&address).unwrap(), &format!("@{name}"));
 }

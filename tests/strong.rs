@@ -16,12 +16,14 @@
 mod changeover;
 mod cuts;
 mod disks;
+#[cfg(target_os = "linux")]
 mod full;
 mod kills;
 pub(crate) mod load;
 pub(crate) mod losses;
 mod memory;
 mod stops;
+#[cfg(target_os = "linux")]
 mod syncs;
 mod workloads;
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::cluster::{Cluster, THREE};
 use super::proxy::Proxy;
-use crate::support::tools::has_strace;
 
 /// The two other nodes of three.
 fn others(node: u32) -> [u32; 2] {
@@ -40,9 +39,10 @@ fn a_cluster_works_with_round_trips_of_500_ms() {
     assert_works_across_a_failover(&mut cluster);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_cluster_works_with_syncs_of_500_ms() {
-    if !has_strace() {
+    if !crate::support::tools::has_strace() {
         return;
     }
     // Creating a database takes many syncs.
