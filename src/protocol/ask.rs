@@ -3,14 +3,14 @@
 //! A call that other nodes have a part in is an [`Ask`]. [`Host::ask`](super::host::Host::ask) starts it under a number of
 //! its own, and an [`Event::Done`](super::Event::Done) with that number ends it, at once or within its deadline. The driver, which runs
 //! the protocols, keeps one table of the waiting clients, for all of them. What a node can do or tell by itself is no `Ask`: that is
-//! a step of its [`Host`].
+//! a step of its [`Host`](super::host::Host).
 
-use super::host::Host;
 use super::log::members::Change;
+use super::paxos::proposal::{Outcome, Proposal};
+use super::registry;
 use super::registry::Registered;
-use super::strong::{self, room};
+use super::strong::message::Failure;
 use super::types::NodeId;
-use super::{paxos, registry};
 use crate::protocol::service::reply::Reply;
 use crate::protocol::service::sessions::SessionIds;
 
@@ -18,7 +18,7 @@ use crate::protocol::service::sessions::SessionIds;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Ask {
     /// To have a value chosen. Ends in [`Done::Chosen`].
-    Propose(paxos::Proposal),
+    Propose(Proposal),
     /// To have the services apply a command. Ends in [`Done::Applied`].
     Command {
         /// A [`Command`](crate::protocol::service::command::Command), encoded.
@@ -47,16 +47,16 @@ pub enum Ask {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Done {
     /// A value was chosen, or none.
-    Chosen(paxos::Outcome),
+    Chosen(Outcome),
     /// A command or a change was applied, or will not be.
     Applied {
         /// What the services said, or why nothing is known of it.
-        result: Result<Reply, strong::Failure>,
+        result: Result<Reply, Failure>,
         /// The slot of the entry that was applied, if this node appended it, and no other leader ever had the call.
         entry: Option<u64>,
     },
     /// The state here may be read, or why not.
-    Readable(Result<(), strong::Failure>),
+    Readable(Result<(), Failure>),
     /// What a protocol of the registry has to say.
     Registered(registry::Done),
 }
@@ -66,38 +66,17 @@ impl Ask {
     #[must_use]
     pub fn without_room(&self, node: NodeId) -> Done {
         match self {
-            Self::Propose(_) => Done::Chosen(paxos::Outcome::NoRoom),
+            Self::Propose(_) => Done::Chosen(Outcome::NoRoom),
             Self::Command { .. } | Self::Change(_) => {
-                Done::Applied { result: Err(strong::Failure::NoRoom { node }), entry: None }
+                Done::Applied { result: Err(Failure::NoRoom { node }), entry: None }
             }
-            Self::Read | Self::ReadWithin(_) | Self::Renew { .. } => {
-                Done::Readable(Err(strong::Failure::NoRoom { node }))
-            }
+            Self::Read | Self::ReadWithin(_) | Self::Renew { .. } => Done::Readable(Err(Failure::NoRoom { node })),
             Self::Registered(ask) => Done::Registered(ask.without_room()),
         }
     }
 }
 
 impl Done {
-    /// What a client is told instead, whose end waited for a save that failed for want of room; entries of the log up to
-    /// `reached` may be on a disk somewhere. The host is the one that was built anew from its disk.
-    #[must_use]
-    pub fn withheld(self, host: &Host, reached: u64) -> Self {
-        let (node, alone) = (host.id(), host.members().len() == 1);
-        match self {
-            Self::Chosen(paxos::Outcome::Chosen { ballot, attempts, .. }) => {
-                let unknown = paxos::Outcome::Unknown { ballot, silent: Vec::new(), attempts };
-                Self::Chosen(if alone { paxos::Outcome::NoRoom } else { unknown })
-            }
-            Self::Chosen(outcome) => Self::Chosen(outcome),
-            Self::Applied { result, entry } => {
-                Self::Applied { result: room::withheld(node, result, entry, reached), entry }
-            }
-            Self::Readable(result) => Self::Readable(result.and(Err(strong::Failure::NoRoom { node }))),
-            Self::Registered(done) => Self::Registered(done.withheld(alone)),
-        }
-    }
-
     /// The end of a call of this protocol of the registry; `None` for any other call.
     #[doc(hidden)]
     pub fn of<P: Registered>(self) -> Option<P::Done> {
@@ -106,19 +85,19 @@ impl Done {
 
     /// The end of an [`Ask::Propose`]. No other call ends so, and one that did would have told nothing: so it is here and
     /// below.
-    pub(crate) fn chosen(self) -> paxos::Outcome {
-        if let Self::Chosen(outcome) = self { outcome } else { paxos::Outcome::Restarted }
+    pub(crate) fn chosen(self) -> Outcome {
+        if let Self::Chosen(outcome) = self { outcome } else { Outcome::Restarted }
     }
 
     /// The end of an [`Ask::Command`] or an [`Ask::Change`].
     #[doc(hidden)]
-    pub fn applied(self) -> Result<Reply, strong::Failure> {
-        if let Self::Applied { result, .. } = self { result } else { Err(strong::Failure::Restarted) }
+    pub fn applied(self) -> Result<Reply, Failure> {
+        if let Self::Applied { result, .. } = self { result } else { Err(Failure::Restarted) }
     }
 
     /// The end of an [`Ask::Read`] or an [`Ask::ReadWithin`].
     #[doc(hidden)]
-    pub fn readable(self) -> Result<(), strong::Failure> {
-        if let Self::Readable(result) = self { result } else { Err(strong::Failure::Restarted) }
+    pub fn readable(self) -> Result<(), Failure> {
+        if let Self::Readable(result) = self { result } else { Err(Failure::Restarted) }
     }
 }

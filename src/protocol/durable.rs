@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use super::Record;
 use super::cluster::Stored;
 use super::log::memory::Memory;
-use super::recovery;
 use super::registry::Memories;
 use super::restart_count::RestartCount;
-use super::types::{Ballot, Instance, Value};
+use super::types::Instance;
+use super::{Record, recovery};
+
+pub use super::paxos::memory::Remembered;
 
 /// A node's memory.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -31,20 +32,6 @@ pub struct Durable {
     pub registered: Memories,
     /// Its life, what of all this it may have forgotten, and what it has heard of the other nodes' lives.
     pub recovery: recovery::memory::Memory,
-}
-
-/// What is remembered of one instance. Lamport's acceptor keeps the first two.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub struct Remembered {
-    /// The highest ballot promised.
-    pub promised: Option<Ballot>,
-    /// The highest ballot accepted, and its value.
-    pub accepted: Option<(Ballot, Value)>,
-    /// Whether the accepted value was taken over from another node, in place of what this one forgot. It is told to
-    /// proposers like any other, but it is no vote of this node in that ballot.
-    pub is_inherited: bool,
-    /// What was chosen, and the ballot in which this node learned it.
-    pub decided: Option<(Ballot, Value)>,
 }
 
 impl Default for Durable {

@@ -39,7 +39,6 @@
 
 mod identity;
 mod recovering;
-mod restarting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,11 +55,11 @@ use super::paxos::{self, Outcome, Paxos};
 use super::quorum::Members;
 use super::recovery::memory::{Part, Record as RecoveryRecord};
 use super::recovery::{Identity, Recovery};
-use super::register;
 use super::registry::{self, Protocols, Registered, Start, Steps};
+use super::restart_count::RestartCount;
 use super::strong::{self, Strong};
 use super::types::{Instance, NodeId, RequestId};
-use super::{Event, Message, Out, Record};
+use super::{Event, Message, Out, Record, register};
 
 /// Who sent a message, out of which generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -144,6 +143,27 @@ pub struct Host {
 /// A generator with the next seed.
 fn drawn(rng: &mut Pcg64Mcg) -> Pcg64Mcg {
     Pcg64Mcg::seed_from_u64(rng.random())
+}
+
+impl Done {
+    /// What a client is told instead, whose end waited for a save that failed for want of room; entries of the log up to
+    /// `reached` may be on a disk somewhere. The host is the one that was built anew from its disk.
+    #[must_use]
+    pub fn withheld(self, host: &Host, reached: u64) -> Self {
+        let (node, alone) = (host.id(), host.members().len() == 1);
+        match self {
+            Self::Chosen(Outcome::Chosen { ballot, attempts, .. }) => {
+                let unknown = Outcome::Unknown { ballot, silent: Vec::new(), attempts };
+                Self::Chosen(if alone { Outcome::NoRoom } else { unknown })
+            }
+            Self::Chosen(outcome) => Self::Chosen(outcome),
+            Self::Applied { result, entry } => {
+                Self::Applied { result: strong::room::withheld(node, result, entry, reached), entry }
+            }
+            Self::Readable(result) => Self::Readable(result.and(Err(strong::Failure::NoRoom { node }))),
+            Self::Registered(done) => Self::Registered(done.withheld(alone)),
+        }
+    }
 }
 
 impl Host {
@@ -487,6 +507,105 @@ impl Host {
         // After the generation, which empties the disk.
         self.registered.follow(&earlier, out);
         out.notify(Event::Restarted { generation });
+    }
+
+    // Restarts and resets of single-decree Paxos.
+
+    /// Forgets all promises, acceptances and decisions of single-decree Paxos, and begins the election anew. The lab's
+    /// `restart`.
+    pub fn restart_agreement(&mut self, out: &mut Out) {
+        let stays = self.followed_restart && self.paxos.instances().is_empty();
+        let count = self.restart_count();
+        self.enter_restart(if stays { count } else { count.after_restart() }, false, out);
+        // One election is enough, so only the node holds it that wins in a new cluster.
+        if let Some(strong) = &mut self.strong
+            && strong.bully().status().hears.iter().all(|peer| *peer <= self.id)
+        {
+            strong.elect(out);
+        }
+    }
+
+    /// Deletes all promises, acceptances and the decision of the instance `default`. The lab's `lab.reset`.
+    pub fn reset_default_instance(&mut self, out: &mut Out) {
+        self.enter_reset(self.restart_count().after_reset(), out);
+    }
+
+    /// How often the agreement was restarted in this generation.
+    #[must_use]
+    pub fn restarts(&self) -> u64 {
+        self.restart_count().restarts.into()
+    }
+
+    /// How often the instance `default` was reset since the last restart.
+    #[must_use]
+    pub fn resets(&self) -> u64 {
+        self.restart_count().resets.into()
+    }
+
+    fn restart_count(&self) -> RestartCount {
+        self.identity().restarts.into()
+    }
+
+    /// Follows a sender that has counted more restarts or resets. Returns whether to handle its message.
+    fn meet_restarts(&mut self, from: NodeId, theirs: u64, message: &Message, out: &mut Out) -> bool {
+        let (theirs, ours) = (RestartCount::from(theirs), self.restart_count());
+        if self.options.lab && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
+            if theirs.restarts > ours.restarts {
+                self.enter_restart(theirs, true, out);
+            } else {
+                self.enter_reset(theirs, out);
+            }
+        }
+        let is_of_agreement = match message {
+            Message::Paxos(_) => true,
+            Message::Recovery(message) => message.tells_single_decisions(),
+            _ => false,
+        };
+        if theirs == self.restart_count() || !is_of_agreement {
+            return true;
+        }
+        if theirs < self.restart_count() {
+            out.send(from, Message::Elsewhere);
+        }
+        out.ignore(from, "a restart of the agreement lies between the sender and this node");
+        false
+    }
+
+    fn enter_restart(&mut self, count: RestartCount, followed: bool, out: &mut Out) {
+        self.forget_agreement(count.into(), followed, out);
+        self.set_short(self.short);
+        self.look_at_memory();
+        out.save(Record::Restart { restarts: count.at_last_restart().into() });
+        if count.is_reset() {
+            out.save(Record::Restart { restarts: count.into() });
+        }
+        out.notify(Event::Restarted { generation: self.generation });
+    }
+
+    fn enter_reset(&mut self, count: RestartCount, out: &mut Out) {
+        let instance = Instance::default();
+        // Before the waiting clients are answered, so that the answers wait for the save.
+        out.save(Record::Restart { restarts: count.into() });
+        for request in self.paxos.delete(&instance) {
+            out.done(request, Done::Chosen(Outcome::Restarted));
+        }
+        self.followed_restart = false;
+        self.recovery.begin_anew(count.into());
+        out.notify(Event::Reset { instance });
+    }
+
+    /// Empties single-decree Paxos in memory, and tells the clients that wait for it.
+    fn forget_agreement(&mut self, restarts: u64, followed: bool, out: &mut Out) {
+        for request in self.paxos.waiting() {
+            out.done(request, Done::Chosen(Outcome::Restarted));
+        }
+        let rng = drawn(&mut self.rng);
+        if !mutant!(RestartForgetsNothing) {
+            self.paxos = Paxos::new(self.id, self.members().clone(), self.options.paxos, Durable::default(), rng);
+            self.configure_paxos(out);
+        }
+        self.followed_restart = followed;
+        self.recovery.begin_anew(restarts);
     }
 
     fn check(&self) {

@@ -65,6 +65,7 @@ pub mod strong;
 mod testing;
 pub mod text;
 pub mod tpc;
+mod trace;
 #[doc(hidden)]
 pub mod type_encoding;
 pub mod types;

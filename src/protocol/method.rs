@@ -36,6 +36,8 @@
 //! `methods!` lists the methods of a protocol, and the registry in `rpc::methods` lists the protocols.
 
 pub mod limits;
+#[doc(hidden)]
+pub mod slots;
 
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
@@ -46,6 +48,7 @@ use serde::de::{DeserializeOwned, Deserializer};
 use serde::{Deserialize, Serialize};
 
 use self::limits::{Checker, Unit};
+use self::slots::Slot;
 use super::Out;
 use super::ask::{Ask, Done};
 use super::faults::{BAD_OPTION, DISK_FULL};
@@ -180,7 +183,9 @@ pub enum Plan<A> {
     /// Reads this node's saved state.
     Look(Read<A>),
     /// Checks the state after every change of the topic, for this many ticks, until the plan can continue.
-    Watch { topic: Topic, ticks: u64, look: Look<A>, if_gone: Option<IfGone> },
+    Watch { topic: Topic, ticks: u64, watcher: Box<dyn Watcher<A>> },
+    /// Takes one of the node's request ID slots, and continues with it.
+    WithSlot(Box<dyn FnOnce(Slot) -> Self + Send>),
     /// Runs the first plan in the background, and the second for the caller.
     Beside(Box<Plan<()>>, Box<Self>),
     /// Runs a slow function in a thread that may block.
@@ -221,13 +226,49 @@ pub(crate) type Read<A> = Box<dyn FnOnce(&Host) -> Result<A, Fault> + Send>;
 /// Runs in a thread that may block.
 pub(crate) type Wait<A> = Box<dyn FnOnce() -> Result<A, Fault> + Send>;
 
-/// The plan for when the caller of a watch is gone.
-pub(crate) type IfGone = Box<dyn FnOnce() -> Plan<()> + Send>;
+/// A call that waits for a change. Its runner calls one method at a time.
+#[doc(hidden)]
+pub trait Watcher<A>: Send {
+    /// Returns the next plan if the state allows it. The last check must return one.
+    fn check(&mut self, host: &Host, is_last: bool) -> Option<Plan<A>>;
 
-/// Returns the next plan if the state allows it; with `true`, on the last check, it must return one.
-pub(crate) type Look<A> = Box<dyn FnMut(&Host, bool) -> Option<Plan<A>> + Send>;
+    /// Whether the runner must call [`Watcher::cancel`] if the caller disconnects.
+    fn is_cancellable(&self) -> bool {
+        false
+    }
+
+    /// Returns the plan that cleans up after a caller that has disconnected. Checks may still follow.
+    fn cancel(&mut self) -> Plan<()> {
+        Plan::Answer(Ok(()))
+    }
+}
+
+impl<A, F: FnMut(&Host, bool) -> Option<Plan<A>> + Send> Watcher<A> for F {
+    fn check(&mut self, host: &Host, is_last: bool) -> Option<Plan<A>> {
+        self(host, is_last)
+    }
+}
 
 impl<A> Plan<A> {
+    /// Makes a request, and continues with its result alone.
+    pub(crate) fn ask(ask: Ask, deadline_ticks: u64, then: impl FnOnce(Done) -> Self + Send + 'static) -> Self {
+        Self::Ask { ask, deadline_ticks, then: Box::new(|_, done| then(done)) }
+    }
+
+    /// Runs `check` after every change of the topic: see [`Watcher::check`].
+    pub(crate) fn watch(
+        topic: Topic,
+        ticks: u64,
+        check: impl FnMut(&Host, bool) -> Option<Self> + Send + 'static,
+    ) -> Self {
+        Self::Watch { topic, ticks, watcher: Box::new(check) }
+    }
+
+    /// The plan, or the answer with the fault.
+    pub(crate) fn or_fault(plan: Result<Self, Fault>) -> Self {
+        plan.unwrap_or_else(|fault| Self::Answer(Err(fault)))
+    }
+
     /// Changes the state, or reports that the disk is full.
     pub(crate) fn act(
         node: NodeId,

@@ -7,6 +7,8 @@
 
 mod contract;
 pub mod memory;
+#[doc(hidden)]
+pub mod methods;
 
 use std::collections::BTreeSet;
 
@@ -15,21 +17,13 @@ use serde::de::{Deserializer, Error as _};
 use serde::ser::Serializer;
 
 use super::about::About;
-use super::method::{Caller, Entry, Methods, Place, Runner};
 use super::quorum::Members;
 use super::recovery::memory::Part;
-use super::rules::Object;
 use super::types::{NodeId, RequestId, Value};
 use super::{Out, wire};
-pub use contract::{Losses, Protocol, Start, Steps};
 use memory::{Field, Memory, Table, Writer};
 
-/// The methods of a protocol that clients call.
-#[doc(hidden)]
-pub trait Callable: Protocol {
-    /// All of them.
-    type Methods: Methods<Node = Place>;
-}
+pub use contract::{Losses, Protocol, Start, Steps};
 
 /// Finds a protocol among all of them. The registry implements it.
 pub trait Registered: Protocol {
@@ -68,12 +62,6 @@ macro_rules! registry {
         #[derive(Debug, Clone, PartialEq, Eq, Hash)]
         pub enum Done {
             $($(#[$about])* $Name(<$Name as Protocol>::Done),)*
-        }
-
-        /// A call of one of their methods.
-        #[derive(Debug)]
-        #[doc(hidden)] pub enum ProtocolMethods {
-            $($Name(<$Name as Callable>::Methods),)*
         }
 
         /// What one of them saves.
@@ -383,51 +371,6 @@ macro_rules! registry {
             }
         }
 
-        impl Methods for ProtocolMethods {
-            type Node = Place;
-
-            fn all() -> Vec<&'static Entry> {
-                let mut all = Vec::new();
-                $(all.extend(<<$Name as Callable>::Methods as Methods>::all());)*
-                all
-            }
-
-            fn read<'de, D: Deserializer<'de>>(number: usize, parameters: D) -> Result<Self, D::Error> {
-                let mut number = number;
-                $(
-                    let own = <<$Name as Callable>::Methods as Methods>::all().len();
-                    if number < own {
-                        return Methods::read(number, parameters).map(Self::$Name);
-                    }
-                    number -= own;
-                )*
-                Err(D::Error::custom(format!("there are {number} methods too few")))
-            }
-
-            fn i8(&self) -> Option<bool> {
-                match self {
-                    $(Self::$Name(method) => method.i8(),)*
-                }
-            }
-
-            fn objects(&self) -> Option<Vec<Object<'_>>> {
-                match self {
-                    $(Self::$Name(method) => method.objects(),)*
-                }
-            }
-
-            fn is_given_up(&self) -> bool {
-                match self {
-                    $(Self::$Name(method) => method.is_given_up(),)*
-                }
-            }
-
-            fn start<R: Runner>(self, place: &Place, caller: &Caller<'_>, runner: R) -> R::Started {
-                match self {
-                    $(Self::$Name(method) => method.start(place, caller, runner),)*
-                }
-            }
-        }
     };
 }
 
@@ -453,13 +396,21 @@ pub const TABLE_COUNT: usize = {
     count
 };
 
-registry! {
-    /// The eventually consistent board: a node answers without asking the others.
-    eventual::Eventual;
-    /// The quorum register: a value that no node leads, read and written by asking a quorum.
-    register::Register;
-    /// A hash table, flooding and an index: three ways to find who holds a key.
-    overlay::Overlay;
-    /// Two-phase commit: money moves between accounts of several nodes, on all of them or on none.
-    tpc::Tpc;
+/// Passes the list of the protocols to a macro.
+macro_rules! with_protocols {
+    ($define:ident) => {
+        $define! {
+            /// The eventually consistent board: a node answers without asking the others.
+            eventual::Eventual;
+            /// The quorum register: a value that no node leads, read and written by asking a quorum.
+            register::Register;
+            /// A hash table, flooding and an index: three ways to find who holds a key.
+            overlay::Overlay;
+            /// Two-phase commit: money moves between accounts of several nodes, on all of them or on none.
+            tpc::Tpc;
+        }
+    };
 }
+use with_protocols;
+
+with_protocols!(registry);

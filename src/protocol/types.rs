@@ -42,6 +42,10 @@ impl FromStr for NodeId {
     }
 }
 
+/// By how many rounds a ballot may exceed the highest one that an acceptor knows. Otherwise a broken or hostile sender
+/// could use up the rounds with one message; in normal operation rounds grow one at a time.
+pub const MAX_ROUND_LEAP: u64 = 1 << 20;
+
 /// A proposal number, formatted as `3.8000`. Ballots are compared by round and then by the node that owns them, so no
 /// two are equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::paxos::MAX_ROUND_LEAP;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::protocol::types::{Ballot, MAX_ROUND_LEAP, NodeId};
 use crate::protocol::wire::alone;
 
 /// A node's rank: the node with the newer log wins, and the id breaks ties. The order of the fields defines the order

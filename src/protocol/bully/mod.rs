@@ -74,9 +74,6 @@
 //! - With `preempt` a node starts an election against a coordinator of lower rank. While entries are written, the
 //!   coordinator usually has the newest log, and keeps its place until they pause.
 
-mod callers;
-mod election;
-mod heartbeats;
 mod message;
 mod peer;
 mod phase;
@@ -175,12 +172,27 @@ pub struct Bully {
     next_beat: u64,
     /// When the last heartbeat was sent to all, and its content.
     last_beat: Option<(u64, Heartbeat)>,
+    /// The newest command version that this node knows. The election only carries it.
+    version: u8,
     /// The log time that heartbeats carry.
     time: Option<LogTime>,
     /// The earliest time for the next forced election, unless a client commands it: for pre-emption, or in reaction to
     /// another one.
     next_forced: u64,
 }
+
+/// How a receiver reacts to an Election.
+enum Verdict {
+    /// No election is needed: this coordinator is alive.
+    Follow(Ballot),
+    /// This node takes over, because it has a higher rank or has already won.
+    TakesOver(NodeId),
+    /// The receiver yields, so the candidate need not wait for it.
+    StandBack,
+}
+
+/// The most callers heard at once: as many as a cluster may have members.
+const MAX_CALLERS: usize = 64;
 
 impl Bully {
     /// Creates the state for a node that knows only the members.
@@ -212,9 +224,17 @@ impl Bully {
             asked: None,
             next_beat: 0,
             last_beat: None,
+            version: 0,
             time: None,
             next_forced: 0,
         }
+    }
+
+    /// Sets the command version that heartbeats report; without this call they report 0.
+    #[must_use]
+    pub const fn with_version(mut self, version: u8) -> Self {
+        self.version = version;
+        self
     }
 
     /// Handles a message from a node, member or not; see "Who takes part".
@@ -573,6 +593,415 @@ impl Bully {
     fn resign(&mut self, epoch: Ballot, out: &mut Out) {
         self.tell_all(&Message::Resign(Announcement { epoch }), out);
         self.look(false, 0, out);
+    }
+
+    // The election: the rules for the candidate and for the receivers.
+
+    // The candidate.
+
+    /// After every input: becomes a candidate when it is time, and continues a running election.
+    fn run_election(&mut self, out: &mut Out) {
+        match self.phase {
+            Phase::Looking { .. } => self.stand_if_due(out),
+            Phase::Electing { .. } => self.count(out),
+            Phase::Yielding { since, to, .. } if self.now - since >= self.options.coordinator_ticks => {
+                if let Some(peer) = self.peers.get_mut(&to) {
+                    peer.vain_until = self.now + 2 * self.options.coordinator_ticks;
+                }
+                if !mutant!(WaitsForEver) {
+                    self.look(true, 0, out);
+                }
+            }
+            Phase::Won { since } if self.is_out() || self.now - since >= self.options.epoch_ticks => {
+                self.look(false, 0, out);
+            }
+            _ => {}
+        }
+    }
+
+    fn stand_if_due(&mut self, out: &mut Out) {
+        self.ask_first(out);
+        let eligible = self.is_eligible();
+        let now = self.now;
+        let Phase::Looking { since, evidence, not_before } = &mut self.phase else { return };
+        if !eligible && !mutant!(StandsIneligible) {
+            // The node learned of the coordinator while it heard a majority, which it has lost.
+            (*since, *evidence) = (now, false);
+            return;
+        }
+        let (waited, evidence, not_before) = (now - *since, *evidence, *not_before);
+        let due = if evidence { self.nobody_vouches() } else { self.all_are_here() };
+        if now >= not_before && (due || waited >= self.options.silence_ticks) {
+            self.stand(false, out);
+        }
+    }
+
+    /// A node that has just started asks all members for a heartbeat.
+    fn ask_first(&mut self, out: &mut Out) {
+        if self.asked.is_none() {
+            self.ask(out);
+        }
+    }
+
+    /// Whether this node may no longer win.
+    fn is_out(&self) -> bool {
+        !self.is_eligible() && !mutant!(WinsIneligible)
+    }
+
+    /// Whether all peers that this node hears have sent a heartbeat since it asked; if some are slow, a majority is
+    /// enough. If one of them had vouched for the coordinator, this node would be following it.
+    fn nobody_vouches(&self) -> bool {
+        let linked: Vec<NodeId> = self.linked().collect();
+        let fresh = || linked.iter().copied().filter(|peer| self.peers[peer].fresh);
+        let late = self.asked.is_some_and(|asked| self.now - asked >= self.options.answer_ticks);
+        (self.are_majority(fresh()) && (late || fresh().count() == linked.len())) || mutant!(StandsUnasked)
+    }
+
+    /// Whether all members hear this node and report that they are eligible.
+    fn all_are_here(&self) -> bool {
+        let silence = self.options.silence_ticks;
+        self.peers.values().all(|peer| peer.fresh && peer.eligible && peer.is_linked(self.now, silence))
+    }
+
+    fn stand(&mut self, forced: bool, out: &mut Out) {
+        self.number += 1;
+        if forced {
+            self.next_forced = self.next_forced.max(self.now + self.options.silence_ticks);
+        }
+        // A caller holds an election of its own.
+        let waiting: BTreeSet<NodeId> = self.linked().filter(|peer| !self.callers.contains(peer)).collect();
+        let election = Election { rank: self.rank, number: self.number, forced };
+        waiting.iter().for_each(|&peer| out.send(peer, Message::Election(election)));
+        self.enter(Phase::Electing { since: self.now, forced, answered: BTreeSet::new(), waiting });
+        self.count(out);
+    }
+
+    /// Checks whether the election is won or lost.
+    fn count(&mut self, out: &mut Out) {
+        let Phase::Electing { since, answered, waiting, .. } = &self.phase else { return };
+        let late = self.now - since >= self.options.answer_ticks;
+        let complete = waiting.is_empty() && (answered.len() == self.waited_for() || late);
+        let majority = self.are_majority(answered.iter().copied()) || mutant!(WinsUnanswered);
+        let complete = complete || mutant!(WinsUnanswered);
+        let complete = complete || mutant!(WinsByMajority);
+        if self.is_out() || (late && !majority) {
+            self.look(true, self.options.answer_ticks, out);
+            if late && !mutant!(FixedTimeouts) {
+                self.back_off();
+            }
+        } else if majority && (complete || late) {
+            self.enter(Phase::Won { since: self.now });
+        }
+    }
+
+    /// How many members must yield for an immediate victory: all except those known to have crashed. An unreachable
+    /// member may know a better candidate, which needs a moment to answer through a node that both hear.
+    fn waited_for(&self) -> usize {
+        self.addressed().filter(|peer| !self.peers[peer].dead).count()
+    }
+
+    fn on_answer(&mut self, from: NodeId, answer: Answer) {
+        let believed = answer.coordinator.is_some_and(|epoch| !self.is_resigned(epoch));
+        let in_vain = answer.ok.is_some_and(|node| self.is_in_vain(node));
+        let Phase::Electing { forced, answered, waiting, .. } = &mut self.phase else { return };
+        if answer.number != self.number && !mutant!(LateAnswerCounts) {
+            return;
+        }
+        let forced = *forced;
+        match (answer.coordinator, answer.ok) {
+            (Some(epoch), _) if believed && (!forced || epoch.node == from) => {
+                if let Some(peer) = self.peers.get_mut(&from) {
+                    if epoch.node == from {
+                        peer.claims(epoch, self.now);
+                    } else if epoch.node != self.id {
+                        peer.vouches_for(epoch, self.now);
+                    }
+                }
+                if forced {
+                    self.yield_to(from, None);
+                } else {
+                    answered.insert(from);
+                    waiting.remove(&from);
+                }
+            }
+            (_, Some(node)) if node != self.id && !in_vain => self.yield_to(node, None),
+            _ => {
+                answered.insert(from);
+                waiting.remove(&from);
+            }
+        }
+    }
+
+    // The receiver.
+
+    fn on_election(&mut self, from: NodeId, election: Election, out: &mut Out) {
+        let Election { rank, number, forced } = election;
+        let aside = matches!(self.phase, Phase::Looking { not_before, .. } if self.now < not_before);
+        let may_take_over = self.is_eligible() || mutant!(AnswersIneligible);
+        let outranked = self.outranks(rank) && may_take_over && !aside;
+        let settled = self.settled(rank).filter(|_| forced);
+        let verdict = match self.current(from, forced, outranked) {
+            Some(epoch) => Verdict::Follow(epoch),
+            None if outranked => Verdict::TakesOver(settled.unwrap_or(self.id)),
+            None => self.stand_back(from, rank, number, out),
+        };
+        let (ok, coordinator) = match verdict {
+            Verdict::Follow(epoch) => (None, Some(epoch)),
+            Verdict::TakesOver(node) => (Some(node), None),
+            Verdict::StandBack => (None, None),
+        };
+        out.send(from, Message::Answer(Answer { number, ok, coordinator }));
+        let stands = matches!(self.phase, Phase::Looking { .. }) || (forced && self.coordinated().is_none());
+        if outranked && stands && !self.is_candidate() && coordinator.is_none() && settled.is_none() {
+            self.stand(forced, out);
+        }
+    }
+
+    /// The coordinator, if it outranks the candidate and this node was recently a forced candidate itself without
+    /// winning. When all nodes force elections at once, answering each with another candidacy would cost more than c·n²
+    /// messages.
+    fn settled(&self, candidate: Rank) -> Option<NodeId> {
+        let Phase::Following { epoch } = self.phase else { return None };
+        let outranks = self.rank_of(epoch.node, None).is_some_and(|rank| rank > candidate);
+        (self.now < self.next_forced && outranks && self.hears(epoch) && !mutant!(StandsForEach)).then_some(epoch.node)
+    }
+
+    /// Whether this node has the higher rank.
+    fn outranks(&self, rank: Rank) -> bool {
+        if mutant!(IdBeforeKnowledge) {
+            return rank.id < self.id;
+        }
+        if mutant!(LowerRankWins) { rank >= self.rank } else { rank < self.rank }
+    }
+
+    fn is_candidate(&self) -> bool {
+        matches!(self.phase, Phase::Electing { .. } | Phase::Won { .. } | Phase::Yielding { .. })
+    }
+
+    /// The coordinator that makes this candidacy unnecessary: this node, or one that it hears. Against a forced
+    /// candidate only a coordinator of higher rank counts.
+    fn current(&self, from: NodeId, forced: bool, outranked: bool) -> Option<Ballot> {
+        match self.phase {
+            Phase::Coordinating { epoch, .. } if self.is_eligible() && (!forced || outranked) => Some(epoch),
+            Phase::Following { epoch } if !forced && epoch.node != from && self.hears(epoch) => Some(epoch),
+            _ => None,
+        }
+    }
+
+    /// The candidate has the higher rank, or this node is not eligible.
+    fn stand_back(&mut self, from: NodeId, rank: Rank, number: u64, out: &mut Out) -> Verdict {
+        match self.phase {
+            // This node has already won and sent its Prepare; another candidate's Prepare would only conflict with it.
+            Phase::Won { .. } if !mutant!(WinnerStandsBack) => Verdict::TakesOver(self.id),
+            Phase::Yielding { to, since, candidate } if to != from => {
+                let better = self.rank_of(to, candidate).is_none_or(|before| rank > before);
+                if !better || !self.hear_each_other(from, to) {
+                    // The two candidates do not hear each other. The better one goes first, if it can still stop the
+                    // other in time.
+                    let in_time = self.now - since <= self.options.answer_ticks / 2;
+                    let Some((_, running)) = candidate.filter(|_| better && in_time) else {
+                        return Verdict::TakesOver(to);
+                    };
+                    out.send(to, Message::Answer(Answer { number: running, ok: Some(from), coordinator: None }));
+                }
+                self.yield_to(from, Some((rank, number)));
+                Verdict::StandBack
+            }
+            Phase::Looking { .. } | Phase::Electing { .. } | Phase::Yielding { .. } => {
+                // The candidate may still win; but one that stands repeatedly and never wins must not stop all others.
+                if !self.is_in_vain(from) {
+                    self.yield_to(from, Some((rank, number)));
+                }
+                Verdict::StandBack
+            }
+            Phase::Won { .. } | Phase::Following { .. } | Phase::Coordinating { .. } => Verdict::StandBack,
+        }
+    }
+
+    /// The rank of the node that this one yields to: from its Election, or else from its last heartbeat.
+    fn rank_of(&self, id: NodeId, candidate: Option<(Rank, u64)>) -> Option<Rank> {
+        candidate.map(|(rank, _)| rank).or_else(|| self.peers.get(&id)?.rank)
+    }
+
+    /// Whether two peers report that they hear each other; then they decide between themselves.
+    fn hear_each_other(&self, one: NodeId, other: NodeId) -> bool {
+        let hears = |this: NodeId, that| self.peers.get(&this).is_some_and(|peer| peer.says_it_hears(that));
+        hears(one, other) && hears(other, one)
+    }
+
+    /// Whether this node recently yielded to that node, and no coordinator resulted.
+    fn is_in_vain(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.vain_until > self.now)
+    }
+
+    fn yield_to(&mut self, to: NodeId, candidate: Option<(Rank, u64)>) {
+        let since = match self.phase {
+            Phase::Yielding { since, to: before, .. } if before == to => since,
+            _ => self.now,
+        };
+        self.enter(Phase::Yielding { since, to, candidate });
+    }
+
+    /// The textbook's rule: a node that outranks the coordinator it hears starts an election against it.
+    fn preempt(&mut self, epoch: Ballot, out: &mut Out) {
+        let Some(coordinator) = self.peers.get(&epoch.node) else { return };
+        let linked = coordinator.is_linked(self.now, self.options.silence_ticks);
+        // A heartbeat from before the epoch does not show the coordinator's rank in it.
+        let outranks = coordinator.rank.is_some_and(|rank| rank.epoch == self.rank.epoch && rank < self.rank);
+        if self.now >= self.next_forced && linked && outranks && self.is_eligible() {
+            let silence = self.options.silence_ticks;
+            self.next_forced = self.now + silence + self.rng.random_range(0..=silence);
+            self.stand(true, out);
+        }
+    }
+
+    // Heartbeats.
+
+    fn on_heartbeat(&mut self, from: NodeId, beat: &Heartbeat, out: &mut Out) {
+        let (me, now) = (self.id, self.now);
+        if let Some(peer) = self.peers.get_mut(&from) {
+            peer.beat(me, from, beat, now);
+        }
+        if beat.asks || self.is_asked(from, beat.rank) {
+            out.send(from, Message::Heartbeat(self.heartbeat(false)));
+        }
+        // The sender takes us for a coordinator, but we have restarted since. The others elect a new one now, and we do
+        // not stand: otherwise a node that crashes repeatedly would be elected repeatedly.
+        if let Some(epoch) = beat.coordinator
+            && epoch.node == me
+            && let Phase::Looking { not_before, .. } = &mut self.phase
+            && *not_before <= now
+            && !mutant!(RestartGoesUnsaid)
+        {
+            *not_before = now + self.options.coordinator_ticks;
+            self.tell_all(&Message::Resign(Announcement { epoch }), out);
+        }
+    }
+
+    fn heartbeat(&self, asks: bool) -> Heartbeat {
+        let (now, silence) = (self.now, self.options.silence_ticks);
+        let coordinator = self.coordinator().map(|(_, epoch)| epoch);
+        Heartbeat {
+            rank: self.rank,
+            coordinator,
+            hears_coordinator: coordinator.is_some_and(|epoch| epoch.node == self.id || self.hears(epoch)),
+            eligible: self.is_eligible(),
+            hears: self.peers.iter().filter(|(_, peer)| peer.is_heard(now, silence)).map(|(&id, _)| id).collect(),
+            asks,
+            version: self.version,
+            time: self.time,
+        }
+    }
+
+    /// A member that does not know commands of this version, or has not said so since it started.
+    pub(crate) fn older_than(&self, version: u8) -> Option<NodeId> {
+        let knows = |node: &NodeId| match self.peers.get(node) {
+            Some(peer) => peer.version,
+            None => self.version,
+        };
+        self.members.iter().find(|node| knows(node) < version)
+    }
+
+    /// The newest version of commands that a peer knows; `None` before its first heartbeat.
+    pub(crate) fn version_of(&self, node: NodeId) -> Option<u8> {
+        self.peers.get(&node).filter(|peer| peer.rank.is_some()).map(|peer| peer.version)
+    }
+
+    /// Whether a member has said that it knows fewer commands than this node.
+    pub(crate) fn has_heard_older(&self) -> bool {
+        self.peers.values().any(|peer| peer.rank.is_some() && peer.version < self.version)
+    }
+
+    fn beat(&mut self, asks: bool, out: &mut Out) {
+        if !self.members.contains(self.id) && self.leaving != Some(self.id) {
+            // A node that is no member answers those that take it for one; no other node expects to hear from it.
+            self.next_beat = self.now + self.options.heartbeat_ticks;
+            return;
+        }
+        let beat = self.heartbeat(asks);
+        self.tell_all(&Message::Heartbeat(beat.clone()), out);
+        self.last_beat = Some((self.now, beat));
+        self.next_beat = self.now + self.options.heartbeat_ticks;
+    }
+
+    /// Sends a heartbeat to all if something has changed since the last one, at most once per tick.
+    fn beat_if_changed(&mut self, out: &mut Out) {
+        let Some((at, said)) = &self.last_beat else { return };
+        let beat = Heartbeat { rank: said.rank, asks: said.asks, time: said.time, ..self.heartbeat(false) };
+        if beat == *said {
+            return;
+        }
+        if *at < self.now {
+            self.beat(false, out);
+        } else {
+            self.next_beat = self.now + 1;
+        }
+    }
+
+    /// Asks all for a heartbeat, at most once per `answer_ticks`.
+    fn ask(&mut self, out: &mut Out) {
+        if self.asked.is_some_and(|asked| self.now - asked < self.options.answer_ticks) {
+            return;
+        }
+        self.asked = Some(self.now);
+        self.peers.values_mut().for_each(|peer| peer.fresh = false);
+        self.beat(true, out);
+    }
+
+    // Callers: see "Who takes part".
+
+    /// Whether a message comes from a node that is no member by our log, but has a newer log, in which it may be one.
+    fn is_call(&self, from: NodeId, message: &Message) -> bool {
+        let rank = match message {
+            Message::Heartbeat(Heartbeat { rank, .. }) | Message::Election(Election { rank, .. }) => rank,
+            Message::Answer(_) | Message::Coordinator(_) | Message::Resign(_) => return false,
+        };
+        let room = self.callers.len() < MAX_CALLERS && from != self.id && from != NodeId::GUEST;
+        let knows_more = rank.knows() > self.rank.knows() || mutant!(AnyCallerHeard);
+        room && knows_more && !mutant!(CallersUnheard)
+    }
+
+    /// Whether a caller's log is no longer newer than ours.
+    fn is_outdated(&self, from: NodeId, message: &Message) -> bool {
+        let Message::Heartbeat(beat) = message else { return false };
+        self.callers.contains(&from) && beat.rank.knows() <= self.rank.knows() && !mutant!(AnyCallerHeard)
+    }
+
+    /// Removes a caller.
+    fn hang_up(&mut self, caller: NodeId, out: &mut Out) {
+        if !self.callers.remove(&caller) {
+            return;
+        }
+        self.peers.remove(&caller);
+        match &mut self.phase {
+            Phase::Electing { answered, waiting, .. } => {
+                answered.remove(&caller);
+                waiting.remove(&caller);
+            }
+            Phase::Following { epoch } if epoch.node == caller => self.look(true, 0, out),
+            Phase::Yielding { to, .. } if *to == caller => self.look(true, 0, out),
+            _ => {}
+        }
+    }
+
+    /// Removes silent callers.
+    fn forget_callers(&mut self, out: &mut Out) {
+        let (now, silence) = (self.now, self.options.silence_ticks);
+        let heard = |node: &NodeId| self.peers.get(node).is_some_and(|peer| peer.is_heard(now, silence));
+        let silent: Vec<NodeId> = self.callers.iter().copied().filter(|node| !heard(node)).collect();
+        silent.into_iter().for_each(|node| self.hang_up(node, out));
+    }
+
+    /// Whether the sender of a heartbeat hears from us only in answer, because one of the two is no member by the
+    /// other's log.
+    fn is_asked(&self, from: NodeId, rank: Rank) -> bool {
+        let outside = !self.members.contains(self.id) && self.leaving != Some(self.id);
+        self.callers.contains(&from) || (outside && rank.knows() >= self.rank.knows() && !mutant!(NewcomerIsMute))
+    }
+
+    /// The peers whose addresses we have.
+    fn addressed(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.peers.keys().copied().filter(|peer| !self.callers.contains(peer))
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.

@@ -13,7 +13,7 @@ use crate::protocol::faults::{
 use crate::protocol::host::Host;
 use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, method, methods, timeout};
-use crate::protocol::registry::Callable;
+use crate::protocol::registry::methods::Callable;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::since::Since;
 use crate::protocol::types::NodeId;
@@ -214,7 +214,7 @@ impl Method for Watch {
             Err(fault) => Some(Plan::Answer(Err(fault))),
         };
         let (topic, ticks) = (Topic::Registry, timeout(self.timeout_ms)?);
-        Ok(Plan::Watch { topic, ticks, look: Box::new(look), if_gone: None })
+        Ok(Plan::watch(topic, ticks, look))
     }
 }
 

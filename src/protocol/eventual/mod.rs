@@ -90,13 +90,11 @@
 //!   operations that it could not take.
 
 pub mod board;
-mod losses;
 pub mod memory;
 pub mod message;
 pub mod methods;
 mod refusal;
 mod repair;
-mod tombstones;
 mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -106,23 +104,32 @@ use std::sync::Arc;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
+use super::Out;
+use super::about::About;
 use super::clock::VectorClock;
 use super::quorum::Members;
 use super::recovery::memory::Part;
-use super::registry::{Protocol, Registered, Start, Steps};
+use super::registry::memory::Memory as _;
+use super::registry::{Losses, Protocol, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
-use super::{Out, about::About};
-use board::Board;
+use board::{Board, Tombstone};
 use memory::{Memory, Operation, Stamp};
-pub use message::Message;
 use message::{Have, Spread};
-pub use refusal::Refusal;
 use repair::Repair;
+
+pub use message::Message;
+pub use refusal::Refusal;
 
 /// By how much one message may raise a node's clock.
 pub const MAX_LEAP: u64 = 1 << 20;
 /// The highest clock.
 pub const MAX_CLOCK: u64 = 1 << 61;
+
+/// By how much a node's clock advances for each time that it has lost its memory.
+const RENEWED_LEAP: u64 = 1 << 12;
+
+/// The most such advances at once: less than one message may raise a clock.
+const MOST_LEAPS: u64 = 200;
 
 /// The options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -375,6 +382,38 @@ impl Protocol for Eventual {
     }
 }
 
+impl Losses for Eventual {
+    fn part(&self) -> Option<Part> {
+        Some(Part::Board)
+    }
+
+    /// The entries on the board stay.
+    fn set_back(&mut self, losses: u64, _: &mut Out) {
+        let mut memory = self.board.memory().clone();
+        memory.forget();
+        self.board = Board::new(memory);
+        self.repairs.clear();
+        self.wait_to_be_told(losses);
+    }
+
+    fn founded(&mut self) {
+        (self.newcomer, self.leaps) = (None, 0);
+    }
+
+    /// The last reported version vector of the other node is no longer valid.
+    fn renewed(&mut self, node: NodeId) {
+        self.known.remove(&node);
+        self.repairs.remove(&node);
+        self.era += 1;
+    }
+
+    /// A restart from the disk must not make this node use a lost stamp. It advances its clock at once, but saves that only
+    /// when it knows its own operations again: see `repeat_own`.
+    fn recovered(&mut self, _: u64, _: &mut Out) -> bool {
+        !self.is_newcomer() && !self.is_unsure()
+    }
+}
+
 impl Eventual {
     /// The node is no founder, but joins the cluster: see [`Refusal::Newcomer`].
     fn joining(self) -> Self {
@@ -585,6 +624,139 @@ impl Eventual {
     #[must_use]
     pub fn is_repairing(&self) -> bool {
         !self.repairs.is_empty()
+    }
+
+    // Tombstones: they are removed once every member has seen the delete, or if there are too many.
+
+    /// Removes the tombstones that are no longer needed.
+    fn forget(&mut self, out: &mut Out) {
+        if self.board.tombstones().is_empty() {
+            return;
+        }
+        let everywhere = self.covered_everywhere();
+        let looked_at = (everywhere, self.board.tombstones().len());
+        if looked_at == self.looked_at {
+            return;
+        }
+        let everywhere = &looked_at.0;
+        let can_go = |place: &&Tombstone| everywhere.covers(place.stamp) && everywhere.covers(place.id);
+        let mut going: BTreeSet<Tombstone> = self.board.tombstones().iter().filter(can_go).copied().collect();
+        let forgets_all = mutant!(ForgetsTooSoon);
+        if forgets_all || mutant!(ForgetsThatItForgot) {
+            going.extend(self.board.tombstones().iter());
+        }
+        let (left, most) = (self.board.tombstones().len() - going.len(), self.options.tombstones);
+        // The other nodes may not know these deletes. But this node must cover the posts, so that later operations on
+        // them are recognized as old. It removes many at once, so that the era seldom changes: every node that is being
+        // sent everything starts again with each new one.
+        let too_many = if left > most { left - most + most / 4 } else { 0 };
+        let versions = &self.board.memory().versions;
+        let known = |place: &&Tombstone| versions.covers(place.id) && versions.covers(place.stamp);
+        let oldest = self.board.tombstones().iter().filter(|place| !going.contains(place)).filter(known).take(too_many);
+        let oldest: Vec<Tombstone> = oldest.copied().collect();
+        self.era += u64::from(!oldest.is_empty());
+        for place in going.into_iter().chain(oldest) {
+            self.board.forget(place);
+        }
+        self.looked_at = (looked_at.0, self.board.tombstones().len());
+        if let Some(record) = self.board.take_record() {
+            // This need not be durable: after a crash the tombstone simply exists again.
+            out.note(Self::to_save(record));
+        }
+    }
+
+    /// The part of the version vector that every member is known to cover.
+    fn covered_everywhere(&self) -> VectorClock {
+        let mut everywhere = self.board.memory().versions.clone();
+        for peer in self.members.others(self.id) {
+            match self.known.get(&peer) {
+                Some(have) => everywhere.meet(&have.versions),
+                None => return VectorClock::default(),
+            }
+        }
+        everywhere
+    }
+
+    // Recovery: a node that has lost state must never reuse a stamp, and all boards must become equal.
+
+    /// The node may have forgotten its state of the board: it accepts no operations from clients before enough other
+    /// nodes have sent it theirs. See [`crate::protocol::recovery`].
+    fn forgetful(mut self, losses: u64) -> Self {
+        // The store has also reset the version vector; what the node has received since stays.
+        self.wait_to_be_told(losses);
+        self
+    }
+
+    fn wait_to_be_told(&mut self, losses: u64) {
+        self.newcomer = (!mutant!(ForgottenVotes)).then(BTreeSet::new);
+        self.leaps = losses.clamp(1, MOST_LEAPS);
+    }
+
+    /// Whether other nodes must first send this one the board. A forgetful node without other members waits for a
+    /// person's decision.
+    pub(crate) fn is_newcomer(&self) -> bool {
+        self.newcomer.is_some() && (self.leaps > 0 || self.members.len() > 1)
+    }
+
+    /// Another node has sent its whole state. After enough of them this node takes part again.
+    fn was_told(&mut self, from: NodeId) {
+        let needed = crate::protocol::recovery::needed(&self.members);
+        let Some(told) = &mut self.newcomer else { return };
+        told.insert(from);
+        if told.iter().filter(|node| self.members.contains(**node)).count() >= needed {
+            self.newcomer = None;
+            // This node may have used stamps unknown to the others. Its next ones must be above those, and above those
+            // that it used after an earlier loss.
+            let leap = std::mem::take(&mut self.leaps) * RENEWED_LEAP;
+            self.clock = self.clock.saturating_add(leap).min(MAX_CLOCK);
+        }
+    }
+
+    /// Whether this node may have forgotten operations of its own.
+    const fn is_unsure(&self) -> bool {
+        self.lost.is_some() || self.leaps > 0
+    }
+
+    /// Members were removed. Only they may have known the lost operations, so this node no longer waits for these.
+    fn give_up_lost(&mut self, out: &mut Out) {
+        if self.lost.is_some() {
+            let own = self.known.values().map(|have| have.versions.of(self.id)).max();
+            self.lost = own.filter(|own| *own > self.board.memory().versions.of(self.id));
+            if !self.is_unsure() {
+                self.repeat_own(out);
+            }
+        }
+    }
+
+    /// This node knows its own operations again, and now repeats those that the other nodes do not cover. It had
+    /// accepted them before it knew of its loss; the others would never ask for them once they cover its next
+    /// operation.
+    fn repeat_own(&mut self, out: &mut Out) {
+        let memory = self.board.memory();
+        let covered = memory.versions.of(self.id);
+        let is_untold = |stamp: Stamp| stamp.server == self.id && stamp.clock > covered;
+        let untold = memory.entries.iter().filter(|(_, entry)| is_untold(entry.stamp));
+        for (id, text) in untold.map(|(id, entry)| (*id, entry.text.clone())).collect::<Vec<_>>() {
+            self.issue(Some(id), text, out);
+        }
+        // The advanced clock must survive a crash, or this node would reuse the lost stamps.
+        self.board.cover(self.id, self.clock);
+        self.save(out);
+    }
+
+    /// Whether this node was away longer than the other one keeps tombstones, or has lost part of its memory: then it
+    /// must get everything from that node, and sends it nothing before.
+    fn is_astray_for(&self, peer: NodeId) -> bool {
+        let versions = &self.board.memory().versions;
+        let lacks = self.known.get(&peer).is_some_and(|have| !versions.covers_all(&have.forgotten));
+        (self.lost.is_some() || lacks) && !mutant!(NeverAstray)
+    }
+
+    /// Whether another node has the same version vector but a different board. Then one of the two has lost its memory,
+    /// and covers operations that it does not know.
+    fn disagrees_with(&self, peer: NodeId) -> bool {
+        let mine = self.have();
+        self.known.get(&peer).is_some_and(|have| have.versions == mine.versions && have.digest != mine.digest)
     }
 }
 

@@ -1,5 +1,5 @@
 //! Keeps a node's [`Cluster`] up to date from messages and from the log, and passes it on to the protocols. The design is in
-//! [`crate::guide::membership`]; the leader's part is in `strong::handoff`.
+//! [`crate::guide::membership`]; the leader's part is in `strong::membership`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::entries::Entry;
 use super::fetch::{Fetching, Purpose};
 use super::leader::{Follower, Leading};
 use super::members::Membership;
 use super::memory::Record;
-use super::{Beginning, Command, Entry, Holding, Log, Message, Notice, Role};
+use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
 use crate::protocol::Out;
 use crate::protocol::quorum::{Configuration, Tally};
 use crate::protocol::types::{Ballot, NodeId};

@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
-use super::entries::continues;
+use super::entries::{Entry, continues};
 use super::members::Membership;
 use super::memory::{Gap, Record, Snapshot};
-use super::{Entry, Log, Message, Piece, Role};
+use super::{Log, Message, Piece, Role};
 use crate::protocol::Out;
 use crate::protocol::service::Services;
 use crate::protocol::service::snapshot::Builder;

@@ -1,10 +1,10 @@
 //! The acceptor's part: it answers Prepare, Accept and Confirm.
 
 use super::campaign::Promised;
-use super::entries::continues;
+use super::entries::{Entry, continues};
 use super::fetch::{Fetching, Purpose};
 use super::memory::Record;
-use super::{Beginning, Entry, Log, MAX_ROUND_LEAP, Message, Notice, Role};
+use super::{Beginning, Log, MAX_ROUND_LEAP, Message, Notice, Role};
 use crate::protocol::Out;
 use crate::protocol::types::{Ballot, NodeId};
 

@@ -1,11 +1,26 @@
-//! Phase 2: the leader of an epoch replicates the entries; [`super::campaign`] shows how the epoch begins.
+//! The leader of an epoch: it replicates entries (phase 2), confirms reads, changes the members and transfers its
+//! leadership. [`super::campaign`] shows how the epoch begins.
+//!
+//! # Leadership transfer
+//!
+//! A leader hands its place over to another member (Ongaro, "Consensus: Bridging Theory and Practice", 2014, section
+//! 3.10).
+//!
+//! 1. The leader goes on until the successor has nearly all of its log. Then it holds new entries back: it neither saves
+//!    nor sends them.
+//! 2. When all entries that were sent are committed, and the successor has them, the leader sends it Lead. All calls for
+//!    these entries are answered by then.
+//! 3. The successor campaigns at once, without an election. The leader steps down when it is asked for its promise, and
+//!    discards the entries that it held back. Their calls wait for the new leader.
+//!
+//! Nothing rests on this for safety: it is a campaign like any other. If the successor does not react, the leader goes on
+//! after a moment.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::members::Membership;
+use super::members::{Change, Membership, Unchanged};
 use super::memory::Record;
-use super::transfer::Successor;
 use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
 use crate::protocol::Out;
 use crate::protocol::quorum::{Members, Tally};
@@ -17,6 +32,29 @@ pub(super) const LATE_ENTRIES: u64 = 512;
 /// syncs seldom.
 pub(super) const LATE_TICKS: u64 = 5;
 
+/// How long a leader waits until the successor has its log, in ticks.
+const CATCH_UP_TICKS: u64 = 100;
+
+/// How long it then waits for the successor's campaign.
+const CAMPAIGN_TICKS: u64 = 10;
+
+/// From so many missing entries on the leader holds new ones back.
+const NEAR_ENTRIES: u64 = 256;
+
+/// How a change begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Begun {
+    /// An entry was appended.
+    Entered {
+        /// The epoch in which it was appended.
+        epoch: Ballot,
+        /// Its slot.
+        slot: u64,
+    },
+    /// The new node must first receive the log; a [`Notice`] reports the entry.
+    Preparing,
+}
+
 /// A node that receives the log before it becomes a member or a learner.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Newcomer {
@@ -24,11 +62,11 @@ pub(super) struct Newcomer {
     pub(super) address: Arc<str>,
     /// The slot up to which it must have the log to become a member.
     pub(super) goal: u64,
-    pub(super) heard_ticks: u64,
+    heard_ticks: u64,
     /// Whether it becomes a learner. Then it stays here until an entry makes it one.
     pub(super) learns: bool,
     /// Whether the log has reported that it may become a learner.
-    pub(super) is_ready: bool,
+    is_ready: bool,
 }
 
 /// A removed node that must still learn of its removal.
@@ -39,7 +77,15 @@ pub(super) struct Removed {
     /// The entry that removed it.
     pub(super) slot: u64,
     /// When that entry was committed; since then the leader has waited for the node.
-    pub(super) since_ticks: Option<u64>,
+    since_ticks: Option<u64>,
+}
+
+/// The member that is to lead next.
+#[derive(Debug, Clone, Copy, Hash)]
+pub(super) struct Successor {
+    node: NodeId,
+    until_ticks: u64,
+    is_told: bool,
 }
 
 /// The state of a leader.
@@ -52,7 +98,7 @@ pub(super) struct Leading {
     pub(super) followers: BTreeMap<NodeId, Follower>,
     pub(super) newcomer: Option<Newcomer>,
     pub(super) removed: Vec<Removed>,
-    pub(super) successor: Option<Successor>,
+    successor: Option<Successor>,
     /// The last slot that is durable on the leader's own disk.
     durable: u64,
     /// The last slot handed to the leader's own disk.
@@ -155,7 +201,7 @@ impl Leading {
     }
 
     /// The last slot up to which a follower has the leader's log.
-    pub(super) fn matched(&self, node: NodeId) -> Option<u64> {
+    fn matched(&self, node: NodeId) -> Option<u64> {
         self.followers.get(&node)?.matched
     }
 
@@ -189,6 +235,13 @@ impl Leading {
 
     pub(super) fn reads(&self) -> impl Iterator<Item = u64> + '_ {
         self.waiting_reads.iter().chain(&self.round.reads).copied()
+    }
+
+    /// The follower that has most of the log, among these nodes.
+    fn best_follower(&self, among: impl Fn(&NodeId) -> bool) -> Option<NodeId> {
+        let followers = self.followers.iter().filter(|(node, follower)| among(node) && !follower.is_gone());
+        let (node, _) = followers.max_by_key(|(node, _)| self.matched(**node))?;
+        self.matched(*node).map(|_| *node)
     }
 }
 
@@ -497,6 +550,240 @@ impl Log {
             waiting_reads.append(&mut round.reads);
         }
     }
+
+    // Membership changes: [`super::members`] explains the rule.
+
+    /// Begins a membership change. `None` if this node does not lead.
+    ///
+    /// # Errors
+    /// The change is invalid, or cannot begin now.
+    pub fn change(&mut self, change: &Change, out: &mut Out) -> Option<Result<Begun, Unchanged>> {
+        let (now, length) = (self.now_ticks, self.memory.length());
+        let (settled, early) = (!self.memory.is_changing(), self.is_early() && !mutant!(ChangesTooSoon));
+        let Role::Leader(leading) = &mut self.role else { return None };
+        let next = match self.membership.after(change) {
+            Ok(next) => next,
+            Err(why) => return Some(Err(why)),
+        };
+        // See rule 3 in [`super::members`].
+        if (!settled && !mutant!(ChangesOverlap)) || leading.newcomer.is_some() || early {
+            return Some(Err(Unchanged::Busy));
+        }
+        let epoch = leading.epoch;
+        Some(Ok(match change {
+            Change::Add { node, address } | Change::Learn { node, address } => {
+                let (node, address) = (*node, address.clone());
+                let learns = matches!(change, Change::Learn { .. });
+                // The node may have been a member before; what the leader knew of it then is out of date.
+                leading.followers.remove(&node);
+                leading.removed.retain(|removed| removed.node != node);
+                let (goal, heard_ticks, is_ready) = (length, now, false);
+                leading.newcomer = Some(Newcomer { node, address, goal, heard_ticks, learns, is_ready });
+                self.note_correspondents();
+                out.send(node, Message::Prepare { epoch });
+                Begun::Preparing
+            }
+            Change::Remove { node } => {
+                let address = self.membership.addresses().get(node).cloned().unwrap_or_default();
+                if *node != self.id {
+                    leading.removed.push(Removed { node: *node, address, slot: length + 1, since_ticks: None });
+                }
+                let slot = self.enter(next);
+                Begun::Entered { epoch, slot }
+            }
+        }))
+    }
+
+    /// Whether this node leads, but has committed no entry of its own epoch: until then it does not know which others are
+    /// committed.
+    pub(crate) fn is_early(&self) -> bool {
+        matches!(&self.role, Role::Leader(leading) if self.memory.committed < leading.start())
+    }
+
+    /// Appends a membership as an entry; it is in force at once.
+    fn enter(&mut self, next: Membership) -> u64 {
+        if let Role::Leader(leading) = &self.role {
+            self.memory.entries.append(leading.epoch, Command::Members(Arc::new(next)));
+            self.look_at_members();
+        }
+        self.memory.length()
+    }
+
+    /// The new node has sent a message.
+    pub(super) fn hear_newcomer(&mut self, from: NodeId) {
+        let now = self.now_ticks;
+        if let Role::Leader(leading) = &mut self.role
+            && let Some(newcomer) = leading.newcomer.as_mut().filter(|newcomer| newcomer.node == from)
+        {
+            newcomer.heard_ticks = now;
+        }
+    }
+
+    /// Makes the new node a member once it has the log up to the slot noted when it was announced. An entry of the
+    /// services makes it a learner.
+    fn admit_newcomer(&mut self) {
+        let Role::Leader(leading) = &mut self.role else { return };
+        let Some(Newcomer { node, goal, .. }) = leading.newcomer else { return };
+        if leading.matched(node).is_none_or(|length| length < goal) && !mutant!(AdmitsTooEarly) {
+            return;
+        }
+        let Some(newcomer) = &mut leading.newcomer else { return };
+        if newcomer.learns {
+            if !std::mem::replace(&mut newcomer.is_ready, true) {
+                self.notices.push(Notice::Ready);
+            }
+            return;
+        }
+        let address = &newcomer.address;
+        let next = self.membership.after(&Change::Add { node, address: address.clone() });
+        let epoch = leading.epoch;
+        leading.newcomer = None;
+        let notice = match next {
+            Ok(next) => {
+                let slot = self.enter(next);
+                // The new member must learn of its membership soon: until then, the others may need the vote of a node
+                // that does not know of it.
+                self.tell_committed(node);
+                Notice::Joined { node, epoch, slot }
+            }
+            Err(why) => Notice::NotJoined { why: Some(why) },
+        };
+        self.notices.push(notice);
+        self.note_correspondents();
+    }
+
+    /// The node that is brought up to date to become a member or a learner, and its address.
+    pub(crate) fn newcomer(&self) -> Option<(NodeId, Arc<str>)> {
+        let Role::Leader(leading) = &self.role else { return None };
+        leading.newcomer.as_ref().map(|newcomer| (newcomer.node, newcomer.address.clone()))
+    }
+
+    /// Sets the learners, by the state of the services.
+    pub fn set_learners(&mut self, learners: &BTreeMap<NodeId, Arc<str>>) {
+        if self.learners == *learners {
+            return;
+        }
+        let before = std::mem::replace(&mut self.learners, learners.clone());
+        if let Role::Leader(leading) = &mut self.role {
+            leading.newcomer.take_if(|newcomer| newcomer.learns && learners.contains_key(&newcomer.node));
+            let stays = |node: &NodeId| {
+                let joins = leading.newcomer.as_ref().is_some_and(|newcomer| newcomer.node == *node);
+                learners.contains_key(node) || self.membership.members().contains(*node) || joins
+            };
+            let gone: Vec<NodeId> = before.into_keys().filter(|node| !stays(node)).collect();
+            gone.iter().for_each(|node| _ = leading.followers.remove(node));
+        }
+        self.note_correspondents();
+    }
+
+    /// Stops waiting for a silent new node, and for removed nodes that know of their removal or do not answer.
+    pub(super) fn tick_changing(&mut self, out: &mut Out) {
+        let (now, committed, patience) = (self.now_ticks, self.memory.committed, self.options.newcomer_ticks);
+        let resend = now.is_multiple_of(self.options.resend_ticks);
+        let Role::Leader(leading) = &mut self.role else { return };
+        let epoch = leading.epoch;
+        match &leading.newcomer {
+            Some(newcomer) if newcomer.heard_ticks + patience <= now => {
+                leading.followers.remove(&newcomer.node);
+                leading.newcomer = None;
+                self.notices.push(Notice::NotJoined { why: Some(Unchanged::Silent) });
+                return self.note_correspondents();
+            }
+            Some(newcomer) if resend && !leading.followers.contains_key(&newcomer.node) => {
+                out.send(newcomer.node, Message::Prepare { epoch });
+            }
+            _ => {}
+        }
+        if leading.removed.is_empty() {
+            return;
+        }
+        let Leading { removed, followers, .. } = &mut **leading;
+        removed.retain_mut(|removed| {
+            if committed < removed.slot {
+                return true;
+            }
+            let Some(follower) = followers.get(&removed.node) else { return false };
+            let since = *removed.since_ticks.get_or_insert(now);
+            let stays = !follower.knows(removed.slot) && since + patience > now;
+            if !stays {
+                followers.remove(&removed.node);
+            }
+            stays
+        });
+        self.note_correspondents();
+    }
+
+    /// The node that the pending change removes. A new leader informs that node too.
+    pub(super) fn removed(&self) -> Option<Removed> {
+        let ((slot, before), node) = (self.pending_change()?, self.leaving()?);
+        let address = before.addresses().get(&node)?.clone();
+        (node != self.id).then_some(Removed { node, address, slot, since_ticks: None })
+    }
+
+    /// Whether a new member has the entry that made it one, in this slot; for a learner, whether it also knows that the
+    /// entry is committed. `None` if this node does not lead.
+    #[must_use]
+    pub fn is_aware(&self, node: NodeId, slot: u64) -> Option<bool> {
+        let Role::Leader(leading) = &self.role else { return None };
+        if self.members().contains(node) {
+            return Some(leading.matched(node).is_some_and(|length| length >= slot));
+        }
+        Some(leading.followers.get(&node).is_some_and(|follower| follower.knows(slot)))
+    }
+
+    // Leadership transfer.
+
+    /// Begins to hand the leader's place over: to this member, or else to the one that has most of the log. `false` if
+    /// this node does not lead, or if there is no such member.
+    pub fn hand_over(&mut self, to: Option<NodeId>) -> bool {
+        let until_ticks = self.now_ticks + CATCH_UP_TICKS + 6 * self.latency_ticks;
+        let Role::Leader(leading) = &mut self.role else { return false };
+        let members = self.membership.members();
+        let is_other = |node: &NodeId| members.contains(*node) && *node != self.id;
+        let Some(node) = to.or_else(|| leading.best_follower(is_other)).filter(is_other) else { return false };
+        if leading.successor.is_none_or(|successor| successor.node != node) {
+            leading.successor = Some(Successor { node, until_ticks, is_told: false });
+        }
+        true
+    }
+
+    /// Whether the leader holds new entries back, because another member is about to lead. Tells that member when it has
+    /// everything.
+    fn holds_back(&mut self, out: &mut Out) -> bool {
+        let (now, committed) = (self.now_ticks, self.memory.committed);
+        let Role::Leader(leading) = &mut self.role else { return false };
+        let (epoch, flushed) = (leading.epoch, leading.flushed());
+        let Some(Successor { node, until_ticks, is_told }) = leading.successor else { return false };
+        if until_ticks <= now {
+            leading.successor = None;
+            return false;
+        }
+        let Some(matched) = leading.matched(node).filter(|matched| matched + NEAR_ENTRIES >= flushed) else {
+            return false;
+        };
+        if (matched < flushed || committed < flushed) && !mutant!(LeadsTooEarly) {
+            self.tell_committed(node);
+        } else if !is_told {
+            let until_ticks = now + CAMPAIGN_TICKS + 3 * self.latency_ticks;
+            leading.successor = Some(Successor { node, until_ticks, is_told: true });
+            out.send(node, Message::Lead { epoch });
+        }
+        true
+    }
+
+    /// Whether the leader has told its successor to lead.
+    fn has_told_successor(&self) -> bool {
+        matches!(&self.role, Role::Leader(leading) if leading.successor.is_some_and(|successor| successor.is_told))
+    }
+
+    /// The leader hands its place over to this node.
+    pub(super) fn on_lead(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) {
+        let is_led = self.memory.promised == Some(epoch) && epoch.node == from && matches!(self.role, Role::Follower);
+        if !is_led && !mutant!(AnyoneHandsOver) {
+            return out.ignore(from, "it does not lead this node");
+        }
+        self.notices.push(Notice::Succeeds);
+    }
 }
 
 impl Follower {
@@ -516,7 +803,7 @@ impl Follower {
     }
 
     /// Whether its process has ended.
-    pub(super) const fn is_gone(&self) -> bool {
+    const fn is_gone(&self) -> bool {
         self.gone
     }
 
@@ -541,7 +828,7 @@ impl Follower {
     }
 
     /// Whether it has the log up to this slot, and was told that this much is committed.
-    pub(super) fn knows(&self, slot: u64) -> bool {
+    fn knows(&self, slot: u64) -> bool {
         self.under_way == 0 && self.told_committed >= slot && self.matched.is_some_and(|length| length >= slot)
     }
 

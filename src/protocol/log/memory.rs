@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::entries::{Entries, Entry};
+use super::entries::{Command, Entries, Entry};
 use super::members::Membership;
 use crate::protocol::service::Services;
 use crate::protocol::types::Ballot;
@@ -237,5 +237,13 @@ impl Memory {
     #[must_use]
     pub fn rank(&self) -> (Option<Ballot>, u64) {
         (self.accepted, self.length())
+    }
+
+    /// The commands of the services after a slot, newest first.
+    pub(crate) fn commands_after(&self, slot: u64) -> impl Iterator<Item = &[u8]> {
+        (slot + 1..=self.length()).rev().filter_map(|slot| match &self.entries.get(slot)?.command {
+            Command::Service(command) => Some(&**command),
+            Command::Noop | Command::Members(_) | Command::Identify(_) => None,
+        })
     }
 }

@@ -44,7 +44,7 @@
 //!
 //! # Handing over
 //!
-//! A leader can hand its place over to another member, with nearly no time between the two: see `log::transfer`.
+//! A leader can hand its place over to another member, with nearly no time between the two: see `log::leader`.
 //!
 //! # Members
 //!
@@ -62,183 +62,34 @@
 //! safety depends on no timeout.
 
 mod campaign;
-mod changing;
 pub mod entries;
 mod fetch;
 mod follower;
 mod leader;
 pub mod members;
 pub mod memory;
+pub(super) mod message;
 mod repair;
 #[doc(hidden)]
 pub mod trace;
-mod transfer;
-mod wire;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::Out;
+use super::quorum::Members;
 use super::service::Services;
 use super::types::{Ballot, NodeId};
-use super::wire::encoded;
 use campaign::{Campaign, Promised};
-use entries::{Command, Entry, Forgotten};
+use entries::{Command, Forgotten};
 use fetch::{Fetching, Lending};
 use leader::Leading;
 use members::{Membership, Unchanged};
 use memory::{Memory, Record, Snapshot};
 use repair::Repair;
 
-pub use changing::Begun;
-
-/// The messages of the log; see the table above.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the module's table says who sends what; the fields are described in the types")]
-pub enum Message {
-    #[serde(rename = "log.prepare")]
-    Prepare { epoch: Ballot },
-    #[serde(rename = "log.promise")]
-    Promise {
-        epoch: Ballot,
-        #[serde(flatten)]
-        holds: Holding,
-        /// Whether the promise counts; see "A node that has forgotten something".
-        #[serde(rename = "flag")]
-        votes: bool,
-        /// The last membership in the sender's log; `None` for the founding members.
-        #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
-        members: Option<Arc<Membership>>,
-        /// The members before them, if the configuration of that log is joint.
-        #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
-        previous: Option<Arc<Membership>>,
-    },
-    #[serde(rename = "log.reject")]
-    Reject { epoch: Ballot, promised: Ballot },
-    #[serde(rename = "log.accept", with = "wire::accept")]
-    Accept {
-        epoch: Ballot,
-        /// The initial log of the epoch; only for a follower that is not synchronised yet.
-        began: Option<Beginning>,
-        /// The slot before the first entry, and the hash of the chain up to it.
-        after: u64,
-        hash: u64,
-        entries: Vec<Entry>,
-        /// All up to this slot are chosen.
-        committed: u64,
-    },
-    #[serde(rename = "log.accepted")]
-    Accepted {
-        epoch: Ballot,
-        /// The last slot up to which the follower's log equals the leader's; `None` until it is synchronised.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        length: Option<u64>,
-    },
-    #[serde(rename = "log.fetch")]
-    Fetch {
-        /// The epoch that both nodes have promised; `None` if any log will do: see `log::repair`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        epoch: Option<Ballot>,
-        /// The last slot that the sender has.
-        after: u64,
-        /// How many bytes of a snapshot it has.
-        offset: u64,
-        /// Where its next rows begin, as the other node has told; `None` from a node of an earlier version, which
-        /// takes a snapshot only as one text.
-        #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_bytes")]
-        rows: Option<Vec<u8>>,
-    },
-    #[serde(rename = "log.fetched", with = "wire::fetched")]
-    Fetched { epoch: Option<Ballot>, piece: Piece },
-    #[serde(rename = "log.confirm")]
-    Confirm { epoch: Ballot, round: u64 },
-    #[serde(rename = "log.confirmed")]
-    Confirmed { epoch: Ballot, round: u64 },
-    #[serde(rename = "log.lead")]
-    Lead { epoch: Ballot },
-}
-
-/// A summary of a node's log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Holding {
-    /// The epoch whose leader's log it is, at least at its beginning.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub accepted: Option<Ballot>,
-    /// Its last slot.
-    pub length: u64,
-    /// The commit index.
-    pub committed: u64,
-}
-
-impl Holding {
-    /// The last slot on which this log certainly agrees with another one that contains everything chosen: two logs of
-    /// one epoch begin alike, and all logs contain the chosen entries.
-    const fn agrees_through(&self, accepted: Option<Ballot>, length: u64) -> u64 {
-        let same = match (self.accepted, accepted) {
-            (Some(one), Some(other)) => one.round == other.round && one.node.number() == other.node.number(),
-            _ => false,
-        };
-        if !same {
-            return self.committed;
-        }
-        if self.length < length { self.length } else { length }
-    }
-}
-
-/// The initial log of an epoch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Beginning {
-    /// The last accepted epoch and the length of the log that the leader adopted.
-    pub accepted: Option<Ballot>,
-    /// The length of that log.
-    pub length: u64,
-    /// A follower is synchronised when it has the leader's log up to this slot.
-    pub start: u64,
-}
-
-/// A part of what a node fetches.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Piece {
-    /// Entries after the slot asked for.
-    Entries {
-        /// The slot.
-        after: u64,
-        /// The entries.
-        entries: Vec<Entry>,
-    },
-    /// Rows of a snapshot, because the entries are discarded.
-    Rows {
-        /// The last slot that the snapshot covers.
-        slot: u64,
-        /// The hash of the chain up to it.
-        hash: u64,
-        /// How many bytes of rows precede these.
-        offset: u64,
-        /// The rows: see [`crate::protocol::service::snapshot`].
-        rows: Vec<u8>,
-        /// What to ask for next; `None` after the last rows.
-        next: Option<Vec<u8>>,
-        /// The membership at that slot; `None` for the founding members.
-        members: Option<Arc<Membership>>,
-    },
-    /// Part of a snapshot that is one text, from or for a node of an earlier version.
-    Snapshot {
-        /// The last slot that the snapshot covers.
-        slot: u64,
-        /// The hash of the chain up to it.
-        hash: u64,
-        /// The offset of the part.
-        offset: u64,
-        /// The length of the whole snapshot.
-        total: u64,
-        /// The bytes of the part.
-        bytes: Vec<u8>,
-        /// The membership at that slot; `None` for the founding members.
-        members: Option<Arc<Membership>>,
-    },
-}
+pub use leader::Begun;
+pub use message::{Beginning, Holding, Message, Piece};
 
 /// The options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -283,7 +134,7 @@ impl Default for Options {
 }
 
 /// By how many rounds an epoch may exceed the highest one that an acceptor knows; as for single-decree Paxos.
-pub const MAX_ROUND_LEAP: u64 = super::paxos::MAX_ROUND_LEAP;
+pub const MAX_ROUND_LEAP: u64 = super::types::MAX_ROUND_LEAP;
 
 /// How often the commit index is stored. After a crash the next leader sends it again; a node that starts alone knows
 /// this value at once.
@@ -590,6 +441,136 @@ impl Log {
         self.memory.apply(&record);
         self.look_at_members();
         out.save(super::Record::Log(record));
+    }
+
+    // The membership in force, and the peer set that follows from it.
+
+    /// The learners that are no members.
+    fn learning(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.learners.keys().copied().filter(|node| !self.members().contains(*node))
+    }
+
+    /// After a change of the log: updates the membership in force.
+    fn look_at_members(&mut self) {
+        let found = self.memory.members_at(self.memory.length());
+        let in_force = found.map_or(&self.founding, |members| &**members);
+        if *in_force != self.membership && !(mutant!(MembersOutliveTheirEntry) && found.is_none()) {
+            self.membership = in_force.clone();
+            self.note_correspondents();
+        }
+    }
+
+    /// A former member whose removal is not known to be committed: it has no vote, but may still lead.
+    #[must_use]
+    pub fn leaving(&self) -> Option<NodeId> {
+        let (_, before) = self.pending_change()?;
+        before.members().iter().find(|node| !self.membership.members().contains(*node))
+    }
+
+    /// The slot of the last change, and the members before it, unless it is known to be committed. Earlier changes are
+    /// committed, even if this node's commit index is too old to show that.
+    fn pending_change(&self) -> Option<(u64, &Membership)> {
+        let mut through = self.memory.length();
+        loop {
+            let (slot, members) = self.memory.entries.members(self.memory.committed, through)?;
+            let before = self.memory.members_at(slot - 1).map_or(&self.founding, |members| &**members);
+            if before.members() != members.members() {
+                return Some((slot, before));
+            }
+            through = slot - 1;
+        }
+    }
+
+    /// The members before the last change up to a slot, if the configuration there is joint: the change is neither repeated
+    /// nor known to be chosen.
+    fn joint_with(&self, slot: u64) -> Option<&Membership> {
+        let (slot, last) = self.memory.entries.members(self.memory.committed, slot)?;
+        let before = self.memory.members_at(slot - 1).map_or(&self.founding, |members| &**members);
+        (before.members() != last.members()).then_some(before)
+    }
+
+    /// The configuration up to a slot, for messages: the last membership, and the one before if it is joint.
+    fn memberships_at(&self, slot: u64) -> (Option<Arc<Membership>>, Option<Arc<Membership>>) {
+        (self.memory.members_at(slot).cloned(), self.joint_with(slot).cloned().map(Arc::new))
+    }
+
+    /// The committed membership.
+    fn before_change(&self) -> &Membership {
+        self.memory.members_at(self.memory.committed).map_or(&self.founding, |members| &**members)
+    }
+
+    /// The set of nodes that this one may send to may have changed.
+    const fn note_correspondents(&mut self) {
+        self.correspondents_changed = true;
+    }
+
+    /// The node has learned the initial members, or more of their addresses.
+    pub(crate) fn set_founding(&mut self, founding: &Membership) {
+        self.founding.clone_from(founding);
+        self.look_at_members();
+    }
+
+    /// The initial members.
+    pub(crate) const fn founding(&self) -> &Membership {
+        &self.founding
+    }
+
+    /// Sets the further nodes that this one must reach.
+    pub(crate) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
+        self.contacts = contacts;
+        self.note_correspondents();
+    }
+
+    /// The nodes that this one may send to, with their addresses, if they have changed since the last call.
+    pub fn take_correspondents(&mut self) -> Option<BTreeMap<NodeId, Arc<str>>> {
+        // A commit may complete a removal.
+        let changing = self.memory.is_changing();
+        let settled = std::mem::replace(&mut self.was_changing, changing) && !changing;
+        if !std::mem::take(&mut self.correspondents_changed) && !settled {
+            return None;
+        }
+        let now = self.correspondents();
+        let changed = now != self.told_correspondents;
+        changed.then(|| {
+            self.told_correspondents.clone_from(&now);
+            now
+        })
+    }
+
+    /// The nodes that this one may send to, with their addresses; the node itself may be included.
+    #[must_use]
+    pub fn correspondents(&self) -> BTreeMap<NodeId, Arc<str>> {
+        let mut all = self.membership.addresses().clone();
+        let mut add = |node: NodeId, address: &Arc<str>| _ = all.entry(node).or_insert_with(|| address.clone());
+        if let Some((_, before)) = self.pending_change() {
+            before.addresses().iter().for_each(|(node, address)| add(*node, address));
+        }
+        self.learners.iter().for_each(|(node, address)| add(*node, address));
+        self.contacts.iter().chain(self.memory.members_behind_gaps()).for_each(|(node, address)| add(*node, address));
+        match &self.role {
+            Role::Follower => {}
+            Role::Candidate(campaign) => {
+                let known = campaign.memberships().flat_map(|members| members.addresses());
+                known.for_each(|(node, address)| add(*node, address));
+            }
+            Role::Leader(leading) => {
+                leading.newcomer.iter().for_each(|newcomer| add(newcomer.node, &newcomer.address));
+                leading.removed.iter().for_each(|removed| add(removed.node, &removed.address));
+            }
+        }
+        all
+    }
+
+    /// The members in force on this node.
+    #[must_use]
+    pub const fn members(&self) -> &Members {
+        self.membership.members()
+    }
+
+    /// The members in force on this node, with their addresses.
+    #[must_use]
+    pub const fn membership(&self) -> &Membership {
+        &self.membership
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.

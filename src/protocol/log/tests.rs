@@ -11,7 +11,7 @@ pub(crate) mod transfers;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::entries::Entries;
+use super::entries::{Entries, Entry};
 use super::members::Change;
 use super::*;
 use crate::protocol::quorum::Members;

@@ -9,9 +9,8 @@ use crate::protocol::ask::Done;
 use crate::protocol::faults::{
     KEY_TOO_LONG, NO_KEY, NOT_CONFIRMED, NOT_FOUND, NOT_NOW, NOT_REACHED, OVERLAY_FULL, RESTARTED,
 };
-use crate::protocol::host::Host;
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, deadline, method, methods};
-use crate::protocol::registry::Callable;
+use crate::protocol::registry::methods::Callable;
 use crate::protocol::types::{NodeId, Value};
 use crate::protocol::values::check_size;
 use crate::xmlrpc::Fault;
@@ -92,11 +91,11 @@ fn ask(
     answer: impl FnOnce(Answer) -> KeyAnswer + Send + 'static,
 ) -> Started {
     let (me, deadline_ticks) = (place.id, deadline(options.deadline_ms)?);
-    let then = move |_: Option<&Host>, done: Done| {
+    let then = move |done: Done| {
         let done = done.of::<Overlay>().unwrap_or(Err(Failure::Restarted));
         Plan::Answer(done.map(answer).map_err(|failure| failed(me, &failure, &about)))
     };
-    Ok(Plan::Ask { ask: ask.into(), deadline_ticks, then: Box::new(then) })
+    Ok(Plan::ask(ask.into(), deadline_ticks, then))
 }
 
 /// What the three methods about keys do, on each overlay.
@@ -283,12 +282,12 @@ impl Method for Ring {
     type Node = Place;
 
     fn start(self, _: &Place, _: &Caller<'_>) -> Result<Plan<RingAnswer>, Fault> {
-        Ok(Plan::Look(Box::new(|host| chord(host).map(ring))))
+        Ok(Plan::Look(Box::new(|host| chord(host.protocol()).map(ring))))
     }
 }
 
-fn chord(host: &Host) -> Result<&Chord, Fault> {
-    host.protocol::<Overlay>().map(Overlay::chord).ok_or_else(|| NOT_FOUND.fault("this node has no overlays"))
+fn chord(overlay: Option<&Overlay>) -> Result<&Chord, Fault> {
+    overlay.map(Overlay::chord).ok_or_else(|| NOT_FOUND.fault("this node has no overlays"))
 }
 
 fn ring(chord: &Chord) -> RingAnswer {
@@ -337,7 +336,7 @@ impl Method for Fingers {
 
     fn start(self, _: &Place, _: &Caller<'_>) -> Result<Plan<Vec<FingerRow>>, Fault> {
         Ok(Plan::Look(Box::new(|host| {
-            let rows = chord(host)?.virtuals().iter().flat_map(|table| {
+            let rows = chord(host.protocol())?.virtuals().iter().flat_map(|table| {
                 table.fingers.iter().map(|&(exponent, point)| FingerRow {
                     position: table.at,
                     exponent,

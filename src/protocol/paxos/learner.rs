@@ -1,4 +1,8 @@
-//! The learner: how a node learns decisions whose Commit it missed.
+//! The learner: "Paxos Made Simple", section 2.3.
+//!
+//! The proposer is the distinguished learner: it counts the acceptances, and sends Commit to the other nodes.
+//!
+//! # Missed decisions
 //!
 //! At its start, and then every second, a node asks a peer. Each node numbers its decisions in the order in which it
 //! learned them. The asking node sends the number up to which it has read *this* peer's decisions, and gets the later
@@ -16,13 +20,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use serde::{Deserialize, Serialize};
+use synod_base::error;
 
+use super::memory::Remembered;
 use super::{Message, Paxos};
-use crate::protocol::Out;
 use crate::protocol::durable::Durable;
 use crate::protocol::quorum::Members;
 use crate::protocol::types::{Ballot, Instance, NodeId, Value};
+use crate::protocol::{Event, Out, Record};
+
+pub use super::message::{Answer, Ask, Known};
 
 /// The most decisions per page.
 const PAGE_DECISIONS: usize = 256;
@@ -34,47 +41,6 @@ const FINISH_AT_ONCE: usize = 16;
 const ASK_OPEN: usize = 256;
 /// How many ticks after its acceptance an instance counts as open; most are decided within one.
 const OPEN_TICKS: u64 = 20;
-
-/// Asks a peer for the decisions that the sender does not know.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Ask {
-    /// The life of the peer in which `after` is valid; `None` at first.
-    pub life: Option<u64>,
-    /// The number of the last decision that the sender has read from this peer.
-    pub after: u64,
-    /// How many decisions the sender knows.
-    pub count: u64,
-    /// The digest of their instances' names.
-    pub digest: u64,
-    /// The sender's open instances.
-    pub open: Vec<Instance>,
-}
-
-/// The peer's answer.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Answer {
-    /// A random number drawn at the node's start: its numbers of decisions are valid only in this life.
-    pub life: u64,
-    /// The number of the last decision on this page.
-    pub upto: u64,
-    /// Whether more pages follow.
-    pub more: bool,
-    /// The decisions on this page, and those of the sender's open instances.
-    pub decided: Vec<Known>,
-    /// What the peer has accepted in the sender's open instances.
-    pub accepted: Vec<Known>,
-}
-
-/// A value in an instance, with its ballot.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Known {
-    /// The instance.
-    pub instance: Instance,
-    /// The ballot.
-    pub ballot: Ballot,
-    /// The value.
-    pub value: Value,
-}
 
 #[derive(Debug, Clone)]
 pub(super) struct Learner {
@@ -94,76 +60,60 @@ pub(super) struct Learner {
     ask_at_ticks: u64,
 }
 
-impl Learner {
-    pub(super) fn new(durable: &Durable, rng: &mut Pcg64Mcg) -> Self {
-        let open = durable
-            .instances
-            .iter()
-            .filter(|(_, state)| state.accepted.is_some() && state.decided.is_none())
-            .map(|(instance, _)| (instance.clone(), 0))
-            .collect();
-        let mut learner = Self {
-            life: random_life(rng),
-            order: Vec::new(),
-            digest: 0,
-            open,
-            accepted_by: BTreeMap::new(),
-            read: BTreeMap::new(),
-            last_asked: None,
-            ask_at_ticks: 0,
-        };
-        for instance in &durable.decided {
-            learner.decided(instance);
-        }
-        learner
-    }
-
-    pub(super) fn opened(&mut self, instance: &Instance, now_ticks: u64) {
-        self.open.insert(instance.clone(), now_ticks);
-    }
-
-    pub(super) fn decided(&mut self, instance: &Instance) {
-        self.open.remove(instance);
-        self.accepted_by.remove(instance);
-        self.digest ^= digest_of(instance);
-        self.order.push(instance.clone());
-    }
-
-    pub(super) fn delete(&mut self, instance: &Instance, rng: &mut Pcg64Mcg) {
-        self.open.remove(instance);
-        self.accepted_by.remove(instance);
-        if let Some(index) = self.order.iter().position(|decided| decided == instance) {
-            self.order.remove(index);
-            self.digest ^= digest_of(instance);
-            // The later decisions have new numbers, so the peers' offsets are invalid.
-            self.life = random_life(rng);
-        }
-    }
-
-    pub(super) fn decided_count(&self) -> usize {
-        self.order.len()
-    }
-
-    /// A node has lost its memory, so its earlier acceptances no longer count.
-    pub(super) fn renewed(&mut self, node: NodeId) {
-        self.accepted_by.values_mut().for_each(|by| _ = by.remove(&node));
-    }
-
-    fn ask(&self, peer: NodeId, now_ticks: u64) -> Ask {
-        let read = self.read.get(&peer);
-        let open =
-            self.open.iter().filter(|(_, since)| now_ticks.saturating_sub(**since) >= OPEN_TICKS || now_ticks == 1);
-        Ask {
-            life: read.map(|(life, _)| *life),
-            after: read.map_or(0, |(_, after)| *after),
-            count: self.order.len() as u64,
-            digest: self.digest,
-            open: open.map(|(instance, _)| instance.clone()).take(ASK_OPEN).collect(),
-        }
-    }
-}
-
 impl Paxos {
+    /// The proposer reports that the value is chosen.
+    pub(super) fn on_commit(&mut self, from: NodeId, instance: Instance, ballot: Ballot, value: Value, out: &mut Out) {
+        if !self.has_capacity_for(&instance) {
+            out.ignore(from, "this node holds as many instances as it may");
+            return;
+        }
+        if let Some((_, decided)) = self.instances.get(&instance).and_then(|state| state.decided.as_ref())
+            && *decided != value
+        {
+            error!("instance '{instance}' is decided as {decided}, but {from} commits {value} in ballot {ballot}");
+            out.ignore(from, "the instance is decided, and not with this value");
+            return;
+        }
+        self.decide(&instance, ballot, &value, out);
+        out.send(from, Message::Committed { instance, ballot });
+    }
+
+    /// The value is chosen, and this node has learned it.
+    pub(super) fn decide(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
+        let state = self.instances.entry(instance.clone()).or_default();
+        if has_learned(state) {
+            return;
+        }
+        state.decided = Some((ballot, value.clone()));
+        self.learner.decided(instance);
+        let (instance, value) = (instance.clone(), value.clone());
+        let record = Record::Decide { instance: instance.clone(), ballot, value: value.clone() };
+        // The saved acceptances of a majority make the value chosen, but it may take a ballot to find them. A node that
+        // would not start one must save the decision before it answers a client.
+        if self.proposers.contains_key(&instance) && self.options.finish_ticks.is_none() {
+            out.save(record);
+        } else {
+            self.noted.insert(instance.clone());
+            out.note(record);
+        }
+        out.notify(Event::Decided { instance: instance.clone(), ballot, value });
+        self.answer_decided(&instance, out);
+    }
+
+    /// Returns the state of an instance for a client. A decision that is not durable yet is saved first, so that the
+    /// node does not lose it later, even in a power failure.
+    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<Remembered> {
+        let known = self.instances.get(instance).cloned();
+        if let Some((ballot, value)) = known.as_ref().and_then(|known| known.decided.clone())
+            && self.take_unsaved(instance)
+        {
+            out.save(Record::Decide { instance: instance.clone(), ballot, value });
+        }
+        known
+    }
+
+    // Catching up on missed decisions.
+
     /// Starts ballots for instances that stay open although the others were asked; at random, so that not all nodes do
     /// it at once.
     fn finish_what_is_open(&mut self, out: &mut Out) {
@@ -251,13 +201,13 @@ impl Paxos {
     }
 
     pub(super) fn on_learned(&mut self, from: NodeId, answer: Answer, out: &mut Out) {
-        if !self.members.contains(from) && !mutant!(LearnsFromStrangers) {
+        if !self.may_learn_from(from) {
             return out.ignore(from, "lessons of a node that is no member");
         }
         let before = self.learner.order.len();
         self.learner.read.insert(from, (answer.life, answer.upto));
         for Known { instance, ballot, value } in answer.decided {
-            if self.instances.contains_key(&instance) || self.instances.len() < self.options.max_instances {
+            if self.has_capacity_for(&instance) {
                 self.decide(&instance, ballot, &value, out);
             }
         }
@@ -283,16 +233,104 @@ impl Paxos {
         if let Some(mine) = mine {
             by.insert(self.id, mine);
         }
-        if accepted_by_majority(by, ballot, &self.members) {
+        if is_chosen(by, ballot, &self.members) {
             self.decide(instance, ballot, value, out);
         }
     }
 }
 
-fn accepted_by_majority(by: &BTreeMap<NodeId, Ballot>, ballot: Ballot, members: &Members) -> bool {
-    by.values().filter(|&&accepted| accepted == ballot || mutant!(LearnerAddsUpBallots)).count()
-        + usize::from(mutant!(LearnerMinusOne))
-        >= members.majority()
+impl Learner {
+    pub(super) fn new(durable: &Durable, rng: &mut Pcg64Mcg) -> Self {
+        let open = durable
+            .instances
+            .iter()
+            .filter(|(_, state)| state.accepted.is_some() && state.decided.is_none())
+            .map(|(instance, _)| (instance.clone(), 0))
+            .collect();
+        let mut learner = Self {
+            life: random_life(rng),
+            order: Vec::new(),
+            digest: 0,
+            open,
+            accepted_by: BTreeMap::new(),
+            read: BTreeMap::new(),
+            last_asked: None,
+            ask_at_ticks: 0,
+        };
+        for instance in &durable.decided {
+            learner.decided(instance);
+        }
+        learner
+    }
+
+    pub(super) fn opened(&mut self, instance: &Instance, now_ticks: u64) {
+        self.open.insert(instance.clone(), now_ticks);
+    }
+
+    pub(super) fn decided(&mut self, instance: &Instance) {
+        self.open.remove(instance);
+        self.accepted_by.remove(instance);
+        self.digest ^= digest_of(instance);
+        self.order.push(instance.clone());
+    }
+
+    pub(super) fn delete(&mut self, instance: &Instance, rng: &mut Pcg64Mcg) {
+        self.open.remove(instance);
+        self.accepted_by.remove(instance);
+        if let Some(index) = self.order.iter().position(|decided| decided == instance) {
+            self.order.remove(index);
+            self.digest ^= digest_of(instance);
+            // The later decisions have new numbers, so the peers' offsets are invalid.
+            self.life = random_life(rng);
+        }
+    }
+
+    pub(super) fn decided_count(&self) -> usize {
+        self.order.len()
+    }
+
+    /// A node has lost its memory, so its earlier acceptances no longer count.
+    pub(super) fn renewed(&mut self, node: NodeId) {
+        self.accepted_by.values_mut().for_each(|by| _ = by.remove(&node));
+    }
+
+    fn ask(&self, peer: NodeId, now_ticks: u64) -> Ask {
+        let read = self.read.get(&peer);
+        let open =
+            self.open.iter().filter(|(_, since)| now_ticks.saturating_sub(**since) >= OPEN_TICKS || now_ticks == 1);
+        Ask {
+            life: read.map(|(life, _)| *life),
+            after: read.map_or(0, |(_, after)| *after),
+            count: self.order.len() as u64,
+            digest: self.digest,
+            open: open.map(|(instance, _)| instance.clone()).take(ASK_OPEN).collect(),
+        }
+    }
+}
+
+// The rules, with the mutants that break them.
+
+/// A value is chosen when a majority has accepted it in one ballot.
+fn is_chosen(accepted_by: &BTreeMap<NodeId, Ballot>, ballot: Ballot, members: &Members) -> bool {
+    let votes = accepted_by.values().filter(|&&accepted| accepted == ballot || mutant!(LearnerAddsUpBallots)).count();
+    votes + usize::from(mutant!(LearnerMinusOne)) >= members.majority()
+}
+
+/// A node learns each decision once.
+fn has_learned(state: &Remembered) -> bool {
+    state.decided.is_some() && !mutant!(DecidesAgain)
+}
+
+impl Paxos {
+    /// Only members report decisions.
+    fn may_learn_from(&self, node: NodeId) -> bool {
+        self.members.contains(node) || mutant!(LearnsFromStrangers)
+    }
+
+    /// Returns `true` once for a decision that may not be durable yet. The caller must then save it.
+    fn take_unsaved(&mut self, instance: &Instance) -> bool {
+        self.noted.remove(instance) && !mutant!(TellsWhatWasNoted)
+    }
 }
 
 /// 63 random bits, which fit into an XML-RPC integer.

@@ -8,13 +8,11 @@ use super::{Outcome, Proposal};
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::durable::Remembered;
 use crate::protocol::faults::{BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, UNAVAILABLE, UNKNOWN};
-use crate::protocol::host::Host;
 use crate::protocol::method::{
     AnswerOptions, Caller, Method, Options, Place, Plan, deadline, disk_full, method, methods, ticks,
 };
 use crate::protocol::types::{Ballot, Instance, NodeId, Value};
-use crate::protocol::values::check_size;
-use crate::protocol::values::shown;
+use crate::protocol::values::{check_size, shown};
 use crate::xmlrpc::Fault;
 
 const MAX_IMPATIENT: u32 = 1000;
@@ -100,8 +98,8 @@ impl Method for Propose {
         }
         let ballot_ticks = ballot_ms.map(|ms| ticks(Duration::from_millis(ms.into())));
         let ask = Ask::Propose(Proposal { instance: instance.clone(), value: value.clone(), impatient, ballot_ticks });
-        let then = move |_: Option<&Host>, done: Done| Plan::Answer(proposed(me, instance, &value, done.chosen()));
-        Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
+        let then = move |done: Done| Plan::Answer(proposed(me, instance, &value, done.chosen()));
+        Ok(Plan::ask(ask, deadline_ticks, then))
     }
 }
 

@@ -8,16 +8,17 @@
 //!
 //! # How it works
 //!
-//! 1. A proposer picks a ballot above all that it has seen. Its own acceptor promises it, durably, before the proposer
-//!    sends any message. So no ballot is used twice, even after a crash.
-//! 2. It sends Prepare to all acceptors.
-//! 3. An acceptor promises to accept no lower ballot, and returns the last ballot and value that it has accepted (2.2,
-//!    phase 1b, P2c).
-//! 4. With promises from a majority, the proposer must adopt the value of the highest accepted ballot among them; only
-//!    if there is none may it use its client's.
-//! 5. It sends Accept to all acceptors, its own included.
-//! 6. An acceptor accepts unless it has promised a higher ballot (P1a); accepting raises the promise.
-//! 7. With acceptances from a majority the value is chosen, and the proposer sends Commit to all nodes.
+//! - **Phase 1a** (`proposer`). A proposer picks a ballot above all that it has seen, and sends Prepare to all
+//!   acceptors. Its own acceptor first promises the ballot, durably, so no ballot is used twice, even after a crash.
+//! - **Phase 1b** (`acceptor`). An acceptor promises to accept no lower ballot, and returns the highest ballot that it
+//!   has accepted, with its value (2.2, P2c).
+//! - **Phase 2a** (`proposer`). With promises from a majority, the proposer sends Accept to all acceptors, its own
+//!   included. It must adopt the value of the highest accepted ballot among the promises; only if there is none may it
+//!   use its client's.
+//! - **Phase 2b** (`acceptor`). An acceptor accepts unless it has promised a higher ballot (P1a); accepting raises the
+//!   promise.
+//! - **Learning** ([`learner`], 2.3). With acceptances from a majority the value is chosen, and the proposer sends
+//!   Commit to all nodes.
 //!
 //! If a ballot is rejected or times out, the proposer starts a higher round after a random pause. The pauses grow,
 //! until the client's deadline.
@@ -55,8 +56,12 @@
 //!   be chosen. Nodes in service accept no guests.
 //! - `yours` compares values, not calls: two clients that propose the same value are both told `yours`.
 
+mod acceptor;
 pub mod learner;
+pub(super) mod memory;
+pub(super) mod message;
 pub mod methods;
+pub(super) mod proposal;
 mod proposer;
 mod trace;
 #[doc(hidden)]
@@ -65,84 +70,17 @@ pub mod wire;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand_pcg::Pcg64Mcg;
-use synod_base::error;
 
+use super::Out;
 use super::durable::{Durable, Remembered};
 use super::quorum::{Configuration, Members};
-use super::types::{Ballot, Instance, NodeId, RequestId, Value};
-use super::{Event, Out, Record};
+use super::types::{Ballot, Instance, NodeId, RequestId};
 use learner::Learner;
 use proposer::Proposer;
 
-/// The messages of single-decree Paxos; see the table above.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-#[allow(missing_docs, reason = "the module's table says who sends what; the fields are the papers'")]
-pub enum Message {
-    Prepare { instance: Instance, ballot: Ballot },
-    Promise { instance: Instance, ballot: Ballot, accepted: Option<(Ballot, Value)> },
-    Accept { instance: Instance, ballot: Ballot, value: Value },
-    Accepted { instance: Instance, ballot: Ballot },
-    Reject { instance: Instance, ballot: Ballot, promised: Ballot },
-    Commit { instance: Instance, ballot: Ballot, value: Value },
-    Committed { instance: Instance, ballot: Ballot },
-    Learn(learner::Ask),
-    Learned(learner::Answer),
-}
-
-impl Message {
-    /// The size of its values, in bytes.
-    pub(crate) fn weight(&self) -> usize {
-        self.value().map_or(0, |value| value.as_str().len())
-    }
-}
-
-/// The outcome of a client's proposal.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Outcome {
-    /// The instance is decided.
-    Chosen {
-        /// The ballot by which this node learned it.
-        ballot: Ballot,
-        /// The chosen value.
-        value: Value,
-        /// Whether it equals the value that this client proposed.
-        yours: bool,
-        /// How many ballots this node started for the client.
-        attempts: u32,
-    },
-    /// Definite: the proposer sent no Accept with this value while a client waited here, because higher ballots
-    /// pre-empted it.
-    Preempted {
-        /// The ballot named in the last rejection.
-        ballot: Ballot,
-        /// How many ballots this node started.
-        attempts: u32,
-    },
-    /// Definite: the proposer sent no Accept with this value while a client waited here, because no majority answered.
-    Unavailable {
-        /// The members that did not answer the last ballot.
-        silent: Vec<NodeId>,
-        /// How many ballots this node started.
-        attempts: u32,
-    },
-    /// Indefinite: the proposer sent an Accept with this value, but got no majority of answers.
-    Unknown {
-        /// The last ballot with such an Accept.
-        ballot: Ballot,
-        /// The members that did not answer the last ballot.
-        silent: Vec<NodeId>,
-        /// How many ballots this node started.
-        attempts: u32,
-    },
-    /// The node was restarted during the call, and has deleted the instance.
-    Restarted,
-    /// Definite: the node has reached its limit on instances.
-    Full,
-    /// Definite: the node's disk is full.
-    NoRoom,
-    /// Definite: the node is no acceptor, and is not about to become one.
-    NoMember,
-}
+pub use super::types::MAX_ROUND_LEAP;
+pub use message::Message;
+pub use proposal::{Outcome, Proposal};
 
 /// The options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -185,23 +123,6 @@ impl Options {
         Self { thrifty: true, finish_ticks: Some(300), ..self }
     }
 }
-
-/// A client's proposal.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Proposal {
-    /// The instance.
-    pub instance: Instance,
-    /// The proposed value.
-    pub value: Value,
-    /// After this many first rejections the proposer tries again without a pause; the lab uses this to show a livelock.
-    pub impatient: u32,
-    /// The timeout of a ballot in ticks, if it differs from [`Options::ballot_ticks`].
-    pub ballot_ticks: Option<u64>,
-}
-
-/// By how many rounds a ballot may exceed the highest one that an acceptor knows. Otherwise a broken or hostile sender
-/// could use up the rounds with one message; in normal operation rounds grow one at a time.
-pub const MAX_ROUND_LEAP: u64 = 1 << 20;
 
 /// The acceptors, proposers and learners of one node, for all instances.
 #[derive(Debug, Clone)]
@@ -368,172 +289,14 @@ impl Paxos {
         self.learner.renewed(node);
     }
 
-    /// Takes over another node's state of an instance in which this one may have forgotten something.
-    pub(super) fn inherit(&mut self, instance: &Instance, told: &Remembered, out: &mut Out) {
-        let mine = self.instances.entry(instance.clone()).or_default();
-        if told.promised > mine.promised
-            && !mutant!(PromiseUninherited)
-            && let Some(ballot) = told.promised
-        {
-            mine.promised = Some(ballot);
-            out.save(Record::Promise { instance: instance.clone(), ballot });
-        }
-        let accepted = |known: &Remembered| known.accepted.as_ref().map(|(ballot, _)| *ballot);
-        if accepted(told) > accepted(mine)
-            && let Some((ballot, value)) = told.accepted.clone()
-        {
-            mine.accepted = Some((ballot, value.clone()));
-            mine.is_inherited = !mutant!(InheritedVotes);
-            mine.promised = mine.promised.max(Some(ballot));
-            if mine.decided.is_none() {
-                self.learner.opened(instance, self.now_ticks);
-            }
-            out.save(Record::Inherit { instance: instance.clone(), ballot, value });
-        }
-        if let Some((ballot, value)) = &told.decided {
-            self.decide(instance, *ballot, value, out);
-        }
+    /// The round of the ballot that this node has promised in an instance; 0 if there is none.
+    fn promised_round(&self, instance: &Instance) -> u64 {
+        self.instances.get(instance).and_then(|state| state.promised).map_or(0, |promised| promised.round)
     }
 
-    // The acceptor.
-
-    /// Phase 1b: the acceptor promises, unless it has promised a higher ballot.
-    fn on_prepare(&mut self, from: NodeId, instance: Instance, ballot: Ballot, out: &mut Out) {
-        let Some(acceptor) = self.acceptor(&instance, from, ballot, out) else { return };
-        let accepted = acceptor.accepted.clone().filter(|_| !mutant!(PromiseHidesAccepted));
-        match acceptor.promised {
-            Some(promised) if ballot < promised && !mutant!(PromisesLower) => {
-                out.send(from, Message::Reject { instance, ballot, promised });
-                return;
-            }
-            // A repeated Prepare: the promise is saved already.
-            Some(promised) if ballot == promised && !mutant!(SavesPromiseAgain) => {}
-            _ => {
-                acceptor.promised = Some(ballot);
-                out.save(Record::Promise { instance: instance.clone(), ballot });
-            }
-        }
-        out.send(from, Message::Promise { instance, ballot, accepted });
-    }
-
-    /// Phase 2b: the acceptor accepts, unless it has promised a higher ballot. Accepting raises the promise.
-    fn on_accept(&mut self, from: NodeId, instance: Instance, ballot: Ballot, value: Value, out: &mut Out) {
-        let Some(acceptor) = self.acceptor(&instance, from, ballot, out) else { return };
-        if let Some(promised) = acceptor.promised.filter(|&promised| ballot < promised && !mutant!(AcceptsLower)) {
-            out.send(from, Message::Reject { instance, ballot, promised });
-            return;
-        }
-        if acceptor.decided.as_ref().is_some_and(|(_, decided)| *decided != value) {
-            out.ignore(from, "the instance is decided, and not with this value");
-            return;
-        }
-        match &acceptor.accepted {
-            Some((accepted, other)) if *accepted == ballot && *other != value && !mutant!(AcceptsTwoValues) => {
-                out.ignore(from, "another value was accepted in this very ballot");
-                return;
-            }
-            // A repeated Accept: the acceptance is saved already.
-            Some((accepted, _)) if *accepted == ballot && !acceptor.is_inherited && !mutant!(SavesAcceptanceAgain) => {}
-            _ => {
-                if !mutant!(AcceptKeepsPromise) {
-                    acceptor.promised = Some(ballot);
-                }
-                acceptor.accepted = Some((ballot, value.clone()));
-                acceptor.is_inherited = false;
-                if acceptor.decided.is_none() {
-                    self.learner.opened(&instance, self.now_ticks);
-                }
-                out.save(Record::Accept { instance: instance.clone(), ballot, value });
-            }
-        }
-        out.send(from, Message::Accepted { instance, ballot });
-    }
-
-    /// The acceptor's state for an instance, created if necessary; `None`, and the message is ignored, if the ballot is
-    /// implausible.
-    fn acceptor(
-        &mut self,
-        instance: &Instance,
-        from: NodeId,
-        ballot: Ballot,
-        out: &mut Out,
-    ) -> Option<&mut Remembered> {
-        if self.forgetful {
-            out.ignore(from, "this node may have forgotten what it promised, and asks the others first");
-            return None;
-        }
-        if from != NodeId::GUEST && from != ballot.node && !mutant!(AnyonesBallot) {
-            out.ignore(from, "the ballot is another node's");
-            return None;
-        }
-        let known = self.instances.get(instance).and_then(|state| state.promised).map_or(0, |promised| promised.round);
-        if ballot.round > known.saturating_add(MAX_ROUND_LEAP) && !mutant!(BallotsLeap) {
-            out.ignore(from, "the ballot leaps too far above what was promised here");
-            return None;
-        }
-        if !self.instances.contains_key(instance) {
-            if self.instances.len() >= self.options.max_instances {
-                out.ignore(from, "this node holds as many instances as it may");
-                return None;
-            }
-            self.instances.insert(instance.clone(), Remembered::default());
-        }
-        self.instances.get_mut(instance)
-    }
-
-    // The learner; `learner` handles missed Commits.
-
-    fn on_commit(&mut self, from: NodeId, instance: Instance, ballot: Ballot, value: Value, out: &mut Out) {
-        let room = self.instances.len() < self.options.max_instances;
-        let known = self.instances.get(&instance);
-        if known.is_none() && !room {
-            out.ignore(from, "this node holds as many instances as it may");
-            return;
-        }
-        if let Some((_, decided)) = known.and_then(|state| state.decided.as_ref())
-            && *decided != value
-        {
-            error!("instance '{instance}' is decided as {decided}, but {from} commits {value} in ballot {ballot}");
-            out.ignore(from, "the instance is decided, and not with this value");
-            return;
-        }
-        self.decide(&instance, ballot, &value, out);
-        out.send(from, Message::Committed { instance, ballot });
-    }
-
-    /// The value is chosen, and this node has learned it.
-    fn decide(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
-        let state = self.instances.entry(instance.clone()).or_default();
-        if state.decided.is_some() && !mutant!(DecidesAgain) {
-            return;
-        }
-        state.decided = Some((ballot, value.clone()));
-        self.learner.decided(instance);
-        let (instance, value) = (instance.clone(), value.clone());
-        let record = Record::Decide { instance: instance.clone(), ballot, value: value.clone() };
-        // The saved acceptances of a majority make the value chosen, but it may take a ballot to find them. A node that
-        // would not start one must save the decision before it answers a client.
-        if self.proposers.contains_key(&instance) && self.options.finish_ticks.is_none() {
-            out.save(record);
-        } else {
-            self.noted.insert(instance.clone());
-            out.note(record);
-        }
-        out.notify(Event::Decided { instance: instance.clone(), ballot, value });
-        self.answer_decided(&instance, out);
-    }
-
-    /// Returns the state of an instance for a client. A decision that is not durable yet is saved first, so that the
-    /// node does not lose it later, even in a power failure.
-    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<Remembered> {
-        let known = self.instances.get(instance).cloned();
-        if let Some((ballot, value)) = known.as_ref().and_then(|known| known.decided.clone())
-            && self.noted.remove(instance)
-            && !mutant!(TellsWhatWasNoted)
-        {
-            out.save(Record::Decide { instance: instance.clone(), ballot, value });
-        }
-        known
+    /// Whether an instance exists here, or may be created.
+    fn has_capacity_for(&self, instance: &Instance) -> bool {
+        self.instances.len() < self.options.max_instances || self.instances.contains_key(instance)
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.

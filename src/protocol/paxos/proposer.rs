@@ -1,12 +1,16 @@
-//! The proposer runs ballots for clients' values until one is chosen or the client's deadline passes.
+//! The proposer: phases 1a and 2a of "Paxos Made Simple", section 2.2.
+//!
+//! It runs ballots for its clients' values until one is chosen or the last deadline passes. The paper's algorithm comes
+//! first, then the rules that it applies, then clients and timeouts.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use rand::RngExt;
 
+use super::memory::Remembered;
 use super::{MAX_ROUND_LEAP, Message, Outcome, Paxos, Proposal};
 use crate::protocol::ask::Done;
-use crate::protocol::quorum::{Members, Tally};
+use crate::protocol::quorum::{Configuration, Members, Tally};
 use crate::protocol::types::{Ballot, Instance, NodeId, RequestId, Value};
 use crate::protocol::{Event, Out, Record};
 
@@ -68,6 +72,200 @@ enum Trouble {
 }
 
 impl Paxos {
+    /// Phase 1a. The proposer selects a new ballot, and sends Prepare to the acceptors.
+    pub(super) fn start_ballot(&mut self, instance: &Instance, out: &mut Out) {
+        if self.forgetful || !self.members.contains(self.id) {
+            // This node's own acceptor cannot promise.
+            return self.pause(instance);
+        }
+        let Some(proposer) = self.proposers.get_mut(instance) else { return };
+        let acceptor = self.instances.entry(instance.clone()).or_default();
+        let ballot = Ballot { round: next_round(acceptor.promised, proposer.highest_round), node: self.id };
+        proposer.attempts += 1;
+        if let Some(promised) = acceptor.promised
+            && !is_unused(ballot, promised)
+        {
+            // The rounds are exhausted, which takes 2^44 hostile messages. The clients get a rejection.
+            proposer.trouble = Trouble::Rejected(promised);
+            return self.pause(instance);
+        }
+
+        // Its own acceptor promises before any message leaves, so the ballot is never used again, even after a crash.
+        acceptor.promised = Some(ballot);
+        out.save(Record::Promise { instance: instance.clone(), ballot });
+        let mut promised = Tally::default();
+        promised.add(self.id);
+        let phase = Phase::Preparing { ballot, promised, adopted: own_acceptance(acceptor) };
+        proposer.enter(phase, self.now_ticks, self.latency_ticks);
+
+        out.notify(Event::Proposing { instance: instance.clone(), ballot });
+        for to in self.asked_first(instance) {
+            out.send(to, Message::Prepare { instance: instance.clone(), ballot });
+        }
+        self.accept_if_promised(instance, out);
+    }
+
+    /// The response of phase 1b. The proposer counts the promise, and keeps the highest accepted proposal.
+    pub(super) fn on_promise(
+        &mut self,
+        from: NodeId,
+        instance: &Instance,
+        ballot: Ballot,
+        accepted: Option<(Ballot, Value)>,
+        out: &mut Out,
+    ) {
+        if !may_vote(from, &self.members) {
+            return out.ignore(from, "a promise of a node that is no member");
+        }
+        if accepted.as_ref().is_some_and(|(accepted, _)| *accepted >= ballot) {
+            return out.ignore(from, "a promise that has accepted the ballot it promises, or a higher one");
+        }
+        let Some(proposer) = self.proposers.get_mut(instance) else { return };
+        let Phase::Preparing { ballot: running, promised, adopted } = &mut proposer.phase else { return };
+        if !promise_counts(ballot, *running) {
+            return;
+        }
+        promised.add(from);
+        if must_adopt(accepted.as_ref(), adopted.as_ref()) {
+            *adopted = accepted;
+        }
+        self.accept_if_promised(instance, out);
+    }
+
+    /// Phase 2a. With promises from a majority, the proposer sends Accept with the value of the highest proposal that
+    /// they report, or with its client's value if they report none.
+    fn accept_if_promised(&mut self, instance: &Instance, out: &mut Out) {
+        let Some(proposer) = self.proposers.get_mut(instance) else { return };
+        let Phase::Preparing { ballot, ref promised, ref adopted } = proposer.phase else { return };
+        if !is_promised_by_majority(promised, &self.acceptors) {
+            return;
+        }
+        let own = proposer.waiters.front().map(|waiter| &waiter.value);
+        let Some(value) = adopted_value(adopted.as_ref()).or(own).cloned() else { return };
+        proposer.record_offer(ballot, &value);
+        let phase = Phase::Accepting { ballot, value: value.clone(), accepted: Tally::default() };
+        proposer.enter(phase, self.now_ticks, self.latency_ticks);
+        // The other nodes first, so that they write at the same time as this node's acceptor.
+        for to in self.asked_first(instance).into_iter().chain([self.id]) {
+            out.send(to, Message::Accept { instance: instance.clone(), ballot, value: value.clone() });
+        }
+    }
+
+    /// The response of phase 2b. With acceptances from a majority the value is chosen, and the proposer informs the
+    /// learners.
+    pub(super) fn on_accepted(&mut self, from: NodeId, instance: &Instance, ballot: Ballot, out: &mut Out) {
+        if !may_vote(from, &self.members) {
+            return out.ignore(from, "an acceptance of a node that is no member");
+        }
+        let Some(proposer) = self.proposers.get_mut(instance) else { return };
+        let Phase::Accepting { ballot: running, value, accepted } = &mut proposer.phase else { return };
+        if !acceptance_counts(ballot, *running) {
+            return;
+        }
+        accepted.add(from);
+        if !is_accepted_by_majority(accepted, &self.acceptors) {
+            return;
+        }
+        let value = value.clone();
+        for to in self.members.others(self.id) {
+            out.send(to, Message::Commit { instance: instance.clone(), ballot, value: value.clone() });
+        }
+        self.decide(instance, ballot, &value, out);
+    }
+
+    /// An acceptor has promised a higher ballot. The proposer abandons its own, and retries above it after a pause.
+    pub(super) fn on_reject(
+        &mut self,
+        from: NodeId,
+        instance: &Instance,
+        ballot: Ballot,
+        higher: Ballot,
+        out: &mut Out,
+    ) {
+        let max_round = self.promised_round(instance).saturating_add(MAX_ROUND_LEAP);
+        if !self.members.contains(from) || higher <= ballot || higher.round > max_round {
+            return out.ignore(from, "a rejection that cannot be meant");
+        }
+        let Some(proposer) = self.proposers.get_mut(instance) else { return };
+        if !rejection_counts(ballot, proposer.running()) {
+            return;
+        }
+        proposer.record_rejection(higher);
+        if proposer.waiters.iter_mut().any(Waiter::spend_impatience) {
+            self.start_ballot(instance, out);
+        } else {
+            self.pause(instance);
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// The first round above this node's own promise and above every rejection.
+fn next_round(promised: Option<Ballot>, highest_rejected: u64) -> u64 {
+    let promised = promised.filter(|_| !mutant!(BallotBelowPromise)).map_or(0, |ballot| ballot.round);
+    promised.max(highest_rejected).saturating_add(u64::from(!mutant!(BallotUsedAgain)))
+}
+
+/// A node has promised every ballot that it has used, so a higher one is new.
+fn is_unused(ballot: Ballot, promised: Ballot) -> bool {
+    ballot > promised || mutant!(BallotBelowPromise) || mutant!(BallotUsedAgain)
+}
+
+/// The node's own promise reports its accepted proposal, like any other.
+fn own_acceptance(acceptor: &Remembered) -> Option<(Ballot, Value)> {
+    acceptor.accepted.clone().filter(|_| !mutant!(OwnAcceptanceForgotten))
+}
+
+/// Only acceptors vote.
+fn may_vote(node: NodeId, acceptors: &Members) -> bool {
+    acceptors.contains(node) || mutant!(StrangersVote)
+}
+
+/// A promise counts only for its own ballot.
+fn promise_counts(ballot: Ballot, running: Ballot) -> bool {
+    ballot == running || mutant!(LatePromiseCounts)
+}
+
+/// P2c: of the proposals that the promises report, the one with the highest ballot is adopted.
+fn must_adopt(reported: Option<&(Ballot, Value)>, adopted: Option<&(Ballot, Value)>) -> bool {
+    match (reported, adopted) {
+        (None, _) => false,
+        (Some(_), None) => true,
+        (Some((reported, _)), Some((adopted, _))) => {
+            (reported > adopted) != mutant!(AdoptsLowest) || mutant!(AdoptsLast)
+        }
+    }
+}
+
+/// Phase 2 may begin only when a majority has promised.
+fn is_promised_by_majority(promised: &Tally, acceptors: &Configuration) -> bool {
+    promised.is_quorum(acceptors) || mutant!(AcceptBeforeMajority)
+}
+
+/// P2c: an adopted value takes precedence over the client's.
+fn adopted_value(adopted: Option<&(Ballot, Value)>) -> Option<&Value> {
+    adopted.map(|(_, value)| value).filter(|_| !mutant!(AdoptsNothing))
+}
+
+/// Acceptances of different ballots do not add up.
+fn acceptance_counts(ballot: Ballot, running: Ballot) -> bool {
+    ballot == running || mutant!(AcceptedAcrossBallots)
+}
+
+/// A value is chosen only when a majority has accepted it.
+fn is_accepted_by_majority(accepted: &Tally, acceptors: &Configuration) -> bool {
+    accepted.is_quorum(acceptors) || mutant!(CommitBeforeMajority)
+}
+
+/// The rejection of an earlier ballot does not end the running one.
+fn rejection_counts(ballot: Ballot, running: Option<Ballot>) -> bool {
+    Some(ballot) == running || mutant!(LateRejectStops)
+}
+
+// Clients and timeouts.
+
+impl Paxos {
     /// Handles a client's proposal. The client gets [`Done::Chosen`] before the deadline; at once if the instance is
     /// decided here.
     pub fn propose(&mut self, request: RequestId, proposal: Proposal, deadline_ticks: u64, out: &mut Out) {
@@ -83,7 +281,7 @@ impl Paxos {
             out.done(request, Done::Chosen(Outcome::NoRoom));
             return;
         }
-        if state.is_none() && self.instances.len() >= self.options.max_instances {
+        if !self.has_capacity_for(&instance) {
             out.done(request, Done::Chosen(Outcome::Full));
             return;
         }
@@ -106,102 +304,6 @@ impl Paxos {
         let waiter = Waiter { request: None, value, deadline_ticks, impatient: 0 };
         self.proposers.insert(instance.clone(), Proposer::new(waiter, self.options.ballot_ticks));
         self.start_ballot(instance, out);
-    }
-
-    /// Steps 1 and 2: starts a new ballot, which this node's own acceptor promises before any message leaves.
-    pub(super) fn start_ballot(&mut self, instance: &Instance, out: &mut Out) {
-        if self.forgetful || !self.members.contains(self.id) {
-            // A ballot needs the promise of the node's own acceptor first.
-            return self.pause(instance);
-        }
-        let Some(proposer) = self.proposers.get_mut(instance) else { return };
-        let state = self.instances.entry(instance.clone()).or_default();
-        let promised_round = state.promised.filter(|_| !mutant!(BallotBelowPromise)).map_or(0, |ballot| ballot.round);
-        let round = promised_round.max(proposer.highest_round).saturating_add(u64::from(!mutant!(BallotUsedAgain)));
-        let ballot = Ballot { round, node: self.id };
-        proposer.attempts += 1;
-        if let Some(higher) = state.promised.filter(|&promised| promised >= ballot)
-            && !mutant!(BallotBelowPromise)
-            && !mutant!(BallotUsedAgain)
-        {
-            // The rounds are used up, which takes 2^44 hostile messages. No node can propose any more, and the clients
-            // are told.
-            proposer.trouble = Trouble::Rejected(higher);
-            return self.pause(instance);
-        }
-        let mut promised = Tally::default();
-        state.promised = Some(ballot);
-        promised.add(self.id);
-        let adopted = state.accepted.clone().filter(|_| !mutant!(OwnAcceptanceForgotten));
-        proposer.until_ticks =
-            self.now_ticks.saturating_add(proposer.ballot_ticks.saturating_add(3 * self.latency_ticks));
-        proposer.phase = Phase::Preparing { ballot, promised, adopted };
-        out.save(Record::Promise { instance: instance.clone(), ballot });
-        out.notify(Event::Proposing { instance: instance.clone(), ballot });
-        for to in self.asked_first(instance) {
-            out.send(to, Message::Prepare { instance: instance.clone(), ballot });
-        }
-        self.accept_if_promised(instance, out);
-    }
-
-    /// Step 4: counts a Promise once per node, and only for the running ballot.
-    pub(super) fn on_promise(
-        &mut self,
-        from: NodeId,
-        instance: &Instance,
-        ballot: Ballot,
-        accepted: Option<(Ballot, Value)>,
-        out: &mut Out,
-    ) {
-        if !self.members.contains(from) && !mutant!(StrangersVote) {
-            return out.ignore(from, "a promise of a node that is no member");
-        }
-        if accepted.as_ref().is_some_and(|(accepted, _)| *accepted >= ballot) {
-            return out.ignore(from, "a promise that has accepted the ballot it promises, or a higher one");
-        }
-        let Some(Proposer { phase: Phase::Preparing { ballot: running, promised, adopted }, .. }) =
-            self.proposers.get_mut(instance)
-        else {
-            return;
-        };
-        if *running != ballot && !mutant!(LatePromiseCounts) {
-            return;
-        }
-        promised.add(from);
-        let higher = accepted.as_ref().map(|(ballot, _)| *ballot) > adopted.as_ref().map(|(ballot, _)| *ballot);
-        let lowest = mutant!(AdoptsLowest) && accepted.is_some() && adopted.is_some();
-        if higher != lowest || mutant!(AdoptsLast) && accepted.is_some() {
-            *adopted = accepted;
-        }
-        self.accept_if_promised(instance, out);
-    }
-
-    /// Step 5: with promises from a majority, sends Accept to all, with the adopted value if there is one.
-    fn accept_if_promised(&mut self, instance: &Instance, out: &mut Out) {
-        let Some(proposer) = self.proposers.get_mut(instance) else { return };
-        let Phase::Preparing { ballot, promised, adopted } = &proposer.phase else { return };
-        if !promised.is_quorum(&self.acceptors) && !mutant!(AcceptBeforeMajority) {
-            return;
-        }
-        let ballot = *ballot;
-        let Some(value) = adopted
-            .as_ref()
-            .map(|(_, value)| value.clone())
-            .filter(|_| !mutant!(AdoptsNothing))
-            .or_else(|| proposer.waiters.front().map(|waiter| waiter.value.clone()))
-        else {
-            return;
-        };
-        if !mutant!(OfferForgotten) {
-            proposer.offered.insert(value.clone(), ballot);
-        }
-        proposer.until_ticks =
-            self.now_ticks.saturating_add(proposer.ballot_ticks.saturating_add(3 * self.latency_ticks));
-        proposer.phase = Phase::Accepting { ballot, value: value.clone(), accepted: Tally::default() };
-        // The other nodes first, so that they write at the same time as this node's acceptor.
-        for to in self.asked_first(instance).into_iter().chain([self.id]) {
-            out.send(to, Message::Accept { instance: instance.clone(), ballot, value: value.clone() });
-        }
     }
 
     /// The members that a phase asks first, besides this node: all, except that a thrifty node's first ballot asks only
@@ -235,58 +337,6 @@ impl Paxos {
         self.silent.extend(tally.missing(&self.members).into_iter().filter(|late| !spared.contains(late)));
         for to in spared {
             out.send(to, message.clone());
-        }
-    }
-
-    /// Step 7: with acceptances from a majority in the running ballot the value is chosen.
-    pub(super) fn on_accepted(&mut self, from: NodeId, instance: &Instance, ballot: Ballot, out: &mut Out) {
-        if !self.members.contains(from) && !mutant!(StrangersVote) {
-            return out.ignore(from, "an acceptance of a node that is no member");
-        }
-        let Some(Proposer { phase: Phase::Accepting { ballot: running, value, accepted }, .. }) =
-            self.proposers.get_mut(instance)
-        else {
-            return;
-        };
-        if *running != ballot && !mutant!(AcceptedAcrossBallots) {
-            return;
-        }
-        accepted.add(from);
-        if !accepted.is_quorum(&self.acceptors) && !mutant!(CommitBeforeMajority) {
-            return;
-        }
-        let value = value.clone();
-        for to in self.members.others(self.id) {
-            out.send(to, Message::Commit { instance: instance.clone(), ballot, value: value.clone() });
-        }
-        self.decide(instance, ballot, &value, out);
-    }
-
-    /// An acceptor has promised a higher ballot: the proposer starts again above it, after a pause.
-    pub(super) fn on_reject(
-        &mut self,
-        from: NodeId,
-        instance: &Instance,
-        ballot: Ballot,
-        higher: Ballot,
-        out: &mut Out,
-    ) {
-        let known = self.instances.get(instance).and_then(|state| state.promised).map_or(0, |promised| promised.round);
-        if !self.members.contains(from) || higher <= ballot || higher.round > known.saturating_add(MAX_ROUND_LEAP) {
-            return out.ignore(from, "a rejection that cannot be meant");
-        }
-        let Some(proposer) = self.proposers.get_mut(instance) else { return };
-        if proposer.running() != Some(ballot) && !mutant!(LateRejectStops) {
-            return;
-        }
-        if !mutant!(RejectTeachesNothing) {
-            proposer.highest_round = proposer.highest_round.max(higher.round);
-        }
-        proposer.trouble = Trouble::Rejected(higher);
-        if proposer.waiters.iter_mut().any(Waiter::spend_impatience) {
-            self.start_ballot(instance, out);
-        } else {
-            self.pause(instance);
         }
     }
 
@@ -381,6 +431,27 @@ impl Proposer {
             highest_round: 0,
             trouble: Trouble::Silence(Vec::new()),
         }
+    }
+
+    /// Begins a phase, and its timeout.
+    fn enter(&mut self, phase: Phase, now_ticks: u64, latency_ticks: u64) {
+        self.phase = phase;
+        self.until_ticks = now_ticks.saturating_add(self.ballot_ticks.saturating_add(3 * latency_ticks));
+    }
+
+    /// Records that an Accept carries this value, which may be chosen from now on.
+    fn record_offer(&mut self, ballot: Ballot, value: &Value) {
+        if !mutant!(OfferForgotten) {
+            self.offered.insert(value.clone(), ballot);
+        }
+    }
+
+    /// Records the ballot that the next one must exceed.
+    fn record_rejection(&mut self, higher: Ballot) {
+        if !mutant!(RejectTeachesNothing) {
+            self.highest_round = self.highest_round.max(higher.round);
+        }
+        self.trouble = Trouble::Rejected(higher);
     }
 
     /// A node has lost its memory, so its earlier promises and acceptances no longer count.

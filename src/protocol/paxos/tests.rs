@@ -1,8 +1,9 @@
 //! Golden scripts for whole scenarios, and tables for single rules.
 
 use super::*;
-use crate::protocol::Effect;
 use crate::protocol::testing::cluster::{members, node};
+use crate::protocol::types::Value;
+use crate::protocol::{Effect, Event, Record};
 
 pub(crate) mod acceptor;
 mod adapter;

@@ -86,7 +86,6 @@ pub mod memory;
 pub mod message;
 pub mod resort;
 mod trace;
-mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use crate::protocol::method::{
     Caller, Definition, Method, Options, Parameter, Place, Plan, Role, deadline, disk_full, method, methods,
 };
 use crate::protocol::paxos::methods::no_acceptor;
-use crate::protocol::registry::Callable;
+use crate::protocol::registry::methods::Callable;
 use crate::protocol::types::{NodeId, Value};
 use crate::protocol::values::check_size;
 use crate::xmlrpc::Fault;
@@ -112,12 +112,12 @@ fn ask<A: 'static>(
         return Err(TOO_LARGE.fault(text));
     }
     let ask = Ask { name: name.clone(), value }.into();
-    let then = move |_: Option<&Host>, done: ask::Done| {
+    let then = move |done: ask::Done| {
         let done = done.of::<Register>().unwrap_or(Err(Failure::Restarted));
         let answered = done.and_then(|done| answer(done).ok_or(Failure::Restarted));
         Plan::Answer(answered.map_err(|failure| failed(me, &name, &failure)))
     };
-    Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
+    Ok(Plan::ask(ask, deadline_ticks, then))
 }
 
 /// How many nodes the reads and the writes of this node ask; with two numbers, sets that until the node is started again. In

@@ -1,4 +1,4 @@
-//! The acceptors of single values and registers, as the log assigns them: see `strong::handoff`.
+//! The acceptors of single values and registers, as the log assigns them: see `strong::membership`.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;

@@ -8,19 +8,21 @@ use serde::{Deserialize, Serialize};
 use super::command::{Action, Command, Fence, Lease, SessionKey};
 use super::limits::Limits;
 use super::locks::methods::LockAnswer;
-use super::locks::token_access;
 use super::reply::{Reply, Wrote};
 use super::request::{caller_key, request_key};
 use super::since::{Found, Since};
-use super::txn::{self, methods::TxnAnswer};
+use super::txn;
+use super::txn::methods::TxnAnswer;
 use crate::protocol::ask::{Ask, Done};
-use crate::protocol::faults::{BAD_OPTION, CHANGING, NO_MEMBER, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE, UNKNOWN};
+use crate::protocol::faults::{
+    BAD_OPTION, CHANGING, FENCED, NO_MEMBER, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
+};
 use crate::protocol::host::Host;
 use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{
     Caller, DEFAULT_DEADLINE, Options, Place, Plan, Topic, deadline, disk_full, ticks, timeout,
 };
-use crate::protocol::rules::{Concerns as _, Object, Space, Use};
+use crate::protocol::rules::{self, Concerns as _, Object, Space, Use};
 use crate::protocol::strong::{Failure, Strong};
 use crate::xmlrpc::{Fault, any_u64};
 
@@ -201,21 +203,50 @@ impl WriteOptions {
         answer: fn(Reply) -> Result<A, Fault>,
     ) -> Result<Plan<A>, Fault> {
         let deadline_ticks = deadline(self.deadline_ms)?;
-        let request = self.request.as_deref().map(|request| caller_key(caller, request));
+        let request = self.request.as_deref().map(|request| caller_key(caller.name, request));
         let (ask, place) = (command(place, request.as_deref(), action)?, *place);
-        let write = Plan::Ask {
-            ask,
-            deadline_ticks,
-            then: Box::new(move |_, done| {
-                let applied = done.applied().map_err(|failure| failed(&place, &failure, "nothing was written"));
-                Plan::Answer(applied.and_then(answer))
-            }),
-        };
+        let write = Plan::ask(ask, deadline_ticks, move |done| {
+            let applied = done.applied().map_err(|failure| failed(&place, &failure, "nothing was written"));
+            Plan::Answer(applied.and_then(answer))
+        });
         Ok(match (self.token, &self.lock) {
-            (Some(token), None) => token_access::authorize(write, token, request, caller, place, deadline_ticks),
+            (Some(token), None) => authorize_token(write, token, request, caller, place, deadline_ticks),
             _ => write,
         })
     }
+}
+
+/// Runs `write` only if a token given without its lock holds one that the caller may read. A token of any other lock
+/// gets the same fault as an expired one. `request` is the write's request ID, scoped to the caller.
+///
+/// The outcome of a fenced write reveals whether the token holds its lock, so the caller must be allowed to read that
+/// lock. Only the state knows which lock that is. A token never moves to another lock, so one linearizable read before
+/// the write is enough.
+fn authorize_token<A: Send + 'static>(
+    write: Plan<A>,
+    token: u64,
+    request: Option<String>,
+    caller: &Caller<'_>,
+    place: Place,
+    deadline_ticks: u64,
+) -> Plan<A> {
+    let rules = caller.rules.cloned();
+    if rules::allows(&rules, &Object { space: Space::Lock, name: "".into(), usage: Use::List }) {
+        return write;
+    }
+    after_read(place, Ask::Read, deadline_ticks, "nothing was written", move |strong| {
+        let services = strong.services();
+        // A retry gets the recorded outcome, and its token is not looked at again.
+        let request = request.as_deref().map(request_key).transpose()?;
+        let is_retry = request.is_some_and(|request| services.is_retry(&request));
+        let lock = services.lock_of_token(token);
+        if is_retry || lock.is_some_and(|name| rules::may_read_lock(&rules, name)) {
+            return Ok(write);
+        }
+        Err(FENCED.fault(format!(
+            "token {token} does not hold a lock that you may read; nothing was written; acquire the lock again"
+        )))
+    })
 }
 
 /// How long the key of a put lives; `None` if it stays.
@@ -259,12 +290,9 @@ impl ReadOptions {
         let Some(ask) = self.ask()? else {
             return Ok(Plan::Look(Box::new(move |host| look(log_of(Some(host))?, &self))));
         };
-        let then = move |host: Option<&Host>, readable: Result<(), Failure>| {
-            readable.map_err(|failure| failed(&place, &failure, "nothing was read"))?;
-            look(log_of(host)?, &self)
-        };
-        let then = Box::new(|host: Option<&Host>, done: Done| Plan::Answer(then(host, done.readable())));
-        Ok(Plan::Ask { ask, deadline_ticks, then })
+        Ok(after_read(place, ask, deadline_ticks, "nothing was read", move |strong| {
+            Ok(Plan::Answer(look(strong, &self)))
+        }))
     }
 
     /// What makes the state on this node new enough; `None` if it will do as it is.
@@ -292,6 +320,31 @@ impl ReadOptions {
     }
 }
 
+/// Makes a read request, and continues with the replicated state once that is recent enough. If the request fails, the
+/// fault describes the outcome with `nothing`.
+pub(crate) fn after_read<A>(
+    place: Place,
+    ask: Ask,
+    deadline_ticks: u64,
+    nothing: &'static str,
+    then: impl FnOnce(&Strong) -> Result<Plan<A>, Fault> + Send + 'static,
+) -> Plan<A> {
+    let then = move |host: Option<&Host>, done: Done| {
+        let readable = done.readable().map_err(|failure| failed(&place, &failure, nothing));
+        Plan::or_fault(readable.and_then(|()| log_of(host)).and_then(then))
+    };
+    Plan::Ask { ask, deadline_ticks, then: Box::new(then) }
+}
+
+/// Runs `check` on the replicated state after every change of the topic.
+pub(super) fn watch_log<A>(
+    topic: Topic,
+    ticks: u64,
+    mut check: impl FnMut(&Strong, bool) -> Option<Plan<A>> + Send + 'static,
+) -> Plan<A> {
+    Plan::watch(topic, ticks, move |host, is_last| check(host.strong()?, is_last))
+}
+
 pub(crate) fn log_of(host: Option<&Host>) -> Result<&Strong, Fault> {
     host.and_then(Host::strong).ok_or_else(|| NOT_FOUND.fault("this node has no replicated log"))
 }
@@ -303,7 +356,7 @@ pub(super) fn watch<A: 'static>(
     topic: Topic,
     since: Since,
     timeout_ms: u32,
-    look: impl Fn(&Strong, u64, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
+    look: impl FnMut(&Strong, u64, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
     Ok(looking(*place, topic, since, timeout(timeout_ms)?, look, false))
 }
@@ -314,7 +367,7 @@ fn looking<A: 'static>(
     topic: Topic,
     since: Since,
     for_ticks: u64,
-    look: impl Fn(&Strong, u64, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
+    mut look: impl FnMut(&Strong, u64, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
     is_newest: bool,
 ) -> Plan<A> {
     let same = topic.clone();
@@ -327,16 +380,13 @@ fn looking<A: 'static>(
             Found::Ahead if !is_newest => {
                 let (topic, look) = (same.clone(), look.clone());
                 let deadline_ticks = for_ticks.max(ticks(DEFAULT_DEADLINE));
-                let then = move |_: Option<&Host>, done: Done| match done.readable() {
-                    Ok(()) => looking(place, topic, since, for_ticks, look, true),
-                    Err(failure) => Plan::Answer(Err(failed(&place, &failure, "nothing was read"))),
-                };
-                Some(Plan::Ask { ask: Ask::Read, deadline_ticks, then: Box::new(then) })
+                let then = move |_: &Strong| Ok(looking(place, topic, since, for_ticks, look, true));
+                Some(after_read(place, Ask::Read, deadline_ticks, "nothing was read", then))
             }
             Found::Ahead | Found::Elsewhere => Some(Plan::Answer(Err(since.fault(strong)))),
         }
     };
-    Plan::Watch { topic, ticks: for_ticks, look: Box::new(watch), if_gone: None }
+    Plan::watch(topic, for_ticks, watch)
 }
 
 /// What any write returned.

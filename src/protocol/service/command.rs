@@ -27,8 +27,10 @@ use super::kv::limits::KvLimitsChange;
 use super::limits::Limits;
 use super::locks::Share;
 use super::reply::{Refusal, Resource};
-use super::txn;
 use crate::protocol::types::NodeId;
+use crate::protocol::values::MAX_VALUE_BYTES;
+
+pub use super::request::RequestKey;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
 pub const VERSION: u8 = 7;
@@ -47,15 +49,8 @@ const RAISED: u8 = 5;
 /// The length of the part before postcard: the version and the time.
 const HEADER: usize = 1 + size_of::<u64>();
 
-/// A client's id for one of its calls. A client numbers its calls in ascending order, and makes one at a time; a call
-/// repeated with the same number is applied once.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct RequestKey<'a> {
-    /// The client's name, chosen by itself and unique.
-    pub client: &'a str,
-    /// The number of the call.
-    pub sequence: u64,
-}
+/// The most bytes of an encoded transaction: a value of any size, and names.
+pub(super) const MAX_TXN_BYTES: usize = MAX_VALUE_BYTES + (64 << 10);
 
 /// A fencing token for a write: the write is refused unless the grant with this token still holds its lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -591,8 +586,8 @@ impl<'a> Action<'a> {
             }
             Self::KvLimit { change } => change.check(),
             Self::KvHistory { limits, history } => limits.check().and_then(|()| history.check()),
-            Self::Txn { body, .. } | Self::TxnFor { body, .. } if body.len() > txn::MOST_BYTES => {
-                Err(Refusal::TooLarge { what: Resource::Txn, bytes: body.len() as u64, most: txn::MOST_BYTES as u64 })
+            Self::Txn { body, .. } | Self::TxnFor { body, .. } if body.len() > MAX_TXN_BYTES => {
+                Err(Refusal::TooLarge { what: Resource::Txn, bytes: body.len() as u64, most: MAX_TXN_BYTES as u64 })
             }
             _ => Ok(()),
         }

@@ -4,13 +4,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::calls::{ReadOptions, WriteOptions, failed};
+use super::calls::{ReadOptions, WriteOptions, after_read, watch_log};
 use super::locks::Share;
 use super::locks::methods::{LockAnswer, LockOptions, Release, held_for_ms};
 use super::locks::waiting::Wanted;
 use super::reply::Wrote;
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::host::Host;
+use crate::protocol::ask::Ask;
 use crate::protocol::method::{Caller, Method, Place, Plan, Topic, deadline, method, methods, timeout};
 use crate::protocol::strong::Strong;
 use crate::xmlrpc::Fault;
@@ -110,15 +109,13 @@ impl Method for Observe {
     fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<LeaderAnswer>, Fault> {
         let Self { name, token, timeout_ms } = self;
         let (place, for_ticks, topic) = (*place, timeout(timeout_ms)?, Topic::Lock(name.clone()));
-        let look = move |host: &Host, last: bool| {
-            let answer = LeaderAnswer::of(host.strong()?, &name);
+        let check = move |strong: &Strong, last: bool| {
+            let answer = LeaderAnswer::of(strong, &name);
             (last || answer.token.unwrap_or(0) != token).then(|| Plan::Answer(Ok(answer)))
         };
         // First this node must know of the leader that the caller knows.
-        let then = move |_: Option<&Host>, done: Done| match done.readable() {
-            Ok(()) => Plan::Watch { topic, ticks: for_ticks, look: Box::new(look), if_gone: None },
-            Err(failure) => Plan::Answer(Err(failed(&place, &failure, "nothing was read"))),
-        };
-        Ok(Plan::Ask { ask: Ask::Read, deadline_ticks: deadline(None)?, then: Box::new(then) })
+        Ok(after_read(place, Ask::Read, deadline(None)?, "nothing was read", move |_| {
+            Ok(watch_log(topic, for_ticks, check))
+        }))
     }
 }

@@ -14,11 +14,10 @@ use xxhash_rust::xxh64::Xxh64;
 use self::entries::{Entries, Row};
 use self::history::{History, HistoryChange};
 use self::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
-use self::lives::Lives;
+use self::lives::{Life, Lives};
 use super::journal::{self, Journal};
 use super::limits::{Limits, room, size};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
-use super::restored::Gap;
 use super::table::Rows;
 use crate::protocol::types::Value;
 use crate::protocol::values::integer;
@@ -73,6 +72,13 @@ pub struct Page<T> {
     pub entries: Vec<T>,
     /// Whether the list continues after them.
     pub more: bool,
+}
+
+/// The counters that a restore has skipped: those strictly between these two.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Gap {
+    pub(super) after: u64,
+    pub(super) before: u64,
 }
 
 /// The store.
@@ -246,6 +252,51 @@ impl Kv {
         }
         notices.push(Notice::Kv { key });
         Reply::Deleted { at, version: Some(version) }
+    }
+
+    /// Like [`Kv::put`], for a key that lives only so long.
+    pub(super) fn put_for(
+        &mut self,
+        at: Position,
+        (key, value, wanted): (&str, &str, Option<u64>),
+        life: Life,
+        limits: &Limits,
+        notices: &mut Vec<Notice>,
+    ) -> Result<Reply, Refusal> {
+        if let Life::Session(id) = life
+            && self.lives.get(key) != Some(life)
+        {
+            room(Resource::SessionKeys, self.session_keys(id) + 1, Limits::PAGE as u64)?;
+        }
+        let reply = self.put(at, key, value, wanted, limits, notices)?;
+        self.lives.set(&Arc::from(key), Some(life));
+        Ok(reply)
+    }
+
+    /// How many keys live by a session.
+    pub(super) fn session_keys(&self, id: u64) -> u64 {
+        self.lives.of_session(id).count() as u64
+    }
+
+    /// Deletes the keys that live by a session.
+    pub(super) fn end_session(&mut self, at: Position, id: u64, limits: &Limits, notices: &mut Vec<Notice>) {
+        let keys: Vec<_> = self.lives.of_session(id).map(Arc::clone).collect();
+        keys.iter().for_each(|key| _ = self.delete(at, key, limits, notices));
+    }
+
+    /// Deletes the keys whose time has passed, as many as one entry may.
+    pub(super) fn expire(&mut self, at: Position, time_ms: u64, limits: &Limits, notices: &mut Vec<Notice>) {
+        let most = if mutant!(KeyOutlivesItsTime) { 0 } else { Limits::PAGE };
+        for _ in 0..most {
+            let Some((_, key)) = self.lives.first().filter(|(ends_ms, _)| *ends_ms <= time_ms) else { break };
+            let key = Arc::clone(key);
+            self.delete(at, &key, limits, notices);
+        }
+    }
+
+    /// The earliest time at which a key ends.
+    pub(super) fn next_deadline(&self) -> Option<u64> {
+        self.lives.first().map(|(ends_ms, _)| ends_ms)
     }
 
     pub(super) fn len(&self) -> u64 {

@@ -66,6 +66,7 @@ pub mod limits;
 pub mod locks;
 pub mod outcome;
 pub mod pieces;
+mod position;
 pub mod queues;
 pub mod reply;
 mod request;
@@ -137,6 +138,21 @@ struct Later {
     /// Encoded after the parts of version 6.
     #[serde(skip)]
     acceptors: Acceptors,
+}
+
+impl State {
+    /// Ends a session, and all that lives by it. Returns whether there was such a session.
+    fn end_session(&mut self, id: u64, limits: &Limits, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) -> bool {
+        let now = Now { at: self.applied, time_ms: self.time_ms };
+        let was_open = self.later.sessions.close(id);
+        if !mutant!(SessionLeavesKeys) {
+            self.kv.end_session(now.at, id, limits, notices);
+        }
+        if !mutant!(SessionLeavesLocks) {
+            self.locks.end_session(now, id, settled);
+        }
+        was_open
+    }
 }
 
 impl Services {
@@ -497,6 +513,26 @@ impl Services {
     #[must_use]
     pub fn lock(&self, name: &str) -> Vec<LockInfo> {
         self.state.locks.rows(&Arc::from(name))
+    }
+
+    /// The oldest grant of a lock, without the queue. Unlike [`Services::lock`], it copies no other grants.
+    fn lock_holder(&self, name: &str) -> Option<LockInfo> {
+        self.state.locks.oldest(&Arc::from(name))
+    }
+
+    /// The owner of the grant with this token, if it holds this lock.
+    fn lock_owner(&self, name: &str, token: u64) -> Option<&str> {
+        self.state.locks.owner(&Arc::from(name), token)
+    }
+
+    /// The lock that a token holds.
+    fn lock_of_token(&self, token: u64) -> Option<&Arc<str>> {
+        self.state.locks.held_by(token)
+    }
+
+    /// The number of grants that an owner has of a lock.
+    fn lock_grants_of(&self, name: &str, owner: &str) -> usize {
+        self.state.locks.grants_of(&Arc::from(name), owner)
     }
 
     /// The item that the holder of this token has taken from a queue, and its id.

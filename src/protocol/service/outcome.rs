@@ -41,7 +41,7 @@ impl Method for Ask {
     type Node = Place;
 
     fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<OutcomeAnswer>, Fault> {
-        let request = caller_key(caller, &self.request);
+        let request = caller_key(caller.name, &self.request);
         self.options.read(place, move |strong, _| match strong.services().outcome(&request_key(&request)?).into() {
             OutcomeAnswer { applied: false, fault_string: Some(text), .. } => Err(UNKNOWN.fault(text)),
             answer => Ok(answer),

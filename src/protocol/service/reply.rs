@@ -1,6 +1,5 @@
 //! The services' answers to writers, and their notices to waiting clients.
 
-use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -13,24 +12,8 @@ use crate::xmlrpc::{Fault, any_u64};
 
 mod refusal;
 
+pub use super::position::Position;
 pub use refusal::{Refusal, Resource};
-
-/// The position of an entry in the log, which identifies it: ZooKeeper's transaction id.
-///
-/// The counter alone is unique, because the log is contiguous over all epochs.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Position {
-    /// The round of the ballot that is the entry's epoch.
-    pub epoch: u64,
-    /// The slot.
-    pub counter: u64,
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.epoch, self.counter)
-    }
-}
 
 /// The answer to a command. Every node computes the same one, so any of them may answer the client.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

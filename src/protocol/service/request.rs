@@ -1,5 +1,5 @@
-//! Request ids, which ensure that a repeated call is applied once. Clients choose them; for calls without one, the node
-//! makes one.
+//! Request ids, which ensure that a repeated call is applied once. Clients choose them; for a call that waits without
+//! one, the node generates one (`method::slots`).
 //!
 //! Two clients with different credentials may choose the same name. So if a caller has credentials, the replicated
 //! state stores its ids with the name of the credentials: no client can get another's answer, and no write is mistaken
@@ -13,25 +13,28 @@
 //!
 //! The name of the credentials counts towards the length limit of the client's name.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
+use serde::{Deserialize, Serialize};
 
-use parking_lot::Mutex;
-
-use super::command::RequestKey;
-use super::reply::Refusal;
 use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::Caller;
-use crate::protocol::types::NodeId;
 use crate::xmlrpc::Fault;
 
 /// Separates the name of the credentials from the client's name. XML does not allow this character, so no client can
 /// send it, and an id without credentials never looks like one with them.
-const OF_CALLER: char = '\u{ffff}';
+pub(super) const OF_CALLER: char = '\u{ffff}';
+
+/// A client's id for one of its calls. A client numbers its calls in ascending order, and makes one at a time; a call
+/// repeated with the same number is applied once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RequestKey<'a> {
+    /// The client's name, chosen by itself and unique.
+    pub client: &'a str,
+    /// The number of the call.
+    pub sequence: u64,
+}
 
 /// A request id with the name of the caller's credentials.
-pub(super) fn caller_key(caller: &Caller<'_>, request: &str) -> String {
-    caller.name.map_or_else(|| request.to_owned(), |caller| format!("{caller}{OF_CALLER}{request}"))
+pub(super) fn caller_key(caller: Option<&str>, request: &str) -> String {
+    caller.map_or_else(|| request.to_owned(), |caller| format!("{caller}{OF_CALLER}{request}"))
 }
 
 /// A client's name without the name of its credentials; `None` if it has none.
@@ -51,74 +54,14 @@ pub(super) fn request_key(text: &str) -> Result<RequestKey<'_>, Fault> {
         })
 }
 
-/// The text of a refusal, with the client's name as the client itself knows it.
-pub(super) fn in_words(refusal: &Refusal) -> String {
-    let text = refusal.to_string();
-    let (Refusal::Superseded { client, .. } | Refusal::Reused { client, .. } | Refusal::RequestUnknown { client, .. }) =
-        refusal
-    else {
-        return text;
-    };
-    match client.rsplit_once(OF_CALLER) {
-        Some((caller, _)) => text.replace(&format!("{caller}{OF_CALLER}"), ""),
-        None => text,
-    }
-}
-
-/// A request id that the node makes for a call without one, so that the caller can be identified while it waits. The
-/// names are reused by later calls, because each stays in the replicated table as long as any client's.
-#[derive(Debug)]
-pub(super) struct Slot {
-    /// `None` if no other call may use the slot.
-    number: Option<u64>,
-    request: String,
-}
-
-/// The free numbers, and the highest number ever used.
-static SLOTS: Mutex<(BTreeSet<u64>, u64)> = Mutex::new((BTreeSet::new(), 0));
-static SEQUENCE: AtomicU64 = AtomicU64::new(1);
-
-impl Slot {
-    pub(super) fn take(node: NodeId, process: u64) -> Self {
-        let mut slots = SLOTS.lock();
-        let (free, last) = &mut *slots;
-        let number = free.pop_first().unwrap_or_else(|| {
-            *last += 1;
-            *last
-        });
-        let sequence = SEQUENCE.fetch_add(1, Ordering::Relaxed);
-        Self { number: Some(number), request: format!("{node}-waits-{process:016x}-{number}/{sequence}") }
-    }
-
-    /// The id of this call.
-    pub(super) fn id(&self) -> &str {
-        &self.request
-    }
-
-    /// The id of a later call in the same slot.
-    pub(super) fn next(&self) -> String {
-        let client = self.request.rsplit_once('/').map_or("", |(client, _)| client);
-        format!("{client}/{}", SEQUENCE.fetch_add(1, Ordering::Relaxed))
-    }
-
-    /// Keeps the slot from other calls: the cluster may know a grant by its name.
-    pub(super) fn retire(mut self) {
-        self.number = None;
-    }
-}
-
-impl Drop for Slot {
-    fn drop(&mut self) {
-        SLOTS.lock().0.extend(self.number);
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn kept(name: Option<&str>, id: &str) -> String {
-        caller_key(&Caller { name, ..Caller::default() }, id)
+        caller_key(name, id)
     }
 
     #[test]
@@ -136,18 +79,6 @@ mod tests {
         for wrong in ["", "/", "/17", "17", "me/x"] {
             let written = kept(Some("alice"), wrong);
             assert_eq!(request_key(&written).unwrap_err().code, BAD_OPTION.code, "{wrong}");
-        }
-    }
-
-    #[test]
-    fn a_refusal_tells_a_caller_of_its_client_only() {
-        for caller in [None, Some("alice")] {
-            let written = kept(caller, "me/3");
-            let client = request_key(&written).unwrap().client;
-            let reused = in_words(&Refusal::Reused { client: client.into(), sequence: 3 });
-            assert!(reused.starts_with("request me/3 was another call"), "{reused}");
-            let superseded = in_words(&Refusal::Superseded { client: client.into(), sequence: 3, last: 4 });
-            assert!(superseded.starts_with("request me/3 comes after me/4;"), "{superseded}");
         }
     }
 

@@ -5,11 +5,10 @@
 //! counters skip to a number that the old cluster cannot have reached. That number grows with the age of the backup, so
 //! it also exceeds whatever an earlier restore of the same backup has handed out.
 
-use serde::{Deserialize, Serialize};
-
 use super::Services;
 use super::acceptors::Acceptors;
 use super::command::VERSION;
+use super::kv::Gap;
 use super::learners::Learners;
 use super::locks::Now;
 
@@ -19,13 +18,6 @@ const PER_MS: u64 = 250;
 const LEAST: u64 = 1_000_000_000;
 /// Session IDs must fit into 48 bits. At [`PER_MS`] this is reached after 33 years.
 const HIGHEST: u64 = (1 << 48) - (1 << 44);
-
-/// The counters that a restore has skipped: those strictly between these two.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Gap {
-    pub(super) after: u64,
-    pub(super) before: u64,
-}
 
 impl Services {
     /// Ends all grants and waits, forgets the learners and acceptors, and skips the counters, for a backup of this age.

@@ -18,12 +18,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
-use super::State;
 use super::command::{Lease, SessionKey};
 use super::kv::lives::Life;
 use super::limits::{Limits, room};
-use super::locks::{Now, Settled, Span};
-use super::reply::{Notice, Position, Refusal, Reply, Resource};
+use super::locks::{Now, Span};
+use super::reply::{Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
 
 pub mod methods;
@@ -192,26 +191,10 @@ impl Sessions {
     pub(super) fn digest(&self, hash: &mut Xxh64) {
         hash.update(&self.open.sum().to_le_bytes());
     }
-}
 
-impl State {
-    /// Ends a session, and all that lives by it. Returns whether there was such a session.
-    pub(super) fn end_session(
-        &mut self,
-        id: u64,
-        limits: &Limits,
-        settled: &mut Vec<Settled>,
-        notices: &mut Vec<Notice>,
-    ) -> bool {
-        let now = Now { at: self.applied, time_ms: self.time_ms };
-        let was_open = self.later.sessions.open.remove(&id).is_some();
-        self.later.sessions.idle.renewals.remove(&id);
-        if !mutant!(SessionLeavesKeys) {
-            self.kv.end_session(now.at, id, limits, notices);
-        }
-        if !mutant!(SessionLeavesLocks) {
-            self.locks.end_session(now, id, settled);
-        }
-        was_open
+    /// Removes a session. Returns whether it was open.
+    pub(super) fn close(&mut self, id: u64) -> bool {
+        self.idle.renewals.remove(&id);
+        self.open.remove(&id).is_some()
     }
 }

@@ -21,7 +21,6 @@ use super::limits::Limits;
 use super::locks::Settled;
 use super::pieces::encode;
 use super::reply::{Notice, Refusal, Reply, Resource};
-use crate::protocol::values::MAX_VALUE_BYTES;
 
 pub mod methods;
 #[cfg(test)]
@@ -29,8 +28,9 @@ pub(crate) mod tests;
 
 /// The most comparisons, and the most operations in each list.
 pub const MOST: usize = 128;
+
 /// The most bytes of an encoded transaction: a value of any size, and names.
-pub const MOST_BYTES: usize = MAX_VALUE_BYTES + (64 << 10);
+pub const MOST_BYTES: usize = super::command::MAX_TXN_BYTES;
 
 /// What a transaction compares and does.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,8 +7,6 @@
 //! *Caveat*: the clock stands still while the machine sleeps. Ticks would not do: a process that was stopped makes up for
 //! only a few of them.
 
-use super::{Done, Out, RequestId, Strong};
-
 /// The clock, and the time of the newest confirmed state by it.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Age {
@@ -16,42 +14,33 @@ pub(super) struct Age {
     known_ms: Option<u64>,
 }
 
-impl Strong {
-    /// Sets the clock, which only grows. The driver calls this after it has taken inputs, and before it steps them.
-    pub fn set_clock(&mut self, now_ms: u64) {
-        self.age.now_ms = self.age.now_ms.max(now_ms);
-        self.clock.set(self.age.now_ms);
+impl Age {
+    /// Advances the clock; it never goes back.
+    pub(super) fn set_clock(&mut self, now_ms: u64) {
+        self.now_ms = self.now_ms.max(now_ms);
     }
 
-    pub(super) const fn clock_ms(&self) -> u64 {
-        self.age.now_ms
+    pub(super) const fn now_ms(&self) -> u64 {
+        self.now_ms
     }
 
     /// A read that began at this time is confirmed, and the state here contains what it must show.
     pub(super) fn note_confirmed(&mut self, begun_ms: u64) {
-        let begun_ms = if mutant!(AgeSinceTheAnswer) { self.age.now_ms } else { begun_ms };
-        self.age.known_ms = self.age.known_ms.max(Some(begun_ms));
+        let begun_ms = if mutant!(AgeSinceTheAnswer) { self.now_ms } else { begun_ms };
+        self.known_ms = self.known_ms.max(Some(begun_ms));
     }
 
-    /// For how long, at most, committed entries may have been missing in the state here; `None` if this is not known.
-    #[must_use]
-    pub fn behind_ms(&self) -> Option<u64> {
-        self.age.known_ms.map(|known| self.age.now_ms - known)
-    }
-
-    /// Handles a client's read that may be behind by so much. The answer is [`Done::Readable`].
-    pub fn read_within(&mut self, request: RequestId, most_ms: u64, deadline_ticks: u64, out: &mut Out) {
-        if self.behind_ms().is_some_and(|behind| behind <= most_ms) {
-            return out.done(request, Done::Readable(Ok(())));
-        }
-        self.read(request, None, deadline_ticks, out);
+    /// The upper bound on the staleness of the state, if there is one.
+    pub(super) fn behind_ms(&self) -> Option<u64> {
+        self.known_ms.map(|known| self.now_ms - known)
     }
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use super::*;
+    use crate::protocol::ask::Done;
     use crate::protocol::strong::snapshots::tests::Alone;
+    use crate::protocol::types::RequestId;
 
     #[test]
     pub(crate) fn the_state_is_as_old_as_the_read_that_confirmed_it() {

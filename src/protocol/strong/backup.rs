@@ -6,14 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Strong;
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::faults::{NOT_FOUND, UNAVAILABLE};
-use crate::protocol::host::Host;
-use crate::protocol::method::{Caller, Method, Place, Plan, deadline, method};
 use crate::protocol::service::Services;
-use crate::protocol::service::calls::failed;
-use crate::xmlrpc::{Bytes, Fault, any_u64};
+use crate::xmlrpc::{Bytes, any_u64};
 
 /// The size of a piece; only its last row may exceed it. The node answers nothing else while it cuts one.
 const PIECE_BYTES: usize = if crate::TESTING { 50 } else { 256 << 10 };
@@ -22,21 +16,18 @@ const PATIENCE_TICKS: u64 = 6000;
 /// After so many ticks it ends in any case: the copy costs the more, the more is written meanwhile.
 const MOST_TICKS: u64 = if crate::TESTING { 3 * PATIENCE_TICKS } else { 60 * PATIENCE_TICKS };
 
+/// Serves the pieces of one backup at a time.
+#[derive(Debug, Clone, Default)]
+pub(super) struct BackupSource {
+    kept: Option<Kept>,
+}
+
 /// The state that a backup reads.
 #[derive(Debug, Clone)]
-pub(super) struct Kept {
+struct Kept {
     state: Services,
     begun_ticks: u64,
     asked_ticks: u64,
-}
-
-method! {
-    /// A piece of a backup; 'synod backup' makes a file of them. Returns rows (base64: the keys, files, board, locks
-    /// and request ids, as one entry of the log left them), epoch and counter of that entry, generation (of the
-    /// cluster) and next (base64, absent after the last piece). Without from a backup begins, with all that was
-    /// answered before. For the next piece give next as from, to the same node. It keeps the state of one backup, for a
-    /// minute after each call, and for an hour in all.
-    admin "cluster.backup" as Backup(from: Option<Bytes>) -> Piece
 }
 
 /// The result of `cluster.backup`.
@@ -53,43 +44,14 @@ pub struct Piece {
     pub next: Option<Bytes>,
 }
 
-impl Method for Backup {
-    type Node = Place;
-
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Piece>, Fault> {
-        let place = *place;
-        if let Some(from) = self.from {
-            return Ok(Plan::act(place.id, move |host, _| piece(host, Some(&from.0))));
-        }
-        let then = move |_: Option<&Host>, done: Done| match done.readable() {
-            Ok(()) => Plan::act(place.id, |host, _| piece(host, None)),
-            Err(failure) => Plan::Answer(Err(failed(&place, &failure, "nothing was read"))),
-        };
-        Ok(Plan::Ask { ask: Ask::Read, deadline_ticks: deadline(None)?, then: Box::new(then) })
-    }
-}
-
-fn piece(host: &mut Host, from: Option<&[u8]>) -> Result<Piece, Fault> {
-    let generation = host.generation();
-    let strong = host.strong_mut().ok_or_else(|| UNAVAILABLE.fault("this node has no replicated log"))?;
-    let piece = strong.piece(from).ok_or_else(|| {
-        NOT_FOUND.fault(
-            "this node does not keep the state of that backup any more: another one has begun, the node was started again, \
-             no call came for a minute, or it has taken an hour; begin again",
-        )
-    })?;
-    Ok(Piece { generation, ..piece })
-}
-
-impl Strong {
+impl BackupSource {
     /// The next piece, after the one that returned `from`; without it, the first one of the present state.
-    fn piece(&mut self, from: Option<&[u8]>) -> Option<Piece> {
+    pub(super) fn piece(&mut self, from: Option<&[u8]>, services: &Services, now: u64) -> Option<Piece> {
         if from.is_none() {
-            let now = self.now_ticks;
-            self.kept = Some(Kept { state: self.services.clone(), begun_ticks: now, asked_ticks: now });
+            self.kept = Some(Kept { state: services.clone(), begun_ticks: now, asked_ticks: now });
         }
         let kept = self.kept.as_mut()?;
-        kept.asked_ticks = self.now_ticks;
+        kept.asked_ticks = now;
         let at = kept.state.applied();
         // What is next begins with the counter, so that the pieces of two backups are never mixed.
         let begin = at.counter.to_le_bytes();
@@ -103,8 +65,7 @@ impl Strong {
     }
 
     /// Forgets a state that no client reads any more.
-    pub(super) fn tick_backup(&mut self) {
-        let now = self.now_ticks;
+    pub(super) fn on_tick(&mut self, now: u64) {
         self.kept.take_if(|kept| kept.asked_ticks + PATIENCE_TICKS < now || kept.begun_ticks + MOST_TICKS < now);
     }
 }
@@ -113,6 +74,7 @@ impl Strong {
 mod tests {
     use super::*;
     use crate::protocol::service::snapshot::Builder;
+    use crate::protocol::strong::Strong;
     use crate::protocol::strong::snapshots::tests::Alone;
 
     /// A node whose keys do not fit into one piece, nor into two.
@@ -142,7 +104,7 @@ mod tests {
         }
         assert!(pieces > 5, "{pieces}");
         assert_eq!(builder.finish().unwrap().state_hash(), before.state_hash());
-        assert!(alone.strong.kept.is_none(), "all of it was read");
+        assert!(alone.strong.backup.kept.is_none(), "all of it was read");
     }
 
     #[test]

@@ -3,13 +3,11 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-use super::{Strong, done};
+use super::{Failure, Message, Strong, done};
 use crate::protocol::Out;
 use crate::protocol::ask::Done;
-use crate::protocol::log::members::{Change, Unchanged};
-use crate::protocol::service::command::stamp;
+use crate::protocol::log::members::Change;
+use crate::protocol::service::command::{SessionKey, stamp};
 use crate::protocol::service::legacy::required_version;
 use crate::protocol::service::reply::{Refusal, Reply};
 use crate::protocol::service::sessions::SessionIds;
@@ -17,152 +15,6 @@ use crate::protocol::types::{Ballot, NodeId, RequestId};
 
 #[cfg(test)]
 pub(crate) mod tests;
-
-/// The messages about calls.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Message {
-    /// Asks the leader to append a command: ZooKeeper's transaction request.
-    #[serde(rename = "log.forward")]
-    Forward {
-        /// The sender's number for the call.
-        id: u64,
-        /// The epoch of the leader that the message is for; nodes of an earlier version leave it out.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        epoch: Option<Ballot>,
-        /// The command.
-        #[serde(rename = "bytes", with = "serde_bytes")]
-        command: Vec<u8>,
-    },
-    /// Asks the leader for a membership change.
-    #[serde(rename = "log.change")]
-    Change {
-        /// The sender's number for the call.
-        id: u64,
-        /// The change.
-        #[serde(flatten)]
-        change: Change,
-    },
-    /// The change was refused, and this call will have no effect.
-    #[serde(rename = "log.unchanged")]
-    Unchanged {
-        /// The receiver's number for the call.
-        id: u64,
-        /// The reason.
-        #[serde(rename = "unchanged")]
-        why: Unchanged,
-    },
-    /// The answer to an entry; without a reply the command did not become an entry, and will not.
-    #[serde(rename = "log.answer")]
-    Answer {
-        /// The receiver's number for the call.
-        id: u64,
-        /// The encoded [`Reply`].
-        #[serde(default, rename = "bytes", skip_serializing_if = "Option::is_none", with = "serde_bytes")]
-        reply: Option<Vec<u8>>,
-    },
-    /// Asks the leader for the slot from which on the sender may answer a read.
-    #[serde(rename = "log.read")]
-    AskRead {
-        /// The sender's number for the read.
-        id: u64,
-    },
-    /// Asks the leader to hand its place over to a member.
-    #[serde(rename = "log.transfer")]
-    Transfer {
-        /// The member.
-        node: NodeId,
-    },
-    /// The slot for a read; `None` if the sender does not lead.
-    #[serde(rename = "log.readable")]
-    ReadAt {
-        /// The receiver's number for the read.
-        id: u64,
-        /// The slot.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        slot: Option<u64>,
-    },
-    /// Asks the leader to let sessions live on, and for a slot as for a read.
-    #[serde(rename = "log.renew")]
-    Renew {
-        /// The sender's number for the read.
-        id: u64,
-        /// The sessions.
-        #[serde(rename = "session")]
-        sessions: SessionIds,
-        /// The name of the client's credentials.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        caller: Option<String>,
-    },
-    /// A new acceptor has copied the state of the previous ones.
-    #[serde(rename = "log.copied")]
-    Copied {
-        /// The number of the assignment.
-        #[serde(rename = "slot")]
-        number: u64,
-    },
-}
-
-impl Message {
-    /// Whether the transport must not send the message again when it does not know whether it arrived. A repeated
-    /// membership change would be refused because of the first; and after a repeated refusal a node could forward a
-    /// command again that has become an entry meanwhile. A forwarded command may arrive twice: see `forwarded.rs`.
-    #[must_use]
-    pub const fn is_sent_once(&self) -> bool {
-        matches!(self, Self::Change { .. } | Self::Unchanged { .. } | Self::Answer { reply: None, .. })
-    }
-
-    /// The size of its command, reply or list, in bytes.
-    pub(crate) fn weight(&self) -> usize {
-        match self {
-            Self::Forward { command, .. } => command.len(),
-            Self::Answer { reply, .. } => reply.as_ref().map_or(0, Vec::len),
-            // What an id takes in XML at most.
-            Self::Renew { sessions: SessionIds::Many(ids), .. } => ids.len() * 48,
-            _ => 0,
-        }
-    }
-
-    /// Whether it is a request, and not an answer to this node's message.
-    pub(super) const fn asks(&self) -> bool {
-        matches!(
-            self,
-            Self::Forward { .. }
-                | Self::Change { .. }
-                | Self::AskRead { .. }
-                | Self::Transfer { .. }
-                | Self::Renew { .. }
-                | Self::Copied { .. }
-        )
-    }
-}
-
-/// Why a call failed.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Failure {
-    /// Definite: no leader took the call in time.
-    Unavailable {
-        /// The last known coordinator.
-        leader: Option<NodeId>,
-    },
-    /// Indefinite: a leader had the call, or may have had it, and did not answer.
-    Unknown,
-    /// The node was restarted during the call.
-    Restarted,
-    /// Definite: the members were not changed.
-    Unchanged(Unchanged),
-    /// Definite: this node is no member of the cluster, and has no leader for the call.
-    NoMember,
-    /// Definite: a member does not know the command yet; see `strong::versions`.
-    Older {
-        /// The member.
-        node: NodeId,
-    },
-    /// Definite: a disk is full; see [`super::room`].
-    NoRoom {
-        /// The node with the full disk: the one that took the call, or the leader.
-        node: NodeId,
-    },
-}
 
 /// What a client wants from the log.
 #[derive(Debug, Clone)]
@@ -181,7 +33,7 @@ pub(super) struct Call {
     /// Whether it has a request id, so that the services apply it once even if it is appended twice.
     keyed: bool,
     /// Whether a leader may have it in its log.
-    pub(super) exposed: bool,
+    exposed: bool,
     /// Whether an earlier leader than the present one may have it in its log.
     exposed_before: bool,
     /// The epoch of the leader that last returned it.
@@ -191,7 +43,7 @@ pub(super) struct Call {
 
 impl Call {
     /// Whether the call is a membership change.
-    pub(super) const fn is_change(&self) -> bool {
+    const fn is_change(&self) -> bool {
         matches!(self.order, Order::Change(_))
     }
 
@@ -279,9 +131,17 @@ impl Strong {
         out: &mut Out,
     ) {
         let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
-        let begun_ms = self.clock_ms();
+        let begun_ms = self.age.now_ms();
         self.reads.insert(request, Read { renews, begun_ms, deadline_ticks, asked: None, slot: None });
         self.ask(request, out);
+    }
+
+    /// Handles a client's read that may be behind by so much. The answer is [`Done::Readable`].
+    pub fn read_within(&mut self, request: RequestId, most_ms: u64, deadline_ticks: u64, out: &mut Out) {
+        if self.behind_ms().is_some_and(|behind| behind <= most_ms) {
+            return out.done(request, Done::Readable(Ok(())));
+        }
+        self.read(request, None, deadline_ticks, out);
     }
 
     /// A client no longer waits for its call.
@@ -311,7 +171,11 @@ impl Strong {
         if self.refuses(request, out) {
             return;
         }
-        if self.calls.get(&request).is_some_and(|call| !self.is_known_to_all(call.version(self.services.version()))) {
+        if self
+            .calls
+            .get(&request)
+            .is_some_and(|call| !self.versions().is_known_to_all(call.version(self.services.version())))
+        {
             return;
         }
         let time_ms = self.time_ms();
@@ -323,7 +187,7 @@ impl Strong {
                     // The log shares the buffer. The new time replaces the previous one.
                     stamp(Arc::make_mut(command), time_ms);
                     let command = command.clone();
-                    self.renew_by(&command);
+                    self.deadlines.renew_by(&command, self.services.sessions(), time_ms);
                     if let Some((epoch, slot)) = self.append_command(command) {
                         self.slots.insert(slot, (epoch, Origin::Local(request)));
                     }
@@ -340,7 +204,7 @@ impl Strong {
             let id = request.0;
             let message = match call.order.clone() {
                 Order::Command(command) => {
-                    let Some(command) = self.for_leader(to, &command) else { return };
+                    let Some(command) = self.versions().for_leader(to, &command) else { return };
                     Message::Forward { id, epoch: Some(epoch), command }
                 }
                 Order::Change(change) => Message::Change { id, change },
@@ -378,20 +242,31 @@ impl Strong {
         }
     }
 
+    /// Renews all these sessions, even if the caller must wait for some. Returns `false` if it must wait.
+    pub(super) fn renew_all(&mut self, ids: &SessionIds, caller: Option<&str>) -> bool {
+        if !self.inherit_sessions() {
+            return false;
+        }
+        let (now_ms, sessions) = (self.time_ms(), self.services.sessions());
+        let must_wait = |&&id: &&u64| !self.deadlines.renew(&SessionKey { id, caller }, sessions, self.applied, now_ms);
+        ids.as_slice().iter().filter(must_wait).count() == 0
+    }
+
     pub(super) fn on_call(&mut self, from: NodeId, message: Message, out: &mut Out) {
         match message {
             Message::Forward { id, epoch, .. } if !self.forwarded.is_new(from, id, epoch) => {
                 out.ignore(from, "this call was handed over before, or to the leader of an earlier epoch");
             }
-            Message::Forward { id, .. } if self.is_full() => self.turn_away(from, id, out),
+            Message::Forward { id, .. } if self.disk.is_full(&self.log) => self.turn_away(from, id, out),
             Message::Forward { id, command, .. }
-                if !self.is_known_to_all(required_version(&command, self.services.version())) =>
+                if !self.versions().is_known_to_all(required_version(&command, self.services.version())) =>
             {
                 out.send(from, Message::Answer { id, reply: None });
             }
             Message::Forward { id, command, .. } => {
-                self.renew_by(&command);
-                let command = stamped(command, self.time_ms());
+                let time_ms = self.time_ms();
+                self.deadlines.renew_by(&command, self.services.sessions(), time_ms);
+                let command = stamped(command, time_ms);
                 match self.append_command(command) {
                     Some((epoch, slot)) => _ = self.slots.insert(slot, (epoch, Origin::Peer(from, id))),
                     None => out.send(from, Message::Answer { id, reply: None }),
@@ -491,7 +366,7 @@ impl Strong {
             }
             waits
         });
-        newest.into_iter().for_each(|begun_ms| self.note_confirmed(begun_ms));
+        newest.into_iter().for_each(|begun_ms| self.age.note_confirmed(begun_ms));
     }
 
     /// An entry was applied, or another one took its slot: answers the waiting caller.
@@ -579,7 +454,7 @@ impl Strong {
             if self.is_member() || self.is_learner() { Failure::Unavailable { leader } } else { Failure::NoMember };
         let late: Vec<_> = self.calls.extract_if(.., |_, call| call.deadline_ticks <= now).collect();
         for (request, call) in late {
-            let failure = match self.lacking(call.version(self.services.version())) {
+            let failure = match self.versions().lacking(call.version(self.services.version())) {
                 _ if call.exposed => Failure::Unknown,
                 Some(node) => Failure::Older { node },
                 None => refusal.clone(),
@@ -594,6 +469,61 @@ impl Strong {
             waits
         });
         self.resubmit(out);
+    }
+
+    // A full disk: see [`super::room`].
+
+    /// Whether a call on this node cannot become an entry, because this node leads and has no room. The call waits for
+    /// another leader, or is refused.
+    fn refuses(&mut self, request: RequestId, out: &mut Out) -> bool {
+        let Some(call) = self.calls.get(&request).filter(|_| self.disk.is_full(&self.log)) else { return false };
+        // A membership change may solve the problem, and needs little room.
+        if call.is_change() {
+            return false;
+        }
+        if !self.disk.others_may_lead(&self.log, self.now_ticks) && !call.exposed {
+            self.calls.remove(&request);
+            done(request, Err(Failure::NoRoom { node: self.id }), out);
+        }
+        true
+    }
+
+    /// The same for a call forwarded by another node.
+    fn turn_away(&self, from: NodeId, id: u64, out: &mut Out) {
+        let refusal = Reply::Refused(Refusal::NoRoom).encode();
+        out.send(
+            from,
+            Message::Answer { id, reply: (!self.disk.others_may_lead(&self.log, self.now_ticks)).then_some(refusal) },
+        );
+    }
+
+    /// The leader has no room for this node's call. The call is not forwarded again: after a duplicated refusal it
+    /// could become two entries.
+    fn on_turned_away(&mut self, from: NodeId, request: RequestId, out: &mut Out) {
+        let Some(mut call) = self.calls.remove(&request) else { return };
+        call.take_back();
+        let failure = if call.exposed { Failure::Unknown } else { Failure::NoRoom { node: from } };
+        done(request, Err(failure), out);
+    }
+
+    /// A save has failed because the disk is full, and the driver will rebuild this node from its disk, which contains
+    /// the log up to `kept`. Tells the waiting clients what is known; none of these effects needs a save. Returns the
+    /// last slot whose entry may be on this disk or on another node.
+    pub(crate) fn lose_room(&mut self, kept: u64, out: &mut Out) -> u64 {
+        let handed = if mutant!(SentIsRefused) { 0 } else { self.log.handed_to_others() };
+        let reached = kept.max(handed);
+        if let Some(epoch) = self.log.leads() {
+            self.drop_slots_above(epoch, reached, out);
+        }
+        let node = self.id;
+        for (request, call) in std::mem::take(&mut self.calls) {
+            let failure = if call.exposed { Failure::Unknown } else { Failure::NoRoom { node } };
+            done(request, Err(failure), out);
+        }
+        for (request, _) in std::mem::take(&mut self.reads) {
+            out.done(request, Done::Readable(Err(Failure::NoRoom { node })));
+        }
+        reached
     }
 }
 

@@ -11,9 +11,15 @@
 //!
 //! If all nodes restart, log time resumes at the last entry. [`CHECKPOINT_MS`] limits what that loses.
 
-use super::{Ballot, Command, NodeId, Strong, TICK_MS};
 use crate::protocol::bully::LogTime;
+use crate::protocol::log::Log;
+use crate::protocol::log::entries::Command;
+use crate::protocol::service::Services;
 use crate::protocol::service::command::proposed_time;
+use crate::protocol::types::{Ballot, NodeId};
+
+/// The length of a tick.
+pub(super) const TICK_MS: u64 = 10;
 
 /// While something can expire, the leader writes its time into the log at least this often.
 pub(super) const CHECKPOINT_MS: u64 = 60_000;
@@ -64,10 +70,44 @@ impl Clock {
         self.now_ms = clock_ms.saturating_sub(*self.origin_ms.get_or_insert(clock_ms));
     }
 
-    fn tick(&mut self) {
+    /// A tick has passed.
+    pub(super) fn on_tick(&mut self) {
         if self.origin_ms.is_none() || mutant!(TimeByTicks) {
             self.now_ms += TICK_MS;
         }
+        if let Some(own) = self.own.filter(|own| self.known.is_some_and(|known| known.epoch == own.epoch)) {
+            self.merge_own(own);
+        }
+    }
+
+    /// The log time now: exact on the leader, a lower bound elsewhere.
+    pub(super) fn time_ms(&self, log: &Log, services: &Services) -> u64 {
+        let own = self.own.filter(|own| Some(own.epoch) == log.leads()).map(|own| own.exactly_at(self.now_ms));
+        own.or_else(|| self.known.map(|known| known.at(self.now_ms))).unwrap_or(0).max(services.time_ms())
+    }
+
+    /// Starts the time of the epoch that this node leads, unless it is running. `services` is the state at `applied`.
+    pub(super) fn start_epoch(&mut self, log: &Log, services: &Services, applied: u64) {
+        let Some(epoch) = log.leads().filter(|epoch| self.own.is_none_or(|own| own.epoch != *epoch)) else { return };
+        // The log may have entries that are not known to be committed yet.
+        let (mut clock, mut latest, memory) = (*self, services.time_ms(), log.memory());
+        for entry in (applied + 1..=memory.length()).filter_map(|slot| memory.entries.get(slot)) {
+            if let Command::Service(command) = &entry.command {
+                clock.committed(entry.epoch, command);
+                latest = latest.max(proposed_time(command).unwrap_or(0));
+            }
+        }
+        let known = clock.known.filter(|_| !mutant!(LeaderlessTimeLost));
+        let time_ms = known.map_or(latest, |known| known.at(self.now_ms).max(latest));
+        self.own = Some(Anchor { epoch, time_ms, local_ms: self.now_ms, is_private: false });
+    }
+
+    /// The state of node `id` was replaced by a snapshot, which records only the round of its last epoch.
+    pub(super) fn observe_snapshot(&mut self, id: NodeId, log: &Log, services: &Services) {
+        let round = services.applied().epoch;
+        let highest = Ballot { round, node: NodeId::new(i32::MAX.cast_unsigned()).unwrap_or(id) };
+        let epoch = log.memory().accepted.filter(|epoch| epoch.round == round).unwrap_or(highest);
+        self.merge(Anchor { epoch, time_ms: services.time_ms(), local_ms: self.now_ms + 1, is_private: true });
     }
 
     /// Takes a time that another node has read earlier.
@@ -100,60 +140,9 @@ impl Clock {
     }
 
     /// The lower bound as of now, for other nodes.
-    fn reading(&self) -> Option<LogTime> {
+    pub(super) fn reading(&self) -> Option<LogTime> {
         let known = self.known.filter(|known| !known.is_private)?;
         Some(LogTime { epoch: known.epoch, time_ms: known.at(self.now_ms) })
-    }
-}
-
-impl Strong {
-    /// A tick has passed. Heartbeats carry the time only while something can expire.
-    pub(super) fn tick_clock(&mut self) {
-        self.clock.tick();
-        if let Some(own) = self.clock.own.filter(|own| self.clock.known.is_some_and(|known| known.epoch == own.epoch)) {
-            self.clock.merge_own(own);
-        }
-        self.bully.set_time(self.clock.reading().filter(|_| self.services.can_expire()));
-    }
-
-    /// The log time for an entry that is appended now. Only meaningful on a leader.
-    pub(super) fn time_ms(&mut self) -> u64 {
-        if let Some(epoch) = self.log.leads().filter(|epoch| self.clock.own.is_none_or(|own| own.epoch != *epoch)) {
-            self.clock.own =
-                Some(Anchor { epoch, time_ms: self.start_ms(), local_ms: self.clock.now_ms, is_private: false });
-        }
-        self.shown_time_ms()
-    }
-
-    /// Where a new leader's time starts. Its log may have entries that are not known to be committed yet.
-    fn start_ms(&self) -> u64 {
-        let (mut clock, mut latest) = (self.clock, self.services.time_ms());
-        let memory = self.log.memory();
-        for entry in (self.applied + 1..=memory.length()).filter_map(|slot| memory.entries.get(slot)) {
-            if let Command::Service(command) = &entry.command {
-                clock.committed(entry.epoch, command);
-                latest = latest.max(proposed_time(command).unwrap_or(0));
-            }
-        }
-        let known = clock.known.filter(|_| !mutant!(LeaderlessTimeLost));
-        known.map_or(latest, |known| known.at(clock.now_ms).max(latest))
-    }
-
-    /// The state was replaced by a snapshot, which records only the round of its last epoch.
-    pub(super) fn observe_snapshot(&mut self) {
-        let round = self.services.applied().epoch;
-        let highest = Ballot { round, node: NodeId::new(i32::MAX.cast_unsigned()).unwrap_or(self.id) };
-        let epoch = self.log.memory().accepted.filter(|epoch| epoch.round == round).unwrap_or(highest);
-        let (time_ms, local_ms) = (self.services.time_ms(), self.clock.now_ms + 1);
-        self.clock.merge(Anchor { epoch, time_ms, local_ms, is_private: true });
-    }
-
-    /// The log time now: exact on the leader, a lower bound elsewhere.
-    #[must_use]
-    pub(crate) fn shown_time_ms(&self) -> u64 {
-        let Clock { own, known, now_ms, .. } = self.clock;
-        let own = own.filter(|own| Some(own.epoch) == self.log.leads()).map(|own| own.exactly_at(now_ms));
-        own.or_else(|| known.map(|known| known.at(now_ms))).unwrap_or(0).max(self.services.time_ms())
     }
 }
 

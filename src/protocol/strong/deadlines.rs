@@ -12,12 +12,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ServiceCommand, Strong};
-use crate::protocol::service::command::{Action, SessionKey, V6, version};
-use crate::protocol::service::sessions::{SessionIds, Sessions};
+use crate::protocol::service::command::{Action, Command as ServiceCommand, SessionKey, version};
+use crate::protocol::service::sessions::Sessions;
 
 /// The most sessions that expire, or whose renewal is logged, in one tick.
-const PER_TICK: usize = 1000;
+pub(super) const PER_TICK: usize = 1000;
 
 /// What the leader knows of the sessions' time. It starts empty with each epoch.
 #[derive(Debug, Clone, Default)]
@@ -61,6 +60,99 @@ impl Deadlines {
         Self { barrier, ..Self::default() }
     }
 
+    /// Whether the sessions of earlier epochs have their deadlines.
+    pub(super) const fn has_inherited(&self) -> bool {
+        self.has_inherited
+    }
+
+    /// Whether the state at this slot shows which sessions are idle.
+    pub(super) const fn is_current(&self, applied: u64) -> bool {
+        applied >= self.barrier
+    }
+
+    /// The entry in this slot marks the sessions as idle.
+    pub(super) const fn wait_for(&mut self, slot: u64) {
+        self.barrier = slot;
+    }
+
+    /// Gives the sessions of earlier epochs their deadlines. Returns whether any of them is not marked as idle.
+    pub(super) fn inherit<'a>(
+        &mut self,
+        sessions: &Sessions,
+        unapplied: impl Iterator<Item = &'a [u8]>,
+        now_ms: u64,
+    ) -> bool {
+        let named = |command| Some(ServiceCommand::decode(command).ok()?.action.session()?.id);
+        let renewed: BTreeSet<u64> = unapplied.filter_map(named).collect();
+        let mut is_any_active = false;
+        for (id, session) in sessions.after(0) {
+            let since = sessions.idle_since(id).filter(|_| !renewed.contains(&id) && !mutant!(IdleTimeLost));
+            is_any_active |= since.is_none();
+            self.set(id, full_time(since.unwrap_or(now_ms), session.ttl_ms));
+        }
+        (self.known, self.has_inherited) = (sessions.clone(), true);
+        is_any_active
+    }
+
+    /// Tracks the sessions that were opened or closed since the last call.
+    pub(super) fn update(&mut self, sessions: &Sessions, now_ms: u64) {
+        let known = std::mem::replace(&mut self.known, sessions.clone());
+        for (id, session) in sessions.since(&known) {
+            match session {
+                Some(session) => self.set(id, full_time(now_ms, session.ttl_ms)),
+                None => {
+                    self.forget(id);
+                    self.ending.remove(&id);
+                }
+            }
+        }
+    }
+
+    /// Renews a session without a command. Returns `false` if the caller must wait for an entry, and ask again.
+    pub(super) fn renew(&mut self, key: &SessionKey<'_>, sessions: &Sessions, applied: u64, now_ms: u64) -> bool {
+        if self.ending.contains(&key.id) || !self.is_current(applied) {
+            return false;
+        }
+        let is_idle = sessions.idle_since(key.id).is_some() && !mutant!(RenewalNotLogged);
+        let Some(end) = self.extend(key, sessions, now_ms) else { return true };
+        if is_idle && !std::mem::replace(&mut end.is_logged, true) {
+            self.to_log.insert(key.id);
+        }
+        !is_idle
+    }
+
+    /// Renews the session that a command names, if any. The command's own entry logs that.
+    pub(super) fn renew_by(&mut self, command: &[u8], sessions: &Sessions, now_ms: u64) {
+        if self.ends.is_empty() || version(command) < 2 {
+            return;
+        }
+        let Ok(ServiceCommand { action, .. }) = ServiceCommand::decode(command) else { return };
+        let is_overlooked = mutant!(TxnRenewsNothing) && matches!(action, Action::TxnFor { .. });
+        if let Some(key) = action.session().filter(|_| !is_overlooked) {
+            self.extend(&key, sessions, now_ms);
+        }
+    }
+
+    /// Takes the IDs of the idle sessions whose renewal must be logged, encoded for [`Action::SessionsRenewed`].
+    pub(super) fn take_renewed(&mut self) -> Vec<u8> {
+        std::iter::from_fn(|| self.to_log.pop_first()).take(PER_TICK).flat_map(u64::to_le_bytes).collect()
+    }
+
+    /// The expiry of this session is in the log.
+    pub(super) fn note_ending(&mut self, id: u64) {
+        self.forget(id);
+        self.ending.insert(id);
+    }
+
+    /// Extends the deadline of a session, if it is the caller's and has one. A session that has none yet gets its full
+    /// TTL with the next tick.
+    fn extend(&mut self, key: &SessionKey<'_>, sessions: &Sessions, now_ms: u64) -> Option<&mut End> {
+        let ttl_ms = sessions.of(key).ok().filter(|_| !mutant!(SessionNotRenewed))?.ttl_ms;
+        let end = self.ends.get_mut(&key.id)?;
+        end.time_ms = end.time_ms.max(full_time(now_ms, ttl_ms));
+        Some(end)
+    }
+
     fn set(&mut self, id: u64, time_ms: u64) {
         self.forget(id);
         self.ends.insert(id, End { time_ms, checked: time_ms, is_logged: false });
@@ -74,7 +166,7 @@ impl Deadlines {
     }
 
     /// The first session whose time has passed.
-    fn first_over(&mut self, now_ms: u64) -> Option<u64> {
+    pub(super) fn first_over(&mut self, now_ms: u64) -> Option<u64> {
         loop {
             let &(_, id) = self.order.first().filter(|(checked, _)| *checked <= now_ms)?;
             let end = self.ends.get_mut(&id)?;
@@ -88,113 +180,15 @@ impl Deadlines {
     }
 }
 
-impl Strong {
-    /// Extends the deadline of a session, if it is the caller's and has one. A session that has none yet gets its full
-    /// TTL with the next tick.
-    fn extend(&mut self, key: &SessionKey<'_>) -> Option<&mut End> {
-        let ttl_ms = self.services.sessions().of(key).ok().filter(|_| !mutant!(SessionNotRenewed))?.ttl_ms;
-        let time_ms = full_time(self.time_ms(), ttl_ms);
-        let end = self.deadlines.ends.get_mut(&key.id)?;
-        end.time_ms = end.time_ms.max(time_ms);
-        Some(end)
-    }
-
-    /// Renews a session without a command. Returns `false` if the caller must wait for an entry, and ask again.
-    fn renew(&mut self, key: &SessionKey<'_>) -> bool {
-        if self.deadlines.ending.contains(&key.id) || self.applied < self.deadlines.barrier {
-            return false;
-        }
-        let is_idle = self.services.sessions().idle_since(key.id).is_some() && !mutant!(RenewalNotLogged);
-        let Some(end) = self.extend(key) else { return true };
-        if is_idle && !std::mem::replace(&mut end.is_logged, true) {
-            self.deadlines.to_log.insert(key.id);
-        }
-        !is_idle
-    }
-
-    /// Renews all these sessions, even if the caller must wait for some.
-    pub(super) fn renew_all(&mut self, sessions: &SessionIds, caller: Option<&str>) -> bool {
-        self.inherit_sessions()
-            && sessions.as_slice().iter().filter(|&&id| !self.renew(&SessionKey { id, caller })).count() == 0
-    }
-
-    /// Renews the session that a command names, if any. The command's own entry logs that.
-    pub(super) fn renew_by(&mut self, command: &[u8]) {
-        if self.deadlines.ends.is_empty() || version(command) < 2 {
-            return;
-        }
-        let Ok(ServiceCommand { action, .. }) = ServiceCommand::decode(command) else { return };
-        let is_overlooked = mutant!(TxnRenewsNothing) && matches!(action, Action::TxnFor { .. });
-        if let Some(key) = action.session().filter(|_| !is_overlooked) {
-            self.extend(&key);
-        }
-    }
-
-    /// Gives the sessions of earlier epochs their deadlines and marks them as idle, once the entries of those epochs are
-    /// applied. Returns whether that is done.
-    pub(super) fn inherit_sessions(&mut self) -> bool {
-        if self.deadlines.has_inherited || self.applied < self.deadlines.barrier || self.log.leads().is_none() {
-            return self.deadlines.has_inherited;
-        }
-        let (sessions, now) = (self.services.sessions().clone(), self.time_ms());
-        let named = |command| Some(ServiceCommand::decode(command).ok()?.action.session()?.id);
-        let renewed: BTreeSet<u64> = self.unapplied().filter_map(named).collect();
-        let mut is_any_active = false;
-        for (id, session) in sessions.after(0) {
-            let since = sessions.idle_since(id).filter(|_| !renewed.contains(&id) && !mutant!(IdleTimeLost));
-            is_any_active |= since.is_none();
-            self.deadlines.set(id, full_time(since.unwrap_or(now), session.ttl_ms));
-        }
-        if is_any_active
-            && self.services.version() >= V6
-            && let Some((_, slot)) = self.propose(Action::SessionsIdle)
-        {
-            self.deadlines.barrier = slot;
-        }
-        (self.deadlines.known, self.deadlines.has_inherited) = (sessions, true);
-        true
-    }
-
-    /// Appends the renewals of idle sessions, and the expiry of those whose time has passed.
-    pub(super) fn end_sessions(&mut self) {
-        if !self.inherit_sessions() {
-            return;
-        }
-        let (now, sessions) = (self.time_ms(), self.services.sessions());
-        let known = std::mem::replace(&mut self.deadlines.known, sessions.clone());
-        for (id, session) in sessions.since(&known) {
-            match session {
-                Some(session) => self.deadlines.set(id, full_time(now, session.ttl_ms)),
-                None => {
-                    self.deadlines.forget(id);
-                    self.deadlines.ending.remove(&id);
-                }
-            }
-        }
-        let renewed = std::iter::from_fn(|| self.deadlines.to_log.pop_first()).take(PER_TICK);
-        let ids: Vec<u8> = renewed.flat_map(u64::to_le_bytes).collect();
-        if !ids.is_empty() {
-            self.propose(Action::SessionsRenewed { ids: &ids });
-        }
-        for _ in 0..PER_TICK {
-            let Some(id) = self.deadlines.first_over(now) else { break };
-            if self.propose(Action::SessionExpire { id }).is_none() {
-                break;
-            }
-            self.deadlines.forget(id);
-            self.deadlines.ending.insert(id);
-        }
-    }
-}
-
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
     use crate::protocol::ask::Done;
     use crate::protocol::service::command::Lease;
     use crate::protocol::service::reply::Reply;
-    use crate::protocol::strong::TICK_MS;
+    use crate::protocol::service::sessions::SessionIds;
     use crate::protocol::strong::snapshots::tests::Alone;
+    use crate::protocol::strong::{Strong, TICK_MS};
     use crate::protocol::types::RequestId;
 
     const TTL_TICKS: u64 = 30;

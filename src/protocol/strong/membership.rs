@@ -2,13 +2,53 @@
 //!
 //! The log brings a new learner up to date in the same way as a new member. When the node has the log, the leader
 //! proposes an entry that makes it a learner, and the caller gets the answer to this entry.
+//!
+//! # Handoff
+//!
+//! The log as configuration master: the leader chooses the cluster's ID, and moves the acceptors of single values and
+//! registers to the members. Sources: Lamport, Malkhi and Zhou, "Vertical Paxos" (2009); Lynch and Shvartsman, "RAMBO" (2002).
+//!
+//! 1. When the members differ from the acceptors, the leader appends a joint assignment. Its quorums need a majority of the
+//!    previous acceptors too, so these stay authoritative, and a further change may simply replace the new set.
+//! 2. Each new acceptor copies their state (`host::identity`), and reports [`Message::Copied`].
+//! 3. When a majority has, the leader appends the assignment that retires the previous acceptors.
+//!
+//! The next membership change waits for that; otherwise an operator could remove the last nodes that hold a decision.
 
-use super::calls::{Failure, Message, Origin};
-use super::{Ballot, Out, ServiceCommand, Strong, done};
+use super::calls::Origin;
+use super::{Failure, Message, Strong, done};
+use crate::protocol::Out;
+use crate::protocol::cluster::ClusterId;
 use crate::protocol::log::Begun;
-use crate::protocol::log::members::{Change, Unchanged};
-use crate::protocol::service::command::Action;
-use crate::protocol::types::NodeId;
+use crate::protocol::log::entries::Command;
+use crate::protocol::log::members::{Change, Membership, Unchanged};
+use crate::protocol::quorum::Tally;
+use crate::protocol::service::command::{Action, Command as ServiceCommand, V7, version};
+use crate::protocol::service::reply::Reply;
+use crate::protocol::types::{Ballot, NodeId};
+
+/// How many ticks the answer to an addition waits until the new node knows of it.
+const AWARE_TICKS: u64 = 100;
+
+/// How long a membership change waits for a handoff before it is refused, in ticks.
+const DEFER_TICKS: u64 = 500;
+
+/// A node's part in choosing the ID and the acceptors.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Master {
+    /// The ID that this node would propose; `None` if it knows the cluster's.
+    candidate: Option<ClusterId>,
+    /// The ID in the applied log.
+    pub(super) applied_id: Option<ClusterId>,
+    /// Whether this node knows the initial members, which are the first acceptors.
+    knows_initial: bool,
+    /// The slot of the last entry that this node has appended for either purpose.
+    pub(super) pending: u64,
+    /// The number of an assignment, and the acceptors that have copied the state for it.
+    copied: (u64, Tally),
+    /// A membership change that waits for the handoff, and until which tick.
+    deferred: Option<(Origin, Change, u64)>,
+}
 
 impl Strong {
     /// Whether this node is a learner, by its state.
@@ -19,7 +59,7 @@ impl Strong {
 
     /// Begins a change of the members or of the learners, for a caller that waits for its entry.
     pub(super) fn begin_change(&mut self, origin: Origin, change: &Change, out: &mut Out) {
-        if !self.is_known_to_all(change.version()) {
+        if !self.versions().is_known_to_all(change.version()) {
             return self.not_changed(origin, None, out);
         }
         if let Some(why) = self.why_no_learner(change) {
@@ -69,13 +109,6 @@ impl Strong {
         }
     }
 
-    /// Appends a command of the leader's own.
-    pub(super) fn propose(&mut self, action: Action<'_>) -> Option<(Ballot, u64)> {
-        let (author, time_ms) = (self.id.number(), self.time_ms());
-        let command = ServiceCommand { request: None, time_ms, author, action };
-        self.append_command(command.encode().into())
-    }
-
     /// The new node has the log: makes it a learner.
     pub(super) fn enroll(&mut self) {
         let Some((node, address)) = self.log.newcomer() else { return };
@@ -100,5 +133,135 @@ impl Strong {
             self.slots.insert(slot, (epoch, origin));
         }
         is_all
+    }
+
+    /// Answers the caller of an addition once the new node knows of its membership. After a while, or if this node no
+    /// longer leads and so cannot tell, the answer says that the new node may not know yet.
+    pub(super) fn answer_aware(&mut self, waits: bool, out: &mut Out) {
+        let (Some((origin, at, since)), Some((node, ..))) = (self.unaware, self.added) else { return };
+        let knows = self.log.is_aware(node, at.counter);
+        if waits && knows == Some(false) && self.now_ticks < since + AWARE_TICKS + 3 * self.log.latency_ticks() {
+            return;
+        }
+        self.unaware = None;
+        let reply = if knows == Some(true) { Reply::Members { at } } else { Reply::MemberUnaware { at } };
+        self.answer_entry(origin, Some(reply), at.counter, out);
+    }
+
+    // The cluster ID, and the handoff of acceptors.
+
+    /// Sets the initial members, whether they are known or only assumed, and the ID to propose.
+    pub(crate) fn identify(&mut self, initial: &Membership, is_known: bool, candidate: Option<ClusterId>) {
+        self.log.set_founding(initial);
+        (self.master.knows_initial, self.master.candidate) = (is_known, candidate);
+    }
+
+    /// The cluster's ID, if this node has applied the entry that chose it.
+    pub(crate) const fn applied_id(&self) -> Option<ClusterId> {
+        self.master.applied_id
+    }
+
+    /// Campaigns. A new cluster gets its ID with the first entry, unless a member runs an earlier release.
+    pub(super) fn campaign(&mut self, out: &mut Out) {
+        let id = self.master.candidate.filter(|_| !self.bully.has_heard_older());
+        self.log.set_first_entry(id.map_or(Command::Noop, Command::Identify));
+        self.log.campaign(out);
+    }
+
+    /// Whether the acceptors will follow the members: all members run a release that knows how.
+    pub(crate) fn acceptors_follow(&self) -> bool {
+        (self.master.knows_initial || self.services.acceptors().number() > 0) && self.versions().is_known_to_all(V7)
+    }
+
+    /// Whether the log has an assignment of acceptors that is not applied yet.
+    pub(crate) fn has_unapplied_acceptors(&self) -> bool {
+        let assigns = |command| {
+            matches!(ServiceCommand::decode(command), Ok(ServiceCommand { action: Action::Acceptors { .. }, .. }))
+        };
+        let covered = self.log.memory().snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
+        self.applied < covered
+            || self.log.memory().commands_after(self.applied).any(|command| version(command) >= V7 && assigns(command))
+    }
+
+    /// The acceptors that hold the state, if they must hand it off to the members.
+    fn handing_off(&self) -> Option<Membership> {
+        let assigned = self.services.acceptors();
+        let differs = |acceptors: &Membership| acceptors.members() != self.log.members();
+        let current = || assigned.members().or_else(|| Some(self.log.founding().clone())).filter(differs);
+        assigned.previous().or_else(current).filter(|_| self.acceptors_follow())
+    }
+
+    /// Whether a handoff is due or running that the members can complete among themselves. In a cluster whose members were
+    /// replaced by an earlier release it may depend on removed nodes, and must not block changes.
+    fn awaits_handoff(&self) -> bool {
+        self.handing_off().is_some_and(|previous| {
+            let previous = previous.members();
+            previous.iter().filter(|node| self.log.members().contains(*node)).count() >= previous.blocking()
+        })
+    }
+
+    /// Keeps a membership change until the handoff is complete.
+    fn defer(&mut self, origin: Origin, change: &Change, out: &mut Out) {
+        if self.master.deferred.is_some() {
+            return self.not_changed(origin, Some(Unchanged::Busy), out);
+        }
+        self.master.deferred =
+            Some((origin, change.clone(), self.now_ticks + DEFER_TICKS + 10 * self.log.latency_ticks()));
+    }
+
+    /// This node has copied the state of the previous acceptors for the assignment with this number.
+    pub(crate) fn report_copied(&mut self, number: u64, out: &mut Out) {
+        if let Some((leader, _)) = self.leader() {
+            out.send(leader, Message::Copied { number });
+        }
+    }
+
+    pub(super) fn on_copied(&mut self, from: NodeId, number: u64) {
+        let copied = &mut self.master.copied;
+        if number == self.services.acceptors().number() {
+            if copied.0 != number {
+                *copied = (number, Tally::default());
+            }
+            copied.1.add(from);
+        }
+    }
+
+    pub(super) fn tick_master(&mut self, out: &mut Out) {
+        let memory = self.log.memory();
+        let is_current = self.applied >= memory.committed.max(self.master.pending) && !memory.is_changing();
+        if self.log.leads().is_some() && !self.log.is_early() && is_current {
+            self.master.pending = self.append_next_step().unwrap_or(0);
+        }
+        let Some((origin, change, until_ticks)) = self.master.deferred.take() else { return };
+        if matches!(origin, Origin::Local(request) if !self.calls.contains_key(&request)) {
+            return;
+        }
+        if self.log.leads().is_none() || !self.awaits_handoff() {
+            self.begin_change(origin, &change, out);
+        } else if until_ticks <= self.now_ticks {
+            self.not_changed(origin, Some(Unchanged::Busy), out);
+        } else {
+            self.master.deferred = Some((origin, change, until_ticks));
+        }
+    }
+
+    /// Appends the ID or the next assignment, if one is due. Returns its slot.
+    fn append_next_step(&mut self) -> Option<u64> {
+        if let Some(id) =
+            self.master.candidate.filter(|_| self.master.applied_id.is_none() && self.versions().is_known_to_all(V7))
+        {
+            return self.log.append(Command::Identify(id)).map(|(_, slot)| slot);
+        }
+        let previous = self.handing_off()?;
+        let (assigned, members) = (self.services.acceptors(), self.log.membership());
+        let has_begun = assigned.members().is_some_and(|assigned| assigned.members() == members.members());
+        let (number, copied) = &self.master.copied;
+        let is_copied = *number == assigned.number() && copied.is_majority(members.members());
+        let previous = match has_begun {
+            false => previous.encode(),
+            true if is_copied || mutant!(RetiresWithoutCopy) => Vec::new(),
+            true => return None,
+        };
+        self.propose(Action::Acceptors { members: &members.encode(), previous: &previous }).map(|(_, slot)| slot)
     }
 }

@@ -4,22 +4,21 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Failure;
-use super::backup::Backup;
+use super::backup::Piece;
 use super::status::StrongStatus;
+use super::{Failure, Strong};
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::faults::{
-    BAD_OPTION, CHANGING, MEMBER, MEMBER_COUNT, NEWCOMER_SILENT, NO_MEMBER, UNAVAILABLE, UNKNOWN,
+    BAD_OPTION, CHANGING, MEMBER, MEMBER_COUNT, NEWCOMER_SILENT, NO_MEMBER, NOT_FOUND, UNAVAILABLE, UNKNOWN,
 };
 use crate::protocol::host::Host;
 use crate::protocol::log::members::{Change, MAX_ADDRESS, MAX_MEMBERS, Unchanged};
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, deadline, method, methods};
-use crate::protocol::service::calls::{Freshness, ReadOptions, failed, log_of};
-use crate::protocol::service::reply::Reply;
-use crate::protocol::service::reply::Wrote;
+use crate::protocol::service::calls::{Freshness, ReadOptions, after_read, failed, log_of};
+use crate::protocol::service::reply::{Reply, Wrote};
 use crate::protocol::types::NodeId;
-use crate::xmlrpc::Fault;
 use crate::xmlrpc::flattened::flattened;
+use crate::xmlrpc::{Bytes, Fault};
 
 /// A new member has the whole log to fetch.
 const CHANGE_DEADLINE_MS: u32 = 30_000;
@@ -87,18 +86,15 @@ impl Method for Promote {
 
     fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let (place, node, deadline_ms) = (*place, self.node, self.options.deadline_ms);
-        let then = move |host: Option<&Host>, done: Done| -> Result<Plan<Wrote>, Fault> {
-            done.readable().map_err(|failure| failed(&place, &failure, "the members were not changed"))?;
-            let learners = log_of(host)?.services().learners().addresses();
+        Ok(after_read(place, Ask::Read, change_deadline(deadline_ms)?, "the members were not changed", move |strong| {
+            let learners = strong.services().learners().addresses();
             let address = learners.get(&node).cloned().ok_or_else(|| {
                 NO_MEMBER.fault(format!(
                     "{node} is no learner; the members were not changed; cluster.members() lists the learners"
                 ))
             })?;
             change(&place, Change::Add { node, address }, deadline_ms)
-        };
-        let then = move |host: Option<&Host>, done| then(host, done).unwrap_or_else(|fault| Plan::Answer(Err(fault)));
-        Ok(Plan::Ask { ask: Ask::Read, deadline_ticks: change_deadline(deadline_ms)?, then: Box::new(then) })
+        }))
     }
 }
 
@@ -154,7 +150,7 @@ impl Method for Transfer {
             };
             Some(Plan::Answer(answer))
         };
-        let watch = Plan::Watch { topic: Topic::Leader, ticks, look: Box::new(look), if_gone: None };
+        let watch = Plan::watch(Topic::Leader, ticks, look);
         Ok(Plan::Beside(Box::new(act), Box::new(watch)))
     }
 }
@@ -335,4 +331,38 @@ impl Method for Elect {
             None => Err(UNAVAILABLE.fault("this node has no election")),
         }))
     }
+}
+
+method! {
+    /// A piece of a backup; 'synod backup' makes a file of them. Returns rows (base64: the keys, files, board, locks
+    /// and request ids, as one entry of the log left them), epoch and counter of that entry, generation (of the
+    /// cluster) and next (base64, absent after the last piece). Without from a backup begins, with all that was
+    /// answered before. For the next piece give next as from, to the same node. It keeps the state of one backup, for a
+    /// minute after each call, and for an hour in all.
+    admin "cluster.backup" as Backup(from: Option<Bytes>) -> Piece
+}
+
+impl Method for Backup {
+    type Node = Place;
+
+    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Piece>, Fault> {
+        let place = *place;
+        if let Some(from) = self.from {
+            return Ok(Plan::act(place.id, move |host, _| piece(host, Some(&from.0))));
+        }
+        let begin = move |_: &Strong| Ok(Plan::act(place.id, |host, _| piece(host, None)));
+        Ok(after_read(place, Ask::Read, deadline(None)?, "nothing was read", begin))
+    }
+}
+
+fn piece(host: &mut Host, from: Option<&[u8]>) -> Result<Piece, Fault> {
+    let generation = host.generation();
+    let strong = host.strong_mut().ok_or_else(|| UNAVAILABLE.fault("this node has no replicated log"))?;
+    let piece = strong.piece(from).ok_or_else(|| {
+        NOT_FOUND.fault(
+            "this node does not keep the state of that backup any more: another one has begun, the node was started again, \
+             no call came for a minute, or it has taken an hour; begin again",
+        )
+    })?;
+    Ok(Piece { generation, ..piece })
 }

@@ -22,6 +22,11 @@
 //!
 //! Locks and keys expire by the time in the entries: see `clock`. Sessions expire by the leader's deadlines: see
 //! `deadlines`.
+//!
+//! # Files
+//!
+//! This file has the main path. `calls` follows a client's call, and `membership` a change of the members. Each of the
+//! other parts is a type that [`Strong`] owns or builds.
 
 pub(crate) mod age;
 pub mod backup;
@@ -29,8 +34,8 @@ pub(crate) mod calls;
 mod clock;
 pub(crate) mod deadlines;
 pub(crate) mod forwarded;
-mod handoff;
 mod membership;
+pub(super) mod message;
 pub mod methods;
 pub mod room;
 pub mod snapshots;
@@ -43,42 +48,39 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rand_pcg::Pcg64Mcg;
-use synod_base::debug;
+use synod_base::{debug, error};
 
 use super::ask::Done;
 use super::bully::{self, Bully};
-use super::log::entries::Command;
+use super::log::entries::{Command, Forgotten};
 use super::log::members::Membership;
 use super::log::memory::Memory;
 use super::log::{self, Log, Notice as LogNotice};
 use super::types::{Ballot, NodeId, RequestId};
 use super::{Event, Out};
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Command as ServiceCommand};
+use crate::protocol::service::command::{Action, Command as ServiceCommand, V6, VERSION, version};
 use crate::protocol::service::reply::{Notice, Position, Reply};
-use crate::protocol::service::txn;
+use crate::protocol::service::{Services, txn};
 use age::Age;
+use backup::BackupSource;
 use calls::{Call, Origin, Read};
-use clock::{CHECKPOINT_MS, Clock};
+use clock::{CHECKPOINT_MS, Clock, TICK_MS};
 use deadlines::Deadlines;
 use forwarded::Forwarded;
-use handoff::Master;
-use snapshots::Due;
+use membership::Master;
+use room::DiskState;
+use snapshots::{Compaction, Due};
+use transfer::PendingTransfer;
+use versions::Versions;
 
-pub use calls::{Failure, Message};
+pub use message::{Failure, Message};
 pub use snapshots::Snapshots;
-
-/// How many ticks the answer to an addition waits until the new node knows of it.
-const AWARE_TICKS: u64 = 100;
 
 /// How many changes the entries that make many, such as the end of a session with its keys, may make in one tick. Further
 /// entries wait for the next tick, so that heartbeats go on.
 const BULK_CHANGES: usize = 1000;
 /// From how many changes on an entry counts as such: more than a transaction makes.
 const BULK: usize = txn::MOST + 1;
-
-/// The length of a tick.
-const TICK_MS: u64 = 10;
 
 /// The options.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -127,8 +129,8 @@ pub struct Strong {
     added: Option<(NodeId, Ballot, u64)>,
     /// The caller waiting for that node to know of its membership, with the entry's position and the start of the wait.
     unaware: Option<(Origin, Position, u64)>,
-    /// The member that is to lead by a client's wish, and until which tick this node asks for it.
-    wanted: Option<(NodeId, u64)>,
+    /// The leadership transfer that a client has requested here.
+    transfer: Option<PendingTransfer>,
     /// The leader's last entry for advancing time, until it is applied.
     expiring: Option<u64>,
     /// When sessions end, if this node leads.
@@ -139,16 +141,9 @@ pub struct Strong {
     bulk_left: usize,
     /// Which entries [`Strong::take_changes`] has reported.
     reported: Reported,
-    /// The snapshot being written: its slot, and the hash of the chain up to it.
-    writing: Option<(u64, u64)>,
-    /// The snapshot to write, until [`Strong::take_due`] returns it.
-    due: Option<Due>,
-    /// The state that a backup reads.
-    kept: Option<backup::Kept>,
-    /// Whether this node's disk is nearly full.
-    short: bool,
-    /// Until which tick this node lets others lead, or last did.
-    yields_until: Option<u64>,
+    compaction: Compaction,
+    backup: BackupSource,
+    disk: DiskState,
     /// Whether the log has gone on with commands that this program does not know.
     is_too_old: bool,
 }
@@ -169,7 +164,7 @@ impl Strong {
     #[must_use]
     pub fn new(id: NodeId, founding: impl Into<Membership>, options: Options, memory: Memory, rng: Pcg64Mcg) -> Self {
         let log = Log::new(id, founding, options.log, memory);
-        let bully = Bully::new(id, log.members().clone(), options.bully, rng);
+        let bully = Bully::new(id, log.members().clone(), options.bully, rng).with_version(VERSION);
         let mut strong = Self {
             id,
             options,
@@ -189,7 +184,7 @@ impl Strong {
             joining: None,
             added: None,
             unaware: None,
-            wanted: None,
+            transfer: None,
             expiring: None,
             deadlines: Deadlines::default(),
             master: Master::default(),
@@ -197,11 +192,9 @@ impl Strong {
             // The entries on disk are applied at once.
             bulk_left: usize::MAX,
             reported: Reported::default(),
-            writing: None,
-            due: None,
-            kept: None,
-            short: false,
-            yields_until: None,
+            compaction: Compaction::default(),
+            backup: BackupSource::default(),
+            disk: DiskState::default(),
             is_too_old: false,
         };
         strong.apply(&mut Out::default());
@@ -236,9 +229,11 @@ impl Strong {
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
         self.bulk_left = BULK_CHANGES;
-        self.tick_clock();
-        self.tick_backup();
-        self.yield_if_full();
+        self.clock.on_tick();
+        // Heartbeats carry the time only while something can expire.
+        self.bully.set_time(self.clock.reading().filter(|_| self.services.can_expire()));
+        self.backup.on_tick(self.now_ticks);
+        self.disk.yield_if_full(&self.log, self.now_ticks);
         self.bully.on_tick(out);
         self.log.on_tick(out);
         if self.log.leads().is_some() {
@@ -248,8 +243,16 @@ impl Strong {
         self.tick_master(out);
         self.settle(out);
         self.answer_aware(true, out);
-        self.tick_transfer(out);
+        if self.now_ticks.is_multiple_of(transfer::ASK_TICKS) {
+            self.ask_for_transfer(out);
+        }
         self.tick_calls(out);
+    }
+
+    /// Sets the clock, which only grows. The driver calls this after it has taken inputs, and before it steps them.
+    pub fn set_clock(&mut self, now_ms: u64) {
+        self.age.set_clock(now_ms);
+        self.clock.set(self.age.now_ms());
     }
 
     /// At the end of a batch of inputs: sends everything that the batch produced.
@@ -270,6 +273,11 @@ impl Strong {
     pub fn elect(&mut self, out: &mut Out) {
         self.bully.elect(out);
         self.settle(out);
+    }
+
+    /// Sets whether the disk is nearly full.
+    pub(super) fn set_short(&mut self, short: bool) {
+        self.disk.set_low(short, &self.log, self.now_ticks);
     }
 
     // Recovery: see [`super::recovery`], and [`super::log::repair`] for the log itself.
@@ -316,6 +324,8 @@ impl Strong {
         self.settle(out);
     }
 
+    // The main path: from the election to the log, and from the log to the services.
+
     /// Whether to accept calls from a node. Answers are accepted from any node that was asked, because it may have left
     /// the cluster since.
     fn knows(&self, node: NodeId) -> bool {
@@ -339,13 +349,18 @@ impl Strong {
         self.bully.set_members(self.log.members(), leaving, out);
     }
 
+    /// Whether other nodes should lead, because this one's disk is nearly full or it cannot apply the log.
+    fn declines_to_lead(&self) -> bool {
+        self.disk.yields(&self.log, self.now_ticks) || self.is_too_old
+    }
+
     /// Passes results between the election, the log and the services until there are no more.
     pub(super) fn settle(&mut self, out: &mut Out) {
         loop {
             self.follow_members(out);
             let (epoch, length) = self.log.memory().rank();
             self.bully.set_rank(epoch, length);
-            self.bully.set_may_lead(self.log.votes() && !self.yields() && !self.is_too_old);
+            self.bully.set_may_lead(self.log.votes() && !self.declines_to_lead());
             let notices = self.log.take_notices();
             let victory = self.bully.take_victory();
             let quiet = notices.is_empty() && !victory;
@@ -374,7 +389,10 @@ impl Strong {
         self.inherit_sessions();
         self.log.set_learners(self.services.learners().addresses());
         self.answer_aware(true, out);
-        self.note_due();
+        if !self.disk.is_low() {
+            let Options { snapshots, log, .. } = self.options;
+            self.compaction.check(snapshots, log.tail, &mut self.log, &self.services, self.applied);
+        }
         if let Some(addresses) = self.log.take_correspondents() {
             out.notify(Event::Correspondents { addresses });
         }
@@ -391,7 +409,7 @@ impl Strong {
                     self.deadlines = Deadlines::after(self.log.memory().length());
                 }
                 self.forwarded = Forwarded::of(epoch);
-                self.yield_if_full();
+                self.disk.yield_if_full(&self.log, self.now_ticks);
                 self.bully.established(epoch, out);
                 self.resubmit(out);
             }
@@ -414,7 +432,7 @@ impl Strong {
                 self.answer_aware(false, out);
                 self.enroll();
             }
-            LogNotice::Succeeds if self.yields() || self.is_too_old => {}
+            LogNotice::Succeeds if self.declines_to_lead() => {}
             LogNotice::Succeeds => self.campaign(out),
             LogNotice::NotJoined { why } => {
                 if let Some(origin) = self.joining.take() {
@@ -436,7 +454,7 @@ impl Strong {
         if let Some(snapshot) = self.log.memory().snapshot.as_ref().filter(|snapshot| snapshot.slot > self.applied) {
             (self.services, self.applied) = (snapshot.state.clone(), snapshot.slot);
             self.reported.snapshot = self.applied;
-            self.observe_snapshot();
+            self.clock.observe_snapshot(self.id, &self.log, &self.services);
             // This node does not know the answers to entries that the snapshot covers.
             self.drop_slots_through(self.applied, out);
         }
@@ -487,17 +505,33 @@ impl Strong {
         self.answer_reads(out);
     }
 
-    /// Answers the caller of an addition once the new node knows of its membership. After a while, or if this node no
-    /// longer leads and so cannot tell, the answer says that the new node may not know yet.
-    fn answer_aware(&mut self, waits: bool, out: &mut Out) {
-        let (Some((origin, at, since)), Some((node, ..))) = (self.unaware, self.added) else { return };
-        let knows = self.log.is_aware(node, at.counter);
-        if waits && knows == Some(false) && self.now_ticks < since + AWARE_TICKS + 3 * self.log.latency_ticks() {
-            return;
+    /// Whether an entry is for a newer program than this one, which then goes no further.
+    fn is_beyond(&mut self, slot: u64, command: &[u8]) -> bool {
+        let found = version(command);
+        let is_beyond = found > VERSION;
+        if is_beyond && !self.is_too_old {
+            error!(
+                "entry {slot} has version {found}, and this program knows only {VERSION}: this node keeps the log, but \
+                 follows it no further; install the version of Synod that the other nodes have"
+            );
         }
-        self.unaware = None;
-        let reply = if knows == Some(true) { Reply::Members { at } } else { Reply::MemberUnaware { at } };
-        self.answer_entry(origin, Some(reply), at.counter, out);
+        self.is_too_old |= is_beyond;
+        is_beyond
+    }
+
+    // Appending entries.
+
+    /// Appends a command of the services, if this node leads. Every write of a client enters the log here.
+    fn append_command(&mut self, command: Arc<[u8]>) -> Option<(Ballot, u64)> {
+        let command = self.versions().for_log(command);
+        self.log.append(Command::Service(command))
+    }
+
+    /// Appends a command of the leader's own.
+    fn propose(&mut self, action: Action<'_>) -> Option<(Ballot, u64)> {
+        let (author, time_ms) = (self.id.number(), self.time_ms());
+        let command = ServiceCommand { request: None, time_ms, author, action };
+        self.append_command(command.encode().into())
     }
 
     /// Appends an entry without a write when something expires, when time is due for a checkpoint, or to raise the
@@ -507,11 +541,122 @@ impl Strong {
         let now = self.time_ms();
         let due = self.services.next_deadline().is_some_and(|deadline| deadline <= now)
             || self.services.can_expire() && now - self.services.time_ms() >= CHECKPOINT_MS
-            || self.is_upgraded();
+            || self.versions().is_upgraded();
         if due && !pending {
             self.expiring = self.propose(Action::Expire).map(|(_, slot)| slot);
         }
     }
+
+    /// Gives the sessions of earlier epochs their deadlines and marks them as idle, once the entries of those epochs are
+    /// applied. Returns whether that is done.
+    fn inherit_sessions(&mut self) -> bool {
+        if self.deadlines.has_inherited() || !self.deadlines.is_current(self.applied) || self.log.leads().is_none() {
+            return self.deadlines.has_inherited();
+        }
+        let (now_ms, unapplied) = (self.time_ms(), self.log.memory().commands_after(self.applied));
+        let is_any_active = self.deadlines.inherit(self.services.sessions(), unapplied, now_ms);
+        if is_any_active
+            && self.services.version() >= V6
+            && let Some((_, slot)) = self.propose(Action::SessionsIdle)
+        {
+            self.deadlines.wait_for(slot);
+        }
+        true
+    }
+
+    /// Appends the renewals of idle sessions, and the expiry of those whose time has passed.
+    fn end_sessions(&mut self) {
+        if !self.inherit_sessions() {
+            return;
+        }
+        let now_ms = self.time_ms();
+        self.deadlines.update(self.services.sessions(), now_ms);
+        let ids = self.deadlines.take_renewed();
+        if !ids.is_empty() {
+            self.propose(Action::SessionsRenewed { ids: &ids });
+        }
+        for _ in 0..deadlines::PER_TICK {
+            let Some(id) = self.deadlines.first_over(now_ms) else { break };
+            if self.propose(Action::SessionExpire { id }).is_none() {
+                break;
+            }
+            self.deadlines.note_ending(id);
+        }
+    }
+
+    /// The log time for an entry that is appended now. Only meaningful on a leader.
+    fn time_ms(&mut self) -> u64 {
+        self.clock.start_epoch(&self.log, &self.services, self.applied);
+        self.shown_time_ms()
+    }
+
+    const fn versions(&self) -> Versions<'_> {
+        Versions { bully: &self.bully, log: &self.log, services: &self.services, applied: self.applied }
+    }
+
+    // Snapshots and backups.
+
+    /// Returns a due snapshot once. No other one becomes due before this one is written or given up.
+    pub const fn take_due(&mut self) -> Option<Due> {
+        self.compaction.take_due()
+    }
+
+    /// The state of a snapshot is on disk: makes it valid, unless it is obsolete. Returns the entries that it replaces.
+    pub fn snapshot_written(&mut self, due: Due, out: &mut Out) -> Forgotten {
+        self.compaction.written(&due);
+        let forgotten =
+            if self.disk.is_low() { Forgotten::default() } else { due.compact(&mut self.log, self.applied, out) };
+        self.settle(out);
+        forgotten
+    }
+
+    /// There was no room for the state of a snapshot.
+    pub const fn give_snapshot_up(&mut self) {
+        self.compaction.give_up();
+    }
+
+    /// The next piece of a backup, after the one that returned `from`; without it, the first one of the present state.
+    fn piece(&mut self, from: Option<&[u8]>) -> Option<backup::Piece> {
+        self.backup.piece(from, &self.services, self.now_ticks)
+    }
+
+    // Leadership transfer.
+
+    /// Has the leader's place handed over to a member. For so many ticks this node asks the leader, until the member leads.
+    /// A wish for a node that is no member has no effect.
+    pub fn transfer(&mut self, node: NodeId, deadline_ticks: u64, out: &mut Out) {
+        if self.log.members().contains(node) {
+            self.transfer = Some(PendingTransfer { node, until_ticks: self.now_ticks.saturating_add(deadline_ticks) });
+            self.ask_for_transfer(out);
+        }
+    }
+
+    /// This node is about to stop: if it leads, it hands its place over. Returns whether it does.
+    pub fn retire(&mut self) -> bool {
+        self.log.hand_over(None)
+    }
+
+    /// Whether a node leads, and this one has promised no later epoch, whose leader it would hear of in a moment.
+    fn is_led_by(&self, node: NodeId) -> bool {
+        self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.memory().promised)
+    }
+
+    fn ask_for_transfer(&mut self, out: &mut Out) {
+        self.transfer.take_if(|transfer| transfer.until_ticks <= self.now_ticks);
+        if let Some((transfer, (leader, _))) = self.transfer.zip(self.leader()) {
+            transfer.ask(self.id, leader, &mut self.log, out);
+        }
+    }
+
+    /// A transfer ends with the batch in which its target leads, because the client is answered then. If it lasted until
+    /// the next request, it would undo the next transfer.
+    fn end_transfer(&mut self) {
+        if self.transfer.is_some_and(|transfer| self.is_led_by(transfer.node)) && !mutant!(TransferOutlivesItsCall) {
+            self.transfer = None;
+        }
+    }
+
+    // Observers.
 
     /// The changes since the last call that clients may wait for.
     pub fn take_changes(&mut self) -> std::vec::Drain<'_, Notice> {
@@ -559,6 +704,18 @@ impl Strong {
     #[must_use]
     pub const fn services(&self) -> &Services {
         &self.services
+    }
+
+    /// For how long, at most, committed entries may have been missing in the state here; `None` if this is not known.
+    #[must_use]
+    pub fn behind_ms(&self) -> Option<u64> {
+        self.age.behind_ms()
+    }
+
+    /// The log time now: exact on the leader, a lower bound elsewhere.
+    #[must_use]
+    pub(crate) fn shown_time_ms(&self) -> u64 {
+        self.clock.time_ms(&self.log, &self.services)
     }
 
     /// How many ticks this node has counted.

@@ -14,10 +14,10 @@
 //! After a failed save a command certainly has no effect if it never became an entry, or if its entry is neither on
 //! this node's disk nor on any other node. This does not apply if an earlier leader had the command.
 
-use super::calls::{Failure, Message};
-use super::{NodeId, Out, RequestId, Strong, done};
-use crate::protocol::ask::Done;
-use crate::protocol::service::reply::{Refusal, Reply};
+use super::Failure;
+use crate::protocol::log::Log;
+use crate::protocol::service::reply::Reply;
+use crate::protocol::types::NodeId;
 
 /// How long a leader with a nearly full disk lets others lead, in ticks: long enough for several elections, because the
 /// next winner's disk may be full too, and shorter than a client's wait.
@@ -25,92 +25,53 @@ const YIELD_TICKS: u64 = 200;
 /// How long it then leads before it does so again.
 const YIELD_AGAIN_TICKS: u64 = 2000;
 
-impl Strong {
+/// Whether a node's disk is nearly full, and when the node therefore yields its leadership.
+#[derive(Debug, Clone, Default)]
+pub(super) struct DiskState {
+    is_low: bool,
+    /// Until which tick this node lets others lead, or last did.
+    yields_until: Option<u64>,
+}
+
+impl DiskState {
     /// Sets whether the disk is nearly full.
-    pub(crate) fn set_short(&mut self, short: bool) {
-        if short == self.short {
-            return;
+    pub(super) fn set_low(&mut self, is_low: bool, log: &Log, now_ticks: u64) {
+        if is_low != self.is_low {
+            *self = Self { is_low, yields_until: None };
+            self.yield_if_full(log, now_ticks);
         }
-        (self.short, self.yields_until) = (short, None);
-        self.yield_if_full();
+    }
+
+    pub(super) const fn is_low(&self) -> bool {
+        self.is_low
+    }
+
+    /// Whether this node leads, and has no room for clients' commands.
+    pub(super) fn is_full(&self, log: &Log) -> bool {
+        self.is_low && log.leads().is_some()
     }
 
     /// A leader without room lets others lead, unless it has recently done so; but it first completes the entries that
     /// it has sent.
-    pub(super) fn yield_if_full(&mut self) {
-        if self.is_to_yield() && !self.log.is_writing() {
-            self.yields_until = Some(self.now_ticks + YIELD_TICKS);
+    pub(super) fn yield_if_full(&mut self, log: &Log, now_ticks: u64) {
+        if self.is_to_yield(log, now_ticks) && !log.is_writing() {
+            self.yields_until = Some(now_ticks + YIELD_TICKS);
         }
-    }
-
-    fn is_to_yield(&self) -> bool {
-        let rests = self.yields_until.is_some_and(|until| self.now_ticks < until + YIELD_AGAIN_TICKS);
-        self.is_full() && !rests && self.log.members().len() > 1
     }
 
     /// Whether other nodes shall lead. In a cluster of one there are none.
-    pub(super) fn yields(&self) -> bool {
-        self.yields_until.is_some_and(|until| self.now_ticks < until) && self.log.members().len() > 1
+    pub(super) fn yields(&self, log: &Log, now_ticks: u64) -> bool {
+        self.yields_until.is_some_and(|until| now_ticks < until) && log.members().len() > 1
     }
 
     /// Whether another node may soon lead, and take the commands that this one refuses.
-    fn may_others(&self) -> bool {
-        self.is_to_yield() || self.yields()
+    pub(super) fn others_may_lead(&self, log: &Log, now_ticks: u64) -> bool {
+        self.is_to_yield(log, now_ticks) || self.yields(log, now_ticks)
     }
 
-    /// Whether this node leads, and has no room for clients' commands.
-    pub(super) fn is_full(&self) -> bool {
-        self.short && self.log.leads().is_some()
-    }
-
-    /// Whether a call on this node cannot become an entry, because this node leads and has no room. The call waits for
-    /// another leader, or is refused.
-    pub(super) fn refuses(&mut self, request: RequestId, out: &mut Out) -> bool {
-        let Some(call) = self.calls.get(&request).filter(|_| self.is_full()) else { return false };
-        // A membership change may solve the problem, and needs little room.
-        if call.is_change() {
-            return false;
-        }
-        if !self.may_others() && !call.exposed {
-            self.calls.remove(&request);
-            done(request, Err(Failure::NoRoom { node: self.id }), out);
-        }
-        true
-    }
-
-    /// The same for a call forwarded by another node.
-    pub(super) fn turn_away(&self, from: NodeId, id: u64, out: &mut Out) {
-        let refusal = Reply::Refused(Refusal::NoRoom).encode();
-        out.send(from, Message::Answer { id, reply: (!self.may_others()).then_some(refusal) });
-    }
-
-    /// The leader has no room for this node's call. The call is not forwarded again: after a duplicated refusal it
-    /// could become two entries.
-    pub(super) fn on_turned_away(&mut self, from: NodeId, request: RequestId, out: &mut Out) {
-        let Some(mut call) = self.calls.remove(&request) else { return };
-        call.take_back();
-        let failure = if call.exposed { Failure::Unknown } else { Failure::NoRoom { node: from } };
-        done(request, Err(failure), out);
-    }
-
-    /// A save has failed because the disk is full, and the driver will rebuild this node from its disk, which contains
-    /// the log up to `kept`. Tells the waiting clients what is known; none of these effects needs a save. Returns the
-    /// last slot whose entry may be on this disk or on another node.
-    pub(crate) fn lose_room(&mut self, kept: u64, out: &mut Out) -> u64 {
-        let handed = if mutant!(SentIsRefused) { 0 } else { self.log.handed_to_others() };
-        let reached = kept.max(handed);
-        if let Some(epoch) = self.log.leads() {
-            self.drop_slots_above(epoch, reached, out);
-        }
-        let node = self.id;
-        for (request, call) in std::mem::take(&mut self.calls) {
-            let failure = if call.exposed { Failure::Unknown } else { Failure::NoRoom { node } };
-            done(request, Err(failure), out);
-        }
-        for (request, _) in std::mem::take(&mut self.reads) {
-            out.done(request, Done::Readable(Err(Failure::NoRoom { node })));
-        }
-        reached
+    fn is_to_yield(&self, log: &Log, now_ticks: u64) -> bool {
+        let rests = self.yields_until.is_some_and(|until| now_ticks < until + YIELD_AGAIN_TICKS);
+        self.is_full(log) && !rests && log.members().len() > 1
     }
 }
 
@@ -135,8 +96,12 @@ pub fn withheld(
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::protocol::Event;
+    use crate::protocol::ask::Done;
+    use crate::protocol::service::reply::Refusal;
     use crate::protocol::strong::snapshots::tests::Alone;
+    use crate::protocol::strong::{Message, Strong};
+    use crate::protocol::types::RequestId;
+    use crate::protocol::{Event, Out};
 
     /// The answer to the last command.
     fn answered(alone: &mut Alone) -> (Result<Reply, Failure>, Option<u64>) {

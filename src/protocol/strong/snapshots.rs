@@ -2,8 +2,8 @@
 //!
 //! A snapshot is a copy of the state, which shares structure with it and costs nothing. But its bytes must be on disk
 //! before the log forgets the entries, and writing takes time. So a snapshot takes two steps. The driver takes a due one
-//! ([`Strong::take_due`]), and another thread writes its state ([`Due::state`]). Then the driver returns it
-//! ([`Strong::snapshot_written`]), and a small record makes it valid.
+//! ([`super::Strong::take_due`]), and another thread writes its state ([`Due::state`]). Then the driver returns it
+//! ([`super::Strong::snapshot_written`]), and a small record makes it valid.
 //!
 //! While this node fetches a snapshot, the rows that have arrived are due in the same way, part by part. No record follows
 //! them: the store has them already when the log takes the snapshot over.
@@ -12,8 +12,10 @@
 //! the log was replaced, which the hash of the chain shows. If it never returns because the process crashed, nothing is
 //! lost: the entries are still there.
 
-use super::{Out, Services, Strong};
+use crate::protocol::Out;
+use crate::protocol::log::Log;
 use crate::protocol::log::entries::Forgotten;
+use crate::protocol::service::Services;
 
 /// When a snapshot is due: after this many entries, and always once the log reaches this size.
 ///
@@ -52,61 +54,69 @@ impl Due {
     pub const fn state(&self) -> &Services {
         &self.services
     }
+
+    /// The state is on disk: lets the log discard the entries that it covers, unless it is only a part of a snapshot.
+    pub(super) fn compact(self, log: &mut Log, applied: u64, out: &mut Out) -> Forgotten {
+        let (slot, hash) = if mutant!(SnapshotOfLaterSlot) {
+            (applied, log.memory().entries.hash_at(applied))
+        } else {
+            (self.slot, Some(self.hash))
+        };
+        match hash {
+            Some(hash) if !self.services.is_part() => log.compact((slot, hash), self.services, out),
+            _ => Forgotten::default(),
+        }
+    }
 }
 
-impl Strong {
-    /// Checks whether a snapshot is due.
-    pub(super) fn note_due(&mut self) {
-        if self.short || self.writing.is_some() {
+/// Schedules the snapshots of a node, one at a time.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Compaction {
+    /// The snapshot being written: its slot, and the hash of the chain up to it.
+    writing: Option<(u64, u64)>,
+    /// The snapshot to write, until [`Compaction::take_due`] returns it.
+    due: Option<Due>,
+}
+
+impl Compaction {
+    /// Checks whether a snapshot is due. `services` is the state at `applied`; the log keeps `tail` entries of a snapshot.
+    pub(super) fn check(&mut self, when: Snapshots, tail: u64, log: &mut Log, services: &Services, applied: u64) {
+        if self.writing.is_some() {
             return;
         }
-        if let Some((slot, hash, services)) = self.log.take_arrived() {
+        if let Some((slot, hash, arrived)) = log.take_arrived() {
             self.writing = Some((slot, hash));
-            self.due = Some(Due { slot, hash, services });
+            self.due = Some(Due { slot, hash, services: arrived });
             return;
         }
-        let memory = self.log.memory();
+        let memory = log.memory();
         let kept = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
-        let Snapshots { entries, bytes } = self.options.snapshots;
-        let (weight, since, is_lending) =
-            (memory.entries.weight(), self.applied.saturating_sub(kept), self.log.is_lending());
-        let many = since >= entries.max(self.services.keys() / 8) && !is_lending;
+        let Snapshots { entries, bytes } = when;
+        let (weight, since, is_lending) = (memory.entries.weight(), applied.saturating_sub(kept), log.is_lending());
+        let many = since >= entries.max(services.keys() / 8) && !is_lending;
         let bytes = if is_lending { bytes.saturating_mul(LENDING_FACTOR) } else { bytes };
         // The entries kept for late followers after a snapshot must not trigger the next one.
-        let heavy = weight >= bytes && since > self.options.log.tail;
+        let heavy = weight >= bytes && since > tail;
         if !(many || heavy) {
             return;
         }
-        let slot = self.applied - u64::from(mutant!(SnapshotOfEarlierSlot));
+        let slot = applied - u64::from(mutant!(SnapshotOfEarlierSlot));
         let Some(hash) = memory.entries.hash_at(slot) else { return };
         self.writing = Some((slot, hash));
-        self.due = Some(Due { slot, hash, services: self.services.clone() });
+        self.due = Some(Due { slot, hash, services: services.clone() });
     }
 
-    /// Returns a due snapshot once. No other one becomes due before this one is written or given up.
-    pub const fn take_due(&mut self) -> Option<Due> {
+    pub(super) const fn take_due(&mut self) -> Option<Due> {
         self.due.take()
     }
 
-    /// The state of a snapshot is on disk: makes it valid, unless it is obsolete. Returns the entries that it replaces.
-    pub fn snapshot_written(&mut self, due: Due, out: &mut Out) -> Forgotten {
-        let Due { slot, hash, services } = due;
-        if self.writing == Some((slot, hash)) {
-            self.writing = None;
-        }
-        if services.is_part() {
-            self.settle(out);
-            return Forgotten::default();
-        }
-        let slot = if mutant!(SnapshotOfLaterSlot) { self.applied } else { slot };
-        let hash = if mutant!(SnapshotOfLaterSlot) { self.log.memory().entries.hash_at(slot) } else { Some(hash) };
-        let forgotten = hash.filter(|_| !self.short).map(|hash| self.log.compact((slot, hash), services, out));
-        self.settle(out);
-        forgotten.unwrap_or_default()
+    /// This snapshot is on disk, so the next one may become due.
+    pub(super) fn written(&mut self, due: &Due) {
+        self.writing.take_if(|writing| *writing == (due.slot, due.hash));
     }
 
-    /// There was no room for the state of a snapshot.
-    pub const fn give_snapshot_up(&mut self) {
+    /// The snapshot could not be written, so it may become due again.
+    pub(super) const fn give_up(&mut self) {
         self.writing = None;
     }
 }
@@ -122,7 +132,7 @@ pub(super) mod tests {
     use crate::protocol::log::memory::{Memory, Record as LogRecord};
     use crate::protocol::quorum::Members;
     use crate::protocol::service::command::{Action, Command};
-    use crate::protocol::strong::Options;
+    use crate::protocol::strong::{Options, Strong};
     use crate::protocol::types::{NodeId, RequestId};
     use crate::protocol::{Effect, Event, Record};
 

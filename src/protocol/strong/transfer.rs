@@ -1,52 +1,31 @@
-//! The leader's place is handed over, by a client's wish or before a stop; see `log::transfer` for how.
+//! A leadership transfer that a client has requested at this node. [`crate::protocol::log`] describes the leader's part.
 
-use super::{Message, NodeId, Out, Strong};
+use super::Message;
+use crate::protocol::Out;
+use crate::protocol::log::Log;
+use crate::protocol::types::NodeId;
 
 /// How often a node asks for a transfer, in ticks: a leader may be missing, or the member may not take the place at once.
-const ASK_TICKS: u64 = 20;
+pub(super) const ASK_TICKS: u64 = 20;
 
-impl Strong {
-    /// Has the leader's place handed over to a member. For so many ticks this node asks the leader, until the member leads.
-    /// A wish for a node that is no member has no effect.
-    pub fn transfer(&mut self, node: NodeId, deadline_ticks: u64, out: &mut Out) {
-        if self.log.members().contains(node) {
-            self.wanted = Some((node, self.now_ticks.saturating_add(deadline_ticks)));
-            self.ask_for_transfer(out);
+/// A transfer that this node keeps requesting until its target leads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct PendingTransfer {
+    /// The member that is to lead.
+    pub(super) node: NodeId,
+    pub(super) until_ticks: u64,
+}
+
+impl PendingTransfer {
+    /// Requests the transfer from the leader, which may be the node `id` itself.
+    pub(super) fn ask(self, id: NodeId, leader: NodeId, log: &mut Log, out: &mut Out) {
+        if leader == self.node {
+            return;
         }
-    }
-
-    /// Whether a node leads, and this one has promised no later epoch, whose leader it would hear of in a moment.
-    pub(super) fn is_led_by(&self, node: NodeId) -> bool {
-        self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.memory().promised)
-    }
-
-    /// This node is about to stop: if it leads, it hands its place over. Returns whether it does.
-    pub fn retire(&mut self) -> bool {
-        self.log.hand_over(None)
-    }
-
-    pub(super) fn tick_transfer(&mut self, out: &mut Out) {
-        if self.now_ticks.is_multiple_of(ASK_TICKS) {
-            self.ask_for_transfer(out);
-        }
-    }
-
-    /// A client's wish ends with the batch in which the member leads, because the client is answered then. A wish that lasted
-    /// until the next question would take the place back from the next transfer.
-    pub(super) fn end_transfer(&mut self) {
-        if self.wanted.is_some_and(|(node, _)| self.is_led_by(node)) && !mutant!(TransferOutlivesItsCall) {
-            self.wanted = None;
-        }
-    }
-
-    fn ask_for_transfer(&mut self, out: &mut Out) {
-        let Some((node, until_ticks)) = self.wanted else { return };
-        match self.leader().map(|(leader, _)| leader) {
-            _ if until_ticks <= self.now_ticks => self.wanted = None,
-            Some(leader) if leader == node => {}
-            Some(leader) if leader == self.id => _ = self.log.hand_over(Some(node)),
-            Some(leader) => out.send(leader, Message::Transfer { node }),
-            None => {}
+        if leader == id {
+            log.hand_over(Some(self.node));
+        } else {
+            out.send(leader, Message::Transfer { node: self.node });
         }
     }
 }
@@ -61,7 +40,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::protocol::log::memory::Memory;
     use crate::protocol::quorum::Members;
-    use crate::protocol::strong::Options;
+    use crate::protocol::strong::{Options, Strong};
     use crate::protocol::types::Ballot;
     use crate::protocol::{self, Effect};
 
@@ -185,6 +164,6 @@ pub(crate) mod tests {
     fn a_refused_transfer_leaves_nothing_behind() {
         let mut three = Three::led(1);
         three.step(0, |strong, out| strong.transfer(id(7), 500, out));
-        assert_eq!(three.nodes[0].wanted, None);
+        assert_eq!(three.nodes[0].transfer, None);
     }
 }

@@ -25,11 +25,24 @@
 
 use std::sync::Arc;
 
-use synod_base::error;
-
-use super::{Ballot, Command, NodeId, Strong};
+use crate::protocol::bully::Bully;
+use crate::protocol::log::Log;
+use crate::protocol::log::entries::Command;
+use crate::protocol::service::Services;
 use crate::protocol::service::command::{Command as ServiceCommand, VERSION, raise, version};
 use crate::protocol::service::legacy::{ADDITIONS, LastRequest};
+use crate::protocol::types::NodeId;
+
+/// A view of a node that decides which commands the cluster may take, and in which form.
+#[derive(Clone, Copy)]
+pub(super) struct Versions<'a> {
+    /// Has the versions that the members have reported.
+    pub(super) bully: &'a Bully,
+    pub(super) log: &'a Log,
+    pub(super) services: &'a Services,
+    /// The last slot that `services` has applied.
+    pub(super) applied: u64,
+}
 
 /// The first command of the services in the log.
 enum First<'a> {
@@ -39,7 +52,7 @@ enum First<'a> {
     Forgotten,
 }
 
-impl Strong {
+impl Versions<'_> {
     /// The member for which a command of this version must wait.
     pub(super) fn lacking(&self, wanted: u8) -> Option<NodeId> {
         let is_reached = wanted <= self.services.version().max(1) || wanted <= self.first_version();
@@ -87,8 +100,8 @@ impl Strong {
         self.raises() && !matches!(self.first_command(), First::ToCome)
     }
 
-    /// Appends a command of the services, if this node leads.
-    pub(super) fn append_command(&mut self, mut command: Arc<[u8]>) -> Option<(Ballot, u64)> {
+    /// The form in which the leader appends a command.
+    pub(super) fn for_log(&self, mut command: Arc<[u8]>) -> Arc<[u8]> {
         if let Some(sent) = with_additions(&command) {
             let for_legacy = !self.is_raised() && !self.is_known_to_all(ADDITIONS);
             let logged = sent.compatible(for_legacy, |client| self.last_request(client));
@@ -99,7 +112,7 @@ impl Strong {
         if self.raises() {
             raise(Arc::make_mut(&mut command));
         }
-        self.log.append(Command::Service(command))
+        command
     }
 
     /// The form of a command that this leader understands; `None` while its release is not known. A leader of the first
@@ -126,27 +139,8 @@ impl Strong {
         (self.services.version() < ADDITIONS).then(logged).flatten().or_else(|| self.services.last_request(client))
     }
 
-    /// The commands that are in the log and not applied yet, newest first.
-    pub(super) fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
-        let memory = self.log.memory();
-        (self.applied + 1..=memory.length()).rev().filter_map(|slot| match &memory.entries.get(slot)?.command {
-            Command::Service(command) => Some(&**command),
-            Command::Noop | Command::Members(_) | Command::Identify(_) => None,
-        })
-    }
-
-    /// Whether an entry is for a newer program than this one, which then goes no further.
-    pub(super) fn is_beyond(&mut self, slot: u64, command: &[u8]) -> bool {
-        let found = version(command);
-        let is_beyond = found > VERSION;
-        if is_beyond && !self.is_too_old {
-            error!(
-                "entry {slot} has version {found}, and this program knows only {VERSION}: this node keeps the log, but \
-                 follows it no further; install the version of Synod that the other nodes have"
-            );
-        }
-        self.is_too_old |= is_beyond;
-        is_beyond
+    fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
+        self.log.memory().commands_after(self.applied)
     }
 }
 
@@ -166,8 +160,8 @@ mod tests {
     use crate::protocol::service::kv::limits::KvLimitsChange;
     use crate::protocol::service::legacy::required_version;
     use crate::protocol::strong::snapshots::tests::Alone;
-    use crate::protocol::strong::{Failure, Message, Options};
-    use crate::protocol::types::RequestId;
+    use crate::protocol::strong::{Failure, Message, Options, Strong};
+    use crate::protocol::types::{Ballot, RequestId};
     use crate::protocol::{Effect, Event};
     use rand::SeedableRng;
     use rand_pcg::Pcg64Mcg;
@@ -266,7 +260,7 @@ mod tests {
             (vec![early.clone()], None, true),
             (vec![early], Some(VERSION), false),
         ] {
-            assert_eq!(follower(&log, second).lacking(3), waits.then(|| node(2)), "{log:?} {second:?}");
+            assert_eq!(follower(&log, second).versions().lacking(3), waits.then(|| node(2)), "{log:?} {second:?}");
         }
     }
 
@@ -282,7 +276,7 @@ mod tests {
             other => panic!("{other:?}"),
         };
         assert_eq!((version_at(first), version_at(first + 1)), (VERSION, 1));
-        assert_eq!(follower(&[], Some(VERSION - 1)).first_version(), 0);
+        assert_eq!(follower(&[], Some(VERSION - 1)).versions().first_version(), 0);
     }
 
     #[test]
@@ -308,11 +302,15 @@ mod tests {
     fn a_leader_of_the_first_release_gets_commands_in_their_legacy_form() {
         let mut strong = follower(&[encoded(Action::Expire)], Some(0));
         let sent = keyed(SCOPED, 1, TAKE).encode();
-        assert_eq!(strong.for_leader(node(2), &sent), Some(keyed("me", 1, ACQUIRE).encode()));
-        assert_eq!(strong.for_leader(node(3), &sent), Some(sent.clone()), "a newer leader decides itself");
-        assert_eq!(strong.lacking(required_version(&encoded(INCR), 0)), Some(node(2)), "it has no legacy form");
+        assert_eq!(strong.versions().for_leader(node(2), &sent), Some(keyed("me", 1, ACQUIRE).encode()));
+        assert_eq!(strong.versions().for_leader(node(3), &sent), Some(sent.clone()), "a newer leader decides itself");
+        assert_eq!(
+            strong.versions().lacking(required_version(&encoded(INCR), 0)),
+            Some(node(2)),
+            "it has no legacy form"
+        );
         strong = follower(&[encoded(Action::Expire)], None);
-        assert_eq!(strong.for_leader(node(2), &sent), None, "its release is not known yet");
+        assert_eq!(strong.versions().for_leader(node(2), &sent), None, "its release is not known yet");
     }
 
     #[test]

@@ -1,9 +1,9 @@
-//! What must hold, at one node after every step, and of the disks of all nodes together.
+//! The invariants over the durable state of all nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use super::TransactionId;
 use super::memory::Memory;
-use super::{MAX_BALANCE, Tpc, TransactionId};
 use crate::protocol::types::NodeId;
 
 /// Looks at what the disks of all nodes hold at one moment. `known` keeps how transactions ended, between two looks.
@@ -34,20 +34,5 @@ pub fn check(nodes: &BTreeMap<NodeId, Memory>, known: &mut BTreeMap<TransactionI
         Ok(())
     } else {
         Err(format!("with all committed changes, the accounts add up to {total} instead of {opened}"))
-    }
-}
-
-impl Tpc {
-    /// What must hold after every step, whatever came in.
-    pub(super) fn check(&self) {
-        let mut locked = BTreeSet::new();
-        for (account, change) in self.memory.prepared.values().flatten() {
-            assert!(locked.insert(account), "two transactions have locked {account}");
-            let after = self.memory.accounts.get(account).map_or(-1, |balance| balance + change);
-            assert!((0..=MAX_BALANCE).contains(&after), "{account} cannot be changed as was promised");
-        }
-        assert!(self.last_counter <= self.memory.reserved, "{} could be given again", self.last_counter);
-        let decided = |id: &TransactionId| self.memory.committed.contains_key(id);
-        assert!(!self.voting.keys().any(decided), "votes are counted of what is decided");
     }
 }

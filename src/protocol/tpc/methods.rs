@@ -5,78 +5,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::trace::listed;
-use super::{Ask, Done, Failure, Message, Tpc, TransactionId};
+use super::{Ask, Done, Failure, Tpc, TransactionId};
 use crate::protocol::faults::{ABORTED, BAD_OPTION, NOT_FOUND, RESTARTED};
-use crate::protocol::host::Host;
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, deadline, disk_full, method, methods};
-use crate::protocol::registry::Callable;
+use crate::protocol::registry::methods::Callable;
 use crate::protocol::types::NodeId;
 use crate::xmlrpc::Fault;
 
-/// What a node knows of the end of a transaction.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Outcome {
-    /// It is committed, for good.
-    Committed,
-    /// It moved nothing, and never will.
-    Aborted,
-    /// It is not decided, or this node does not know the decision yet.
-    Undecided,
-    /// This node does not know it, or not any more. If another node coordinates it, that one may.
-    Unknown,
-}
-
-/// Whom a transaction waits for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "described with `tpc.status`")]
-pub struct Pending {
-    pub id: TransactionId,
-    pub waits_for: NodeId,
-    pub ms: u64,
-    pub why: String,
-}
-
-impl Tpc {
-    /// What this node knows of the end of a transaction.
-    #[must_use]
-    pub fn outcome(&self, id: TransactionId) -> Outcome {
-        let ended = self.memory.ended.get(&id.coordinator).and_then(|ended| ended.get(&id.counter));
-        let is_given = id.coordinator == self.id && id.counter <= self.last_counter && !self.is_forgotten(id);
-        match ended {
-            Some(true) => Outcome::Committed,
-            _ if self.memory.committed.contains_key(&id) => Outcome::Committed,
-            Some(false) => Outcome::Aborted,
-            None if self.voting.contains_key(&id) => Outcome::Undecided,
-            None if is_given && !self.memory.has_ended(id) => Outcome::Aborted,
-            None if self.memory.prepared.contains_key(&id) => Outcome::Undecided,
-            None => Outcome::Unknown,
-        }
-    }
-
-    /// The transactions that wait for other nodes, and why.
-    #[must_use]
-    pub fn pending(&self) -> Vec<Pending> {
-        let mut pending = Vec::new();
-        for (&id, since) in &self.since {
-            for (waits_for, question) in self.waits(id) {
-                let why = match question {
-                    Message::Prepare { .. } => "it has not voted: without that this is aborted in the end".to_owned(),
-                    Message::Commit { .. } => "it has not acknowledged the commit, and is told again".to_owned(),
-                    _ => format!(
-                        "{} has voted for this and may not end it alone; only {waits_for} knows whether all have; \
-                         until that answers, these accounts are locked: {}",
-                        self.id,
-                        listed(&self.memory.prepared[&id])
-                    ),
-                };
-                pending.push(Pending { id, waits_for, ms: (self.now_ticks - since) * 10, why });
-            }
-        }
-        pending
-    }
-}
+pub use super::{Outcome, Pending};
 
 methods! {
     /// The methods of accounts and transfers.
@@ -132,7 +68,7 @@ impl Method for Transfer {
         for (node, account, change) in [(self.from_node, self.from, -amount), (self.to_node, self.to, amount)] {
             *ask.0.entry(node).or_default().entry(account.into()).or_default() += change;
         }
-        let then = move |_: Option<&Host>, done: crate::protocol::ask::Done| {
+        let then = move |done: crate::protocol::ask::Done| {
             let ended = done.of::<Tpc>().unwrap_or(Err(Failure::Unknown));
             Plan::Answer(ended.map_err(|failure| match failure {
                 Failure::NoRoom => disk_full(me, "nothing was moved"),
@@ -140,7 +76,7 @@ impl Method for Transfer {
                 failure => ABORTED.fault(failure.to_string()),
             }))
         };
-        Ok(Plan::Ask { ask: ask.into(), deadline_ticks: deadline(self.options.deadline_ms)?, then: Box::new(then) })
+        Ok(Plan::ask(ask.into(), deadline(self.options.deadline_ms)?, then))
     }
 }
 

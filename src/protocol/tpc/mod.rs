@@ -69,8 +69,9 @@ use super::registry::memory::Rows;
 use super::registry::{Losses, Protocol, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
 use memory::{Memory, Record};
+use trace::listed;
+
 pub use message::{Message, Reason, Refusal, TransactionId};
-pub use methods::{Outcome, Pending};
 
 /// The protocol's name.
 const NAME: &str = "tpc";
@@ -120,6 +121,30 @@ pub enum Failure {
     NoRoom,
     #[error("the coordinator was restarted, and does not know whether anything was moved; look at the accounts")]
     Unknown,
+}
+
+/// What a node knows of the end of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Outcome {
+    /// It is committed, for good.
+    Committed,
+    /// It moved nothing, and never will.
+    Aborted,
+    /// It is not decided, or this node does not know the decision yet.
+    Undecided,
+    /// This node does not know it, or not any more. If another node coordinates it, that one may.
+    Unknown,
+}
+
+/// Whom a transaction waits for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "described with `tpc.status`")]
+pub struct Pending {
+    pub id: TransactionId,
+    pub waits_for: NodeId,
+    pub ms: u64,
+    pub why: String,
 }
 
 /// Coordinator: a transaction whose votes are collected. A crash forgets it: so it is aborted.
@@ -398,6 +423,57 @@ impl Tpc {
     #[must_use]
     pub const fn memory(&self) -> &Memory {
         &self.memory
+    }
+
+    /// What this node knows of the end of a transaction.
+    #[must_use]
+    pub fn outcome(&self, id: TransactionId) -> Outcome {
+        let ended = self.memory.ended.get(&id.coordinator).and_then(|ended| ended.get(&id.counter));
+        let is_given = id.coordinator == self.id && id.counter <= self.last_counter && !self.is_forgotten(id);
+        match ended {
+            Some(true) => Outcome::Committed,
+            _ if self.memory.committed.contains_key(&id) => Outcome::Committed,
+            Some(false) => Outcome::Aborted,
+            None if self.voting.contains_key(&id) => Outcome::Undecided,
+            None if is_given && !self.memory.has_ended(id) => Outcome::Aborted,
+            None if self.memory.prepared.contains_key(&id) => Outcome::Undecided,
+            None => Outcome::Unknown,
+        }
+    }
+
+    /// The transactions that wait for other nodes, and why.
+    #[must_use]
+    pub fn pending(&self) -> Vec<Pending> {
+        let mut pending = Vec::new();
+        for (&id, since) in &self.since {
+            for (waits_for, question) in self.waits(id) {
+                let why = match question {
+                    Message::Prepare { .. } => "it has not voted: without that this is aborted in the end".to_owned(),
+                    Message::Commit { .. } => "it has not acknowledged the commit, and is told again".to_owned(),
+                    _ => format!(
+                        "{} has voted for this and may not end it alone; only {waits_for} knows whether all have; \
+                         until that answers, these accounts are locked: {}",
+                        self.id,
+                        listed(&self.memory.prepared[&id])
+                    ),
+                };
+                pending.push(Pending { id, waits_for, ms: (self.now_ticks - since) * 10, why });
+            }
+        }
+        pending
+    }
+
+    /// What must hold after every step, whatever came in.
+    fn check(&self) {
+        let mut locked = BTreeSet::new();
+        for (account, change) in self.memory.prepared.values().flatten() {
+            assert!(locked.insert(account), "two transactions have locked {account}");
+            let after = self.memory.accounts.get(account).map_or(-1, |balance| balance + change);
+            assert!((0..=MAX_BALANCE).contains(&after), "{account} cannot be changed as was promised");
+        }
+        assert!(self.last_counter <= self.memory.reserved, "{} could be given again", self.last_counter);
+        let decided = |id: &TransactionId| self.memory.committed.contains_key(id);
+        assert!(!self.voting.keys().any(decided), "votes are counted of what is decided");
     }
 }
 

@@ -22,6 +22,7 @@ use crate::protocol::Out;
 use crate::protocol::ask::Ask;
 use crate::protocol::delivery::Arrival;
 use crate::protocol::host::Host;
+use crate::protocol::method::slots::Slots;
 use crate::protocol::method::{Place, Topic};
 use crate::protocol::types::Instance;
 
@@ -48,6 +49,8 @@ pub struct Handle {
     pub(crate) refusals: Refusals,
     /// Keeps the lines about slow calls from filling the log.
     pub(crate) slow_calls: Mutex<RateLimiter>,
+    /// The request IDs for calls that wait without one.
+    pub(crate) slots: Arc<Mutex<Slots>>,
 }
 
 /// Ends a call that waits for a change before its time.

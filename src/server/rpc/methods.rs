@@ -20,7 +20,7 @@ use crate::protocol::method::{
 use crate::protocol::paxos;
 use crate::protocol::paxos::methods::DecisionMethods;
 use crate::protocol::paxos::wire::CALLS;
-use crate::protocol::registry::ProtocolMethods;
+use crate::protocol::registry::methods::ProtocolMethods;
 use crate::protocol::rules::Object;
 use crate::protocol::service::board::methods::BoardMethods;
 use crate::protocol::service::elections::ElectionMethods;

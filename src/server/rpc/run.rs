@@ -22,7 +22,7 @@ use super::{cluster_id, encoders, size};
 use crate::protocol::ask::Ask;
 use crate::protocol::faults::{NOT_NOW, NOT_REACHED, STOPPED, UNAVAILABLE, UNKNOWN};
 use crate::protocol::host::Host;
-use crate::protocol::method::{Plan, Runner};
+use crate::protocol::method::{Plan, Runner, Watcher};
 use crate::rpc::handle::Handle;
 use crate::xmlrpc::{self, ArrayResponse, EncodeError, Fault, I8, WithI8};
 
@@ -269,7 +269,8 @@ impl Runner for Start<'_> {
 
     fn run<A: Serialize + Send + 'static>(self, plan: Result<Plan<A>, Fault>) -> Started {
         let (handle, plan) = (self.handle, plan.map_or_else(|fault| Plan::Answer(Err(fault)), boxed));
-        let (recipient, started) = self.recipient(matches!(plan, Plan::Ask { .. } | Plan::Watch { .. }));
+        let (recipient, started) =
+            self.recipient(matches!(plan, Plan::Ask { .. } | Plan::Watch { .. } | Plan::WithSlot(_)));
         carry_out(handle, plan, recipient);
         started
     }
@@ -287,11 +288,27 @@ fn boxed<A: Answer + 'static>(plan: Plan<A>) -> Plan<Box<dyn Answer>> {
             without_room: Box::new(boxed(*without_room)),
         },
         Plan::Look(look) => Plan::Look(Box::new(|host| outcome(look(host)))),
-        Plan::Watch { topic, ticks, mut look, if_gone } => {
-            Plan::Watch { topic, ticks, look: Box::new(move |host, last| look(host, last).map(boxed)), if_gone }
-        }
+        Plan::Watch { topic, ticks, watcher } => Plan::Watch { topic, ticks, watcher: Box::new(BoxedWatcher(watcher)) },
+        Plan::WithSlot(then) => Plan::WithSlot(Box::new(|slot| boxed(then(slot)))),
         Plan::Beside(side, next) => Plan::Beside(side, Box::new(boxed(*next))),
         Plan::Wait(run) => Plan::Wait(Box::new(|| outcome(run()))),
+    }
+}
+
+/// A watcher whose plans are [`boxed`].
+struct BoxedWatcher<A>(Box<dyn Watcher<A>>);
+
+impl<A: Answer + 'static> Watcher<Box<dyn Answer>> for BoxedWatcher<A> {
+    fn check(&mut self, host: &Host, is_last: bool) -> Option<Plan<Box<dyn Answer>>> {
+        self.0.check(host, is_last).map(boxed)
+    }
+
+    fn is_cancellable(&self) -> bool {
+        self.0.is_cancellable()
+    }
+
+    fn cancel(&mut self) -> Plan<()> {
+        self.0.cancel()
     }
 }
 
@@ -330,8 +347,22 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
         Plan::Look(look) => {
             handle.look(Box::new(move |host| carry_out(&own, to.step(|| Plan::Answer(look(host))), to)));
         }
-        Plan::Watch { topic, ticks, mut look, if_gone } => {
+        Plan::WithSlot(then) => {
+            let slot = handle.slots.lock().take(Box::new({
+                let slots = Arc::clone(&handle.slots);
+                move |slot| slots.lock().release(slot)
+            }));
+            carry_out(handle, then(slot), to);
+        }
+        Plan::Watch { topic, ticks, watcher } => {
             to.call = None;
+            // The driver checks the watcher, and the thread that notices a disconnect cancels it.
+            let is_cancellable = watcher.is_cancellable();
+            let watcher = Arc::new(Mutex::new(watcher));
+            let if_gone = is_cancellable.then(|| -> IfGone {
+                let watcher = Arc::clone(&watcher);
+                Box::new(move || watcher.lock().cancel())
+            });
             match (&to.caller, if_gone) {
                 (Some(To::Thread(_, Some(place))), if_gone) => *place.lock() = if_gone,
                 (Some(To::Connection(deferred, _)), Some(if_gone)) => {
@@ -351,7 +382,7 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
             let share = to.share.clone();
             let look = move |host: &Host, last| match share.as_ref().and_then(Share::skip) {
                 Some(fault) => Some(Plan::Answer(Err(fault))),
-                None => look(host, last),
+                None => watcher.lock().check(host, last),
             };
             handle.watch(&end, topic, ticks, look, Box::new(move |plan| carry_out(&own, plan, to)));
         }

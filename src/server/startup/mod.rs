@@ -212,6 +212,7 @@ impl Node {
             tls,
             refusals: Refusals::default(),
             slow_calls: Mutex::default(),
+            slots: Arc::default(),
         });
         let web = Arc::new(Web::new(handle.clone(), &calling, open_metrics).map_err(io("preparing the page"))?);
         let driver = thread::Builder::new()

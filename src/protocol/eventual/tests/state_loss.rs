@@ -2,7 +2,7 @@
 
 use super::adapter::BoardCluster;
 use crate::protocol::eventual::Options;
-use crate::protocol::eventual::losses::RENEWED_LEAP;
+use crate::protocol::eventual::RENEWED_LEAP;
 use crate::protocol::registry::Losses;
 use crate::protocol::types::NodeId;
 

@@ -77,12 +77,9 @@
 //! - The removal of a key is stored as a version, which takes the space of a key.
 //! - All nodes must use the same number of virtual nodes and replicas.
 
-mod calls;
 mod lookup;
-mod membership;
 mod message;
-mod replicas;
-mod stabilise;
+mod storage;
 mod table;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -91,17 +88,18 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_base::debug;
 
 use super::items::Items;
 use super::numbers::Numbers;
 use super::ring::{Point, Position, points_of};
 use super::{Failure, Memory, Shelf};
 use crate::protocol::Out;
+use crate::protocol::overlay::{Answer, Record, done};
 use crate::protocol::quorum::Members;
 use crate::protocol::types::{NodeId, RequestId};
-use calls::Operation;
 use lookup::{Lookup, Purpose};
-use replicas::Lease;
+use storage::{Lease, Operation};
 
 pub use message::{Digest, Message};
 pub use table::{MAX_LIST, Virtual};
@@ -353,7 +351,7 @@ impl Chord {
         let round = self.turns / count;
         self.suspects.retain(|_, until| *until > self.now);
         if index == 0 {
-            self.follow_ups = replicas::FOLLOW_UPS;
+            self.follow_ups = storage::FOLLOW_UPS;
         }
         match &mut self.phase {
             Phase::Joining { pause, .. } => {
@@ -382,7 +380,7 @@ impl Chord {
                     let index = usize::try_from(round / OUTSIDE_ROUNDS % count).unwrap_or(0);
                     self.look_at_own(index, out);
                 }
-                if index == 0 && self.now > self.joined_at + replicas::LEASE_TICKS {
+                if index == 0 && self.now > self.joined_at + storage::LEASE_TICKS {
                     self.hand_over(out);
                 }
             }
@@ -431,6 +429,254 @@ impl Chord {
             self.operation_misses(from, Some(id));
         }
     }
+
+    // Joining and leaving the ring.
+
+    /// Makes the node join the ring. The request is answered when it has; it continues even after the deadline.
+    pub fn join(&mut self, request: RequestId, deadline_ticks: u64, out: &mut Out) {
+        match &self.phase {
+            Phase::Joined => self.gone(request, out),
+            Phase::Joining { .. } => {}
+            Phase::Leaving { .. } | Phase::Left => {
+                if let Phase::Leaving { waiting, .. } = &mut self.phase {
+                    let why = "it was told to join again before it had handed over all of its keys";
+                    std::mem::take(waiting)
+                        .into_iter()
+                        .for_each(|request| done(request, Err(Failure::Unknown(why)), out));
+                }
+                out.save(Record::Membership { joined: true }.into());
+                self.look_for_places();
+            }
+        }
+        if self.phase != Phase::Joined {
+            self.arrivals.push((request, self.now.saturating_add(deadline_ticks)));
+        }
+    }
+
+    fn look_for_places(&mut self) {
+        self.phase = Phase::Joining { pause: 0, defers: false };
+        self.next_turn = self.now + 1;
+        self.due_at(self.next_turn);
+        for table in &mut self.virtuals {
+            *table = Virtual::new(table.at);
+        }
+    }
+
+    /// The node has found all its positions, and enters the ring.
+    fn enter(&mut self, out: &mut Out) {
+        debug!("{} is part of the ring", self.me);
+        self.phase = Phase::Joined;
+        self.handed_over = 0;
+        for (request, _) in std::mem::take(&mut self.arrivals) {
+            self.gone(request, out);
+        }
+        self.joined_at = self.now;
+        self.leases.clear();
+        for index in 0..self.virtuals.len() {
+            self.refill(index);
+            self.stabilise(index, out);
+        }
+    }
+
+    /// The node hands over its keys and then leaves the ring. The request is answered when that is done.
+    pub fn leave(&mut self, request: RequestId, deadline_ticks: u64, out: &mut Out) {
+        match &mut self.phase {
+            Phase::Left => return self.gone(request, out),
+            Phase::Leaving { waiting, .. } => return waiting.push(request),
+            Phase::Joining { .. } | Phase::Joined => {}
+        }
+        if self.known().is_empty() && self.items.live() > 0 {
+            let why = "it is the only node of its ring, so no other node could take over its keys";
+            return done(request, Err(Failure::Refused(why)), out);
+        }
+        for (request, _) in std::mem::take(&mut self.arrivals) {
+            let why = "it was told to leave the ring before it was part of it";
+            done(request, Err(Failure::Unknown(why)), out);
+        }
+        out.save(Record::Membership { joined: false }.into());
+        let known = self.known();
+        self.handed_over = 0;
+        self.lookups.retain(|_, lookup| matches!(lookup.purpose, Purpose::Operation(_)));
+        let deadline = self.now.saturating_add(deadline_ticks);
+        self.phase = Phase::Leaving { waiting: vec![request], deadline };
+        if !mutant!(DhtLeavesUnsaid) {
+            known.iter().for_each(|&node| out.send(node, Message::Leaving {}));
+        }
+        debug!("{} leaves the ring, with {} keys to hand over", self.me, self.items.len());
+        self.hand_over(out);
+    }
+
+    /// Answers a request to join or to leave.
+    fn gone(&self, request: RequestId, out: &mut Out) {
+        let hops = vec![self.me];
+        let answer = Answer { value: None, hops, copies: self.handed_over, messages: 0 };
+        done(request, Ok(answer), out);
+    }
+
+    fn has_left(&mut self, out: &mut Out) {
+        let phase = std::mem::replace(&mut self.phase, Phase::Left);
+        for table in &mut self.virtuals {
+            *table = Virtual::new(table.at);
+        }
+        if let Phase::Leaving { waiting, .. } = phase {
+            waiting.into_iter().for_each(|request| self.gone(request, out));
+        }
+    }
+
+    // Stabilisation: it keeps successors and predecessors correct, and removes failed nodes.
+
+    /// Asks the successor of a virtual node for its predecessor, and tells it who asks.
+    fn stabilise(&mut self, index: usize, out: &mut Out) {
+        let by = Point { at: self.virtuals[index].at, node: self.me };
+        if self.virtuals[index].successors.is_empty() {
+            self.refill(index);
+        }
+        let Some(&successor) = self.virtuals[index].successors.first() else { return };
+        // A previous successor that was asked need not answer any more.
+        if self.virtuals[index].asked.is_some_and(|(point, _)| point == successor) {
+            return;
+        }
+        let until = self.now + ANSWER_TICKS;
+        self.virtuals[index].asked = Some((successor, until));
+        self.due_at(until);
+        let message = Message::Stabilise { of: successor.at, by };
+        if successor.node == self.me { self.own.push_back(message) } else { out.send(successor.node, message) }
+    }
+
+    /// All successors are gone, so the next known point takes their place.
+    fn refill(&mut self, index: usize) {
+        let own = self.virtuals.iter().map(|table| Point { at: table.at, node: self.me });
+        let known = self.virtuals.iter().flat_map(|table| {
+            let before = table.predecessor.map(|(point, _)| point);
+            table.successors.iter().copied().chain(table.fingers.iter().map(|(_, point)| *point)).chain(before)
+        });
+        let points: Vec<Point> = own.chain(known).collect();
+        self.virtuals[index].merge(self.me, points, self.options.successors);
+    }
+
+    fn on_stabilise(&mut self, from: NodeId, of: Position, by: Point, out: &mut Out) {
+        if self.phase != Phase::Joined {
+            return self.say_outside(from, None, out);
+        }
+        let Some(index) = self.virtuals.iter().position(|table| table.at == of) else {
+            return out.ignore(from, "this node does not stand there");
+        };
+        if by.node != from || by.at == of {
+            return out.ignore(from, "the sender does not stand there");
+        }
+        let before = self.virtuals[index].predecessor;
+        let is_closer = |point: Point| by.at.is_within(point.at, of) && !mutant!(DhtKeepsPredecessor);
+        let takes =
+            before.is_none_or(|(point, heard)| by == point || is_closer(point) || heard + LATE_TICKS <= self.now);
+        if takes {
+            self.virtuals[index].predecessor = Some((by, self.now));
+        }
+        if takes && before.is_none_or(|(point, _)| point != by) {
+            // The previous predecessor has a new successor, and is told at once instead of at its next turn.
+            if let Some((point, _)) = before.filter(|(point, _)| point.node != by.node) {
+                let news = self.neighbours(index, point.at);
+                self.pass(point.node, news, out);
+            }
+            self.compare(index, out);
+        }
+        let answer = self.neighbours(index, by.at);
+        self.pass(from, answer, out);
+    }
+
+    fn neighbours(&self, index: usize, to: Position) -> Message {
+        let table = &self.virtuals[index];
+        let (of, predecessor) = (Point { at: table.at, node: self.me }, table.predecessor.map(|(point, _)| point));
+        Message::Neighbours { to, of, predecessor, successors: table.successors.clone() }
+    }
+
+    fn pass(&mut self, to: NodeId, message: Message, out: &mut Out) {
+        if to == self.me { self.own.push_back(message) } else { out.send(to, message) }
+    }
+
+    fn on_neighbours(
+        &mut self,
+        from: NodeId,
+        to: Position,
+        of: Point,
+        predecessor: Option<Point>,
+        successors: Vec<Point>,
+        out: &mut Out,
+    ) {
+        let Some(index) = self.virtuals.iter().position(|table| table.at == to) else { return };
+        if self.phase != Phase::Joined || of.node != from {
+            return;
+        }
+        let (me, others) = (self.me, self.options.successors);
+        let table = &mut self.virtuals[index];
+        table.asked = table.asked.filter(|(point, _)| *point != of);
+        let table = &self.virtuals[index];
+        let current = table.successors.first().copied();
+        if current != Some(of) {
+            // The answer is not from the present successor.
+            return;
+        }
+        let between = predecessor.filter(|point| {
+            let way = table.at.way_to(point.at);
+            0 < way && way < table.at.way_to(of.at)
+        });
+        let replicas = table.replicas(me, self.options.replicas);
+        let suspects = &self.suspects;
+        let list = between.into_iter().chain([of]).chain(successors).take(MAX_LIST + 2);
+        let table = &mut self.virtuals[index];
+        if !table.follow(me, list.filter(|point| !suspects.contains_key(&point.node)), others) {
+            return;
+        }
+        let has_changed = table.successors.first() != Some(&of);
+        if table.replicas(me, self.options.replicas) != replicas {
+            self.compare(index, out);
+        }
+        if has_changed {
+            self.stabilise(index, out);
+        }
+    }
+
+    /// A node is not part of the ring: it is removed from the tables, and returns when it sends a message as part of
+    /// the ring.
+    fn drop_node(&mut self, node: NodeId, out: &mut Out) {
+        if node == self.me {
+            return;
+        }
+        let (me, copies) = (self.me, self.options.replicas);
+        let seen = |table: &Virtual| (table.successors.first().copied(), table.replicas(me, copies));
+        let before: Vec<_> = self.virtuals.iter().map(seen).collect();
+        self.virtuals.iter_mut().for_each(|table| table.forget(node));
+        if self.phase != Phase::Joined {
+            return;
+        }
+        for (index, (first, replicas)) in before.into_iter().enumerate() {
+            if self.virtuals[index].successors.first().copied() != first {
+                self.stabilise(index, out);
+            }
+            if self.virtuals[index].replicas(me, copies) != replicas {
+                self.compare(index, out);
+            }
+        }
+    }
+
+    /// Keeps a node out of the tables for this many ticks, even if others still name it.
+    fn quarantine(&mut self, node: NodeId, ticks: u64) {
+        if node != self.me {
+            self.suspects.insert(node, self.now + ticks);
+        }
+    }
+
+    /// A node does not answer.
+    fn suspect(&mut self, node: NodeId, out: &mut Out) {
+        self.quarantine(node, SUSPECT_TICKS);
+        debug!("{} suspects {node}", self.me);
+        self.drop_node(node, out);
+        let waiting: Vec<u64> =
+            self.lookups.iter().filter(|(_, lookup)| lookup.waits_for(node)).map(|(&id, _)| id).collect();
+        waiting.into_iter().for_each(|id| self.lookup_goes_on(node, id, out));
+        self.operation_misses(node, None);
+    }
+
+    // Helpers and observers.
 
     const fn new_id(&mut self) -> u64 {
         self.next_id += 1;

@@ -10,7 +10,7 @@ use rand_pcg::Pcg64Mcg;
 
 pub(crate) use scripts::{NAMES, holds};
 
-use super::{Chord, Message, PERIOD_TICKS, Phase, replicas::LEASE_TICKS};
+use super::{Chord, Message, PERIOD_TICKS, Phase, storage::LEASE_TICKS};
 use crate::protocol::overlay::net::{Net, Outcome, id};
 use crate::protocol::overlay::ring::{Position, Ring};
 use crate::protocol::overlay::{Call, Failure, Key, MAX_HOPS, Message as Any, Options};

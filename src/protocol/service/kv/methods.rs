@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::history::methods::{HistoryRow, KeyOptions, Revision, look_back};
@@ -347,9 +346,9 @@ impl Method for Watch {
         let prefixes: Vec<String> = [prefix].into_iter().chain(options.also.into_iter().flatten()).collect();
         let (topic, with_previous) = (Topic::Keys(prefixes.clone()), options.prev == Some(true));
         // What was looked through without a find is not looked through again, unless the node was restarted meanwhile.
-        let reached = Arc::new(Mutex::new(None));
+        let mut reached: Option<(u64, u64)> = None;
         watch(place, topic, since, timeout_ms, move |strong, generation, last| {
-            let (services, mut reached) = (strong.services(), reached.lock());
+            let services = strong.services();
             // Changes of other keys do not wake this call, and need not be kept for it.
             let seen = reached.filter(|(of, _)| *of == generation).map(|(_, seen)| strong.unchanged_through(seen));
             let watched =
@@ -358,7 +357,7 @@ impl Method for Watch {
                     Err(refusal) => return Some(Err(refusal.fault())),
                 };
             if watched.events.is_empty() && !last && watched.next >= services.applied().counter {
-                *reached = Some((generation, watched.next));
+                reached = Some((generation, watched.next));
                 return None;
             }
             let position = since.next(strong, generation, watched.next);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 
-use super::{Grant, Locks, Waiter};
+use super::{Grant, Waiter};
 
 /// The indexes.
 #[derive(Debug, Clone, Default)]
@@ -89,31 +89,14 @@ impl Index {
         }
         (waits, grants)
     }
-}
 
-impl Locks {
-    /// Whether a lock or a place in a queue lives by a session.
-    pub(in crate::service) fn any_by(&self, id: u64) -> bool {
-        self.index.sessions.range((id, Bound::Wait(0))..=(id, Bound::Grant(u64::MAX))).next().is_some()
+    /// Whether a grant or a wait belongs to a session.
+    pub(super) fn has_session(&self, id: u64) -> bool {
+        self.sessions.range((id, Bound::Wait(0))..=(id, Bound::Grant(u64::MAX))).next().is_some()
     }
 
-    /// How many locks a session holds.
-    pub(in crate::service) fn session_locks(&self, id: u64) -> u64 {
-        self.index.sessions.range((id, Bound::Grant(0))..=(id, Bound::Grant(u64::MAX))).count() as u64
-    }
-
-    /// Rebuilds the indexes, which are not part of a snapshot.
-    pub(in crate::service) fn rebuild(&mut self) {
-        self.index = Index::default();
-        for (name, grant) in self.held.iter() {
-            self.index.add_grant(name, grant);
-        }
-        for ((name, _), grant) in self.common.grants.iter().filter(|_| !mutant!(SnapshotForgetsShares)) {
-            self.index.add_grant(name, grant);
-        }
-        for ((name, ticket), waiter) in self.queue.iter() {
-            self.index.add_waiter(name, *ticket, waiter);
-        }
-        self.common.items.rebuild();
+    /// The number of grants of a session.
+    pub(super) fn session_grants(&self, id: u64) -> u64 {
+        self.sessions.range((id, Bound::Grant(0))..=(id, Bound::Grant(u64::MAX))).count() as u64
     }
 }

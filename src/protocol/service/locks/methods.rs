@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(in crate::service) use super::holders::held_for_ms;
 use super::waiting::Wanted;
 use super::{LockInfo, Share};
-use crate::protocol::ask::{Ask, Done};
+use crate::protocol::ask::Ask;
 use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::host::Host;
 use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{
-    Caller, MAX_DEADLINE, Method, Options, Place, Plan, Topic, deadline, method, methods, ticks,
+    Caller, MAX_DEADLINE, Method, Options, Place, Plan, Then, Topic, deadline, method, methods, ticks,
 };
 use crate::protocol::rules::{Concerns as _, Object, Space, Use};
-use crate::protocol::service::calls::{AnyWrote, ReadOptions, WriteOptions, failed, log_of};
+use crate::protocol::service::calls::{AnyWrote, ReadOptions, WriteOptions, after_read, watch_log};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::queues::methods::ItemRow;
 use crate::protocol::service::reply::{Reply, Standing, Wrote};
 use crate::protocol::service::request::{caller_key, request_key};
 use crate::protocol::strong::Strong;
 use crate::xmlrpc::Fault;
+
+pub(in crate::service) use super::waiting::held_for_ms;
 
 methods! {
     /// The methods of locks.
@@ -185,10 +185,9 @@ impl Method for Renew {
             return Ok(renew);
         }
         // The services renew the owner's oldest grant, in every release. So the ambiguous case is refused here.
-        let (request, place) = (options.request.map(|request| caller_key(caller, &request)), *place);
-        let check = move |host: Option<&Host>, done: Done| {
-            done.readable().map_err(|failure| failed(&place, &failure, "nothing was written"))?;
-            let services = log_of(host)?.services();
+        let (request, place) = (options.request.map(|request| caller_key(caller.name, &request)), *place);
+        Ok(after_read(place, Ask::Read, deadline(options.deadline_ms)?, "nothing was written", move |strong| {
+            let services = strong.services();
             let request = request.as_deref().map(request_key).transpose()?;
             let is_retry = request.is_some_and(|request| services.is_retry(&request));
             match services.lock_grants_of(&name, &owner) {
@@ -197,10 +196,7 @@ impl Method for Renew {
                 ))),
                 _ => Ok(renew),
             }
-        };
-        let then =
-            Box::new(|host: Option<&Host>, done| check(host, done).unwrap_or_else(|fault| Plan::Answer(Err(fault))));
-        Ok(Plan::Ask { ask: Ask::Read, deadline_ticks: deadline(options.deadline_ms)?, then })
+        }))
     }
 }
 
@@ -227,11 +223,11 @@ impl Method for Release {
         Ok(match (options.wait_ms, released) {
             (Some(wait_ms), Plan::Ask { ask, deadline_ticks, then }) => {
                 let for_ticks = ticks(Duration::from_millis(wait_ms).min(MAX_DEADLINE));
-                let then = move |host: Option<&Host>, done: Done| match then(host, done) {
+                let then: Then<Wrote> = Box::new(move |host, done| match then(host, done) {
                     Plan::Answer(Ok(wrote)) => when_others_have_left(name, wrote, for_ticks),
                     other => other,
-                };
-                Plan::Ask { ask, deadline_ticks, then: Box::new(then) }
+                });
+                Plan::Ask { ask, deadline_ticks, then }
             }
             (_, released) => released,
         })
@@ -240,16 +236,14 @@ impl Method for Release {
 
 /// Answers a release when all have let go who held the lock at the same time.
 fn when_others_have_left(name: String, wrote: Wrote, for_ticks: u64) -> Plan<Wrote> {
-    let topic = Topic::Lock(name.clone());
-    let look = move |host: &Host, last: bool| {
-        let services = host.strong()?.services();
+    watch_log(Topic::Lock(name.clone()), for_ticks, move |strong, last| {
+        let services = strong.services();
         // Who got the lock by this release, or later, was not there at the same time.
         let was_there = |oldest: LockInfo| oldest.at.counter < wrote.counter;
         let are_gone =
             services.applied().counter >= wrote.counter && !services.lock_holder(&name).is_some_and(was_there);
         (are_gone || last).then(|| Plan::Answer(Ok(Wrote { released: Some(are_gone), ..wrote.clone() })))
-    };
-    Plan::Watch { topic, ticks: for_ticks, look: Box::new(look), if_gone: None }
+    })
 }
 
 method! {

@@ -1,25 +1,26 @@
 //! Calls that take a lock, and wait for it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
-use super::holders::{told, told_after_waiting};
+use super::LockInfo;
+use super::deadlock::deadlock;
 use super::methods::{LockAnswer, lock_answer};
 use super::terms::Share;
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::host::Host;
-use crate::protocol::method::{Caller, MAX_DEADLINE, Place, Plan, Topic, deadline, ticks};
+use crate::protocol::log::entries::Command as LogCommand;
+use crate::protocol::method::slots::Slot;
+use crate::protocol::method::{Caller, MAX_DEADLINE, Place, Plan, Topic, Watcher, deadline, ticks};
 use crate::protocol::rules::Rules;
 use crate::protocol::service::Services;
 use crate::protocol::service::calls::{WriteOptions, command, failed};
-use crate::protocol::service::command::{Action, Lease, SessionKey};
+use crate::protocol::service::command::{Action, Lease, SessionKey, proposed_time};
 use crate::protocol::service::limits::Limits;
+use crate::protocol::service::queues::methods::ItemRow;
 use crate::protocol::service::reply::{Outcome, Position, Reply, Resource, Standing};
-use crate::protocol::service::request::{Slot, caller_key, request_key};
-use crate::protocol::strong::Failure;
+use crate::protocol::service::request::{caller_key, request_key};
+use crate::protocol::strong::{Failure, Strong};
 use crate::xmlrpc::Fault;
 
 #[cfg(test)]
@@ -83,15 +84,19 @@ impl Wanted {
         let most = options.deadline_ms.map_or(MAX_DEADLINE, |ms| Duration::from_millis(ms.into()));
         let wait = Duration::from_millis(wait_ms).min(most);
         let deadline_ticks = deadline(options.deadline_ms)?.max(ticks(wait));
-        let by = match &options.request {
-            Some(request) => By::Client(caller_key(caller, request)),
-            None => By::Call(Slot::take(place.id, place.process)),
-        };
-        // No later call can ask for the place of this one: it lasts no longer.
-        let wait_ms = if matches!(by, By::Call(_)) { millis(wait) } else { wait_ms };
-        let ask = command(place, Some(by.request()), self.action(wait_ms, session))?;
-        let waiting = Waiting { place: *place, wanted: self, ticks: ticks(wait), by, rules: caller.rules.cloned() };
-        Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(move |_, done| waiting.go_on(done)) })
+        let (place, rules) = (*place, caller.rules.cloned());
+        let waiting = move |wanted, by| Waiting { place, wanted, ticks: ticks(wait), by, rules };
+        if let Some(request) = &options.request {
+            let by = By::Client(caller_key(caller.name, request));
+            return waiting(self, by).enqueue(wait_ms, session, deadline_ticks);
+        }
+        let (id, caller) = (session.map(|session| session.id), caller.name.map(str::to_owned));
+        Ok(Plan::WithSlot(Box::new(move |mut slot| {
+            let by = By::Call { request: slot.next_id(place.id, place.process), slot };
+            let session = id.map(|id| SessionKey { id, caller: caller.as_deref() });
+            // No later call can ask for the place of this one: it lasts no longer.
+            Plan::or_fault(waiting(self, by).enqueue(millis(wait), session, deadline_ticks))
+        })))
     }
 
     /// Takes the lock if it is free. If not, the caller is told who holds it, which is in the state after the command.
@@ -125,7 +130,6 @@ fn millis(duration: Duration) -> u64 {
 }
 
 /// A lock that a call waits for.
-#[derive(Debug)]
 struct Waiting {
     place: Place,
     wanted: Wanted,
@@ -135,24 +139,32 @@ struct Waiting {
 }
 
 /// Whose the place in the queue is.
-#[derive(Debug)]
 enum By {
     /// The client's of this request id, which may ask for it again.
     Client(String),
     /// This call's; it ends with the call.
-    Call(Slot),
+    Call { slot: Slot, request: String },
 }
 
 impl By {
     fn request(&self) -> &str {
-        match self {
-            Self::Client(request) => request,
-            Self::Call(slot) => slot.id(),
-        }
+        let (Self::Client(request) | Self::Call { request, .. }) = self;
+        request
     }
 }
 
 impl Waiting {
+    /// Asks for the lock, and for a place in its queue that lasts `wait_ms`.
+    fn enqueue(
+        self,
+        wait_ms: u64,
+        session: Option<SessionKey<'_>>,
+        deadline_ticks: u64,
+    ) -> Result<Plan<LockAnswer>, Fault> {
+        let ask = command(&self.place, Some(self.by.request()), self.wanted.action(wait_ms, session))?;
+        Ok(Plan::ask(ask, deadline_ticks, move |done| self.go_on(done)))
+    }
+
     /// The lock was asked for: it was granted, or refused, or there is a place in its queue.
     fn go_on(self, done: Done) -> Plan<LockAnswer> {
         match done.applied() {
@@ -168,7 +180,7 @@ impl Waiting {
             Err(failure) => {
                 let answer = Plan::Answer(Err(failed(&self.place, &failure, "nothing was written")));
                 // Perhaps it has a place all the same, for which no call would ask again.
-                let may_wait = failure == Failure::Unknown && matches!(self.by, By::Call(_));
+                let may_wait = failure == Failure::Unknown && matches!(self.by, By::Call { .. });
                 if may_wait { Plan::Beside(Box::new(self.leave()), Box::new(answer)) } else { answer }
             }
         }
@@ -177,37 +189,11 @@ impl Waiting {
     /// Waits in the queue, for as long as the caller does.
     fn wait(self, at: Position, position: u64) -> Plan<LockAnswer> {
         let Wanted { name, owner, .. } = &self.wanted;
-        let (name, owner) = (name.clone(), owner.clone());
         let queued = Queued { at, position, name: name.clone(), request: self.by.request().to_owned() };
-        let topic = Topic::Lock(name.clone());
-        let rules = self.rules.clone();
-        let keeps = matches!(self.by, By::Client(_));
         // A little longer than the queue lets it wait, so that the queue has the last word.
-        let for_ticks = self.ticks + 50;
-        // The first one takes it: the end of the waiting, or the end of the caller.
-        let waiting = Arc::new(Mutex::new(Some(self)));
-        let left = Arc::clone(&waiting);
-        let look = move |host: &Host, last: bool| {
-            let strong = host.strong()?;
-            let answer = told_after_waiting(strong, &name, &owner, &rules, standing(strong.services(), &queued, last)?);
-            let waiting = waiting.lock().take();
-            Some(match (&answer, waiting) {
-                // The call is over and its place is not: a leader was missing, for instance.
-                (LockAnswer { position: Some(_), .. }, Some(waiting)) if !keeps => Plan::Beside(
-                    Box::new(waiting.leave()),
-                    Box::new(Plan::Answer(Ok(LockAnswer { position: None, ..answer }))),
-                ),
-                (_, Some(waiting)) => waiting.answer(answer),
-                (_, None) => Plan::Answer(Ok(answer)),
-            })
-        };
-        let if_gone = (!keeps).then(|| -> Box<dyn FnOnce() -> Plan<()> + Send> {
-            Box::new(move || match left.lock().take() {
-                Some(waiting) => waiting.leave(),
-                None => Plan::Answer(Ok(())),
-            })
-        });
-        Plan::Watch { topic, ticks: for_ticks, look: Box::new(look), if_gone }
+        let (topic, ticks) = (Topic::Lock(name.clone()), self.ticks + 50);
+        let watcher = QueueWatcher { queued, owner: owner.clone(), rules: self.rules.clone(), call: Some(self) };
+        Plan::Watch { topic, ticks, watcher: Box::new(watcher) }
     }
 
     /// Answers the call. If it was granted the lock, its slot is known as the holder until the slot writes something else, and
@@ -215,8 +201,8 @@ impl Waiting {
     fn answer(self, answer: LockAnswer) -> Plan<LockAnswer> {
         let (granted, answer) = (answer.granted, Plan::Answer(Ok(answer)));
         match self.by {
-            By::Call(slot) if granted => {
-                let nothing = command(&self.place, Some(&slot.next()), Action::Expire);
+            By::Call { mut slot, .. } if granted => {
+                let nothing = command_in(&mut slot, &self.place, Action::Expire);
                 Plan::Beside(Box::new(last_of(slot, nothing)), Box::new(answer))
             }
             _ => answer,
@@ -226,18 +212,18 @@ impl Waiting {
     /// Gives up the place of a call, and the grant that it may have come to meanwhile.
     fn leave(self) -> Plan<()> {
         let Self { place, wanted, by, .. } = self;
-        let By::Call(slot) = by else { return Plan::Answer(Ok(())) };
+        let By::Call { mut slot, .. } = by else { return Plan::Answer(Ok(())) };
         // A caller that asks without waiting gives up its place; should it be granted just then, it goes back.
         let wanted = Wanted { ttl_ms: 1000, ..wanted };
-        let ask = match command(&place, Some(&slot.next()), wanted.action(0, None)) {
+        let ask = match command_in(&mut slot, &place, wanted.action(0, None)) {
             Ok(ask) => ask,
             Err(fault) => return Plan::Answer(Err(fault)),
         };
-        let then = move |_: Option<&Host>, done: Done| match done.applied() {
+        let then = move |done: Done| match done.applied() {
             Ok(Reply::Lock { standing: Standing::Held { token, .. }, .. }) => {
                 let Wanted { name, owner, .. } = &wanted;
                 let release = Action::LockRelease { name, owner, token: Some(token) };
-                let release = command(&place, Some(&slot.next()), release);
+                let release = command_in(&mut slot, &place, release);
                 last_of(slot, release)
             }
             Ok(_) => Plan::Answer(Ok(())),
@@ -246,8 +232,13 @@ impl Waiting {
                 Plan::Answer(Ok(()))
             }
         };
-        Plan::Ask { ask, deadline_ticks: ticks(MAX_DEADLINE), then: Box::new(then) }
+        Plan::ask(ask, ticks(MAX_DEADLINE), then)
     }
+}
+
+/// A command with the next request ID of a slot.
+fn command_in(slot: &mut Slot, place: &Place, action: Action<'_>) -> Result<Ask, Fault> {
+    command(place, Some(&slot.next_id(place.id, place.process)), action)
 }
 
 /// Writes the last command of a slot, which other calls may use after it; if its outcome is not known, none ever does.
@@ -256,13 +247,48 @@ fn last_of(slot: Slot, ask: Result<Ask, Fault>) -> Plan<()> {
         Ok(ask) => ask,
         Err(fault) => return Plan::Answer(Err(fault)),
     };
-    let then = move |_: Option<&Host>, done: Done| {
+    let then = move |done: Done| {
         if done.applied().is_err() {
             slot.retire();
         }
         Plan::Answer(Ok(()))
     };
-    Plan::Ask { ask, deadline_ticks: ticks(MAX_DEADLINE), then: Box::new(then) }
+    Plan::ask(ask, ticks(MAX_DEADLINE), then)
+}
+
+/// Watches a request in the queue of a lock.
+struct QueueWatcher {
+    queued: Queued,
+    owner: String,
+    rules: Rules,
+    /// Taken when the wait ends or the caller disconnects, whichever is first.
+    call: Option<Waiting>,
+}
+
+impl Watcher<LockAnswer> for QueueWatcher {
+    fn check(&mut self, host: &Host, is_last: bool) -> Option<Plan<LockAnswer>> {
+        let strong = host.strong()?;
+        let answer = standing(strong.services(), &self.queued, is_last)?;
+        let answer = told_after_waiting(strong, &self.queued.name, &self.owner, &self.rules, answer);
+        let must_leave = answer.position.is_some() && self.is_cancellable();
+        Some(match self.call.take() {
+            // The call is over and its place is not: a leader was missing, for instance.
+            Some(call) if must_leave => Plan::Beside(
+                Box::new(call.leave()),
+                Box::new(Plan::Answer(Ok(LockAnswer { position: None, ..answer }))),
+            ),
+            Some(call) => call.answer(answer),
+            None => Plan::Answer(Ok(answer)),
+        })
+    }
+
+    fn is_cancellable(&self) -> bool {
+        matches!(self.call, Some(Waiting { by: By::Call { .. }, .. }))
+    }
+
+    fn cancel(&mut self) -> Plan<()> {
+        self.call.take().map_or(Plan::Answer(Ok(())), Waiting::leave)
+    }
 }
 
 /// A request that waits for a lock.
@@ -295,4 +321,34 @@ fn standing(services: &Services, queued: &Queued, last: bool) -> Option<LockAnsw
     };
     let holds = services.lock_owner(&queued.name, token).is_some();
     Some(if holds { held.into() } else { without })
+}
+
+/// Adds to an answer what the state has to say: to a grant its item, and to one that is none who holds the lock.
+fn told(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
+    let services = strong.services();
+    if let Some(token) = answer.token {
+        return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::of(id, item)), ..answer };
+    }
+    // Who waits for an item waits for no holder.
+    let Some(lock) = services.lock_holder(name).filter(|lock| lock.share != Share::Items) else { return answer };
+    LockAnswer { holder: Some(lock.owner.to_string()), held_for_ms: held_for_ms(strong, &lock), ..answer }
+}
+
+/// The same for a client that has waited, which is also told if that was in a circle.
+fn told_after_waiting(strong: &Strong, name: &str, owner: &str, rules: &Rules, answer: LockAnswer) -> LockAnswer {
+    let answer = told(strong, name, answer);
+    if answer.holder.is_none() {
+        return answer;
+    }
+    LockAnswer { deadlock: deadlock(&strong.services().state.locks, name, owner, rules), ..answer }
+}
+
+/// For how long a lock has been held, in log time; `None` if this node has the grant from a snapshot, and its log no longer
+/// has the entry that made it.
+pub(in crate::service) fn held_for_ms(strong: &Strong, lock: &LockInfo) -> Option<u64> {
+    let logged = || match &strong.log().memory().entries.get(lock.at.counter)?.command {
+        LogCommand::Service(bytes) => proposed_time(bytes),
+        _ => None,
+    };
+    Some(strong.shown_time_ms().saturating_sub(lock.since_ms.or_else(logged)?))
 }

@@ -11,7 +11,7 @@ use crate::protocol::faults::{
 };
 use crate::protocol::service::locks::Share;
 use crate::protocol::service::reply::Position;
-use crate::protocol::service::request::in_words;
+use crate::protocol::service::request::OF_CALLER;
 use crate::xmlrpc::Fault;
 
 /// Why a command was refused. Nothing has changed, but an earlier attempt of the same request may have been applied.
@@ -377,5 +377,37 @@ impl Refusal {
             Self::NoSession { .. } => NO_SESSION,
         };
         kind.fault(in_words(self))
+    }
+}
+
+/// The text of a refusal, with the client's name as the client itself knows it.
+fn in_words(refusal: &Refusal) -> String {
+    let text = refusal.to_string();
+    let (Refusal::Superseded { client, .. } | Refusal::Reused { client, .. } | Refusal::RequestUnknown { client, .. }) =
+        refusal
+    else {
+        return text;
+    };
+    match client.rsplit_once(OF_CALLER) {
+        Some((caller, _)) => text.replace(&format!("{caller}{OF_CALLER}"), ""),
+        None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::service::request::{caller_key, request_key};
+
+    #[test]
+    fn a_refusal_tells_a_caller_of_its_client_only() {
+        for caller in [None, Some("alice")] {
+            let written = caller_key(caller, "me/3");
+            let client = request_key(&written).unwrap().client;
+            let reused = in_words(&Refusal::Reused { client: client.into(), sequence: 3 });
+            assert!(reused.starts_with("request me/3 was another call"), "{reused}");
+            let superseded = in_words(&Refusal::Superseded { client: client.into(), sequence: 3, last: 4 });
+            assert!(superseded.starts_with("request me/3 comes after me/4;"), "{superseded}");
+        }
     }
 }

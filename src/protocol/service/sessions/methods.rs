@@ -3,11 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{SessionIds, SessionInfo, Sessions};
-use crate::protocol::ask::{Ask, Done};
+use crate::protocol::ask::Ask;
 use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::host::Host;
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, deadline, method, methods};
-use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, failed, log_of};
+use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, after_read};
 use crate::protocol::service::command::{Action, SessionKey};
 use crate::protocol::service::kv::history::methods::look_back;
 use crate::protocol::service::limits::Limits;
@@ -110,12 +109,9 @@ impl RenewOptions {
     ) -> Result<Plan<T>, Fault> {
         let (place, caller) = (*place, caller.name.map(str::to_owned));
         let ask = Ask::Renew { sessions, caller: caller.clone() };
-        let look = move |host: Option<&Host>, done: Done| {
-            done.readable().map_err(|failure| failed(&place, &failure, "the session was not renewed"))?;
-            answer(log_of(host)?.services().sessions(), caller.as_deref())
-        };
-        let then = Box::new(move |host: Option<&Host>, done: Done| Plan::Answer(look(host, done)));
-        Ok(Plan::Ask { ask, deadline_ticks: deadline(self.deadline_ms)?, then })
+        Ok(after_read(place, ask, deadline(self.deadline_ms)?, "the session was not renewed", move |strong| {
+            Ok(Plan::Answer(answer(strong.services().sessions(), caller.as_deref())))
+        }))
     }
 }
 

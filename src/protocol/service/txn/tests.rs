@@ -9,6 +9,7 @@ use crate::protocol::service::kv::limits::KvLimitsChange;
 use crate::protocol::service::kv::lives::Life;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::tests::{Node, small};
+use crate::protocol::values::MAX_VALUE_BYTES;
 
 fn run(node: &mut Node, compare: &[Comparison<'_>], then: &[Operation<'_>], otherwise: &[Operation<'_>]) -> Reply {
     let txn = Txn { compare: compare.to_vec(), then: then.to_vec(), otherwise: otherwise.to_vec() };

@@ -7,17 +7,16 @@ use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
 
 use super::{HistoryChange, HistoryUsage, KvSeen};
-use crate::protocol::ask::Done;
-use crate::protocol::host::Host;
 use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, deadline, method, methods};
 use crate::protocol::service::Services;
-use crate::protocol::service::calls::{Consistency, Freshness, ReadOptions, WriteOptions, failed, log_of};
+use crate::protocol::service::calls::{Consistency, Freshness, ReadOptions, WriteOptions, after_read, log_of};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::kv::limits::KvLimitsChange;
 use crate::protocol::service::kv::methods::EventRow;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::{Position, Reply, Wrote};
+use crate::protocol::strong::Strong;
 use crate::xmlrpc::Fault;
 
 methods! {
@@ -228,24 +227,18 @@ pub(in crate::service) fn look_back<A: Send + 'static>(
     look: impl FnOnce(&Services, Freshness) -> Result<A, Fault> + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
     let (ask, deadline_ticks, place) = (options.ask()?, deadline(options.deadline_ms)?, *place);
-    let study = move |host: Option<&Host>| match log_of(host) {
-        Ok(strong) => {
-            let (services, freshness) = (strong.services().clone(), options.freshness(strong));
-            Plan::Wait(Box::new(move || look(&services, freshness)))
-        }
-        Err(fault) => Plan::Answer(Err(fault)),
+    let study = move |strong: &Strong| {
+        let (services, freshness) = (strong.services().clone(), options.freshness(strong));
+        Ok(Plan::Wait(Box::new(move || look(&services, freshness))))
     };
     let start = if let Some(ask) = ask {
-        let then = move |host: Option<&Host>, done: Done| match done.readable() {
-            Ok(()) => study(host),
-            Err(failure) => Plan::Answer(Err(failed(&place, &failure, "nothing was read"))),
-        };
-        Plan::Ask { ask, deadline_ticks, then: Box::new(then) }
+        after_read(place, ask, deadline_ticks, "nothing was read", study)
     } else {
         // It waits for no change, and looks once.
         let mut study = Some(study);
-        let look = move |host: &Host, _: bool| study.take().map(|study| study(Some(host)));
-        Plan::Watch { topic: Topic::Registry, ticks: 0, look: Box::new(look), if_gone: None }
+        Plan::watch(Topic::Registry, 0, move |host, _| {
+            study.take().map(|study| Plan::or_fault(log_of(Some(host)).and_then(study)))
+        })
     };
     // Beside nothing: a plan that begins by asking the protocols would be answered by the thread that runs them.
     Ok(Plan::Beside(Box::new(Plan::Answer(Ok(()))), Box::new(start)))

@@ -1,4 +1,4 @@
-//! Encodes the log's messages whose fields depend on each other.
+//! The messages of the log, and their encoding. [`super`] lists their senders and receivers.
 
 use std::sync::Arc;
 
@@ -8,9 +8,154 @@ use serde::{Deserialize, Serialize};
 
 use super::entries::{self, Entry};
 use super::members::Membership;
-use super::{Beginning, Message, Piece};
 use crate::protocol::types::Ballot;
 use crate::protocol::wire::{Encoded, encoded, signed};
+
+/// The messages of the log; see the table in [`super`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the module's table says who sends what; the fields are described in the types")]
+pub enum Message {
+    #[serde(rename = "log.prepare")]
+    Prepare { epoch: Ballot },
+    #[serde(rename = "log.promise")]
+    Promise {
+        epoch: Ballot,
+        #[serde(flatten)]
+        holds: Holding,
+        /// Whether the promise counts; see "A node that has forgotten something" in [`super`].
+        #[serde(rename = "flag")]
+        votes: bool,
+        /// The last membership in the sender's log; `None` for the founding members.
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
+        members: Option<Arc<Membership>>,
+        /// The members before them, if the configuration of that log is joint.
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
+        previous: Option<Arc<Membership>>,
+    },
+    #[serde(rename = "log.reject")]
+    Reject { epoch: Ballot, promised: Ballot },
+    #[serde(rename = "log.accept", with = "accept")]
+    Accept {
+        epoch: Ballot,
+        /// The initial log of the epoch; only for a follower that is not synchronised yet.
+        began: Option<Beginning>,
+        /// The slot before the first entry, and the hash of the chain up to it.
+        after: u64,
+        hash: u64,
+        entries: Vec<Entry>,
+        /// All up to this slot are chosen.
+        committed: u64,
+    },
+    #[serde(rename = "log.accepted")]
+    Accepted {
+        epoch: Ballot,
+        /// The last slot up to which the follower's log equals the leader's; `None` until it is synchronised.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        length: Option<u64>,
+    },
+    #[serde(rename = "log.fetch")]
+    Fetch {
+        /// The epoch that both nodes have promised; `None` if any log will do: see `log::repair`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        epoch: Option<Ballot>,
+        /// The last slot that the sender has.
+        after: u64,
+        /// How many bytes of a snapshot it has.
+        offset: u64,
+        /// Where its next rows begin, as the other node has told; `None` from a node of an earlier version, which
+        /// takes a snapshot only as one text.
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_bytes")]
+        rows: Option<Vec<u8>>,
+    },
+    #[serde(rename = "log.fetched", with = "fetched")]
+    Fetched { epoch: Option<Ballot>, piece: Piece },
+    #[serde(rename = "log.confirm")]
+    Confirm { epoch: Ballot, round: u64 },
+    #[serde(rename = "log.confirmed")]
+    Confirmed { epoch: Ballot, round: u64 },
+    #[serde(rename = "log.lead")]
+    Lead { epoch: Ballot },
+}
+
+/// A summary of a node's log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Holding {
+    /// The epoch whose leader's log it is, at least at its beginning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<Ballot>,
+    /// Its last slot.
+    pub length: u64,
+    /// The commit index.
+    pub committed: u64,
+}
+
+impl Holding {
+    /// The last slot on which this log certainly agrees with another one that contains everything chosen: two logs of
+    /// one epoch begin alike, and all logs contain the chosen entries.
+    pub(super) const fn agrees_through(&self, accepted: Option<Ballot>, length: u64) -> u64 {
+        let same = match (self.accepted, accepted) {
+            (Some(one), Some(other)) => one.round == other.round && one.node.number() == other.node.number(),
+            _ => false,
+        };
+        if !same {
+            return self.committed;
+        }
+        if self.length < length { self.length } else { length }
+    }
+}
+
+/// The initial log of an epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Beginning {
+    /// The last accepted epoch and the length of the log that the leader adopted.
+    pub accepted: Option<Ballot>,
+    /// The length of that log.
+    pub length: u64,
+    /// A follower is synchronised when it has the leader's log up to this slot.
+    pub start: u64,
+}
+
+/// A part of what a node fetches.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Piece {
+    /// Entries after the slot asked for.
+    Entries {
+        /// The slot.
+        after: u64,
+        /// The entries.
+        entries: Vec<Entry>,
+    },
+    /// Rows of a snapshot, because the entries are discarded.
+    Rows {
+        /// The last slot that the snapshot covers.
+        slot: u64,
+        /// The hash of the chain up to it.
+        hash: u64,
+        /// How many bytes of rows precede these.
+        offset: u64,
+        /// The rows: see [`crate::protocol::service::snapshot`].
+        rows: Vec<u8>,
+        /// What to ask for next; `None` after the last rows.
+        next: Option<Vec<u8>>,
+        /// The membership at that slot; `None` for the founding members.
+        members: Option<Arc<Membership>>,
+    },
+    /// Part of a snapshot that is one text, from or for a node of an earlier version.
+    Snapshot {
+        /// The last slot that the snapshot covers.
+        slot: u64,
+        /// The hash of the chain up to it.
+        hash: u64,
+        /// The offset of the part.
+        offset: u64,
+        /// The length of the whole snapshot.
+        total: u64,
+        /// The bytes of the part.
+        bytes: Vec<u8>,
+        /// The membership at that slot; `None` for the founding members.
+        members: Option<Arc<Membership>>,
+    },
+}
 
 /// `None` is encoded as an absent field.
 impl Encoded for Option<Arc<Membership>> {
@@ -37,7 +182,7 @@ impl Message {
 }
 
 /// The fields of `log.accept`. Three fields describe the initial log of the epoch, or all are absent.
-pub(super) mod accept {
+mod accept {
     use super::*;
 
     #[derive(Serialize, Deserialize)]
@@ -58,7 +203,7 @@ pub(super) mod accept {
     }
 
     #[allow(clippy::trivially_copy_pass_by_ref, clippy::ref_option, reason = "serde hands over the fields")]
-    pub(in crate::log) fn serialize<S: Serializer>(
+    pub(super) fn serialize<S: Serializer>(
         epoch: &Ballot,
         began: &Option<Beginning>,
         after: &u64,
@@ -82,7 +227,7 @@ pub(super) mod accept {
 
     type Fields = (Ballot, Option<Beginning>, u64, u64, Vec<Entry>, u64);
 
-    pub(in crate::log) fn deserialize<'de, D: Deserializer<'de>>(members: D) -> Result<Fields, D::Error> {
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(members: D) -> Result<Fields, D::Error> {
         let Members { epoch, accepted, length, committed, start, after, hash, entries } =
             Members::deserialize(members)?;
         let began = length.zip(start).map(|(length, start)| Beginning { accepted, length, start });
@@ -91,7 +236,7 @@ pub(super) mod accept {
 }
 
 /// The fields of `log.fetched`: entries, rows of a snapshot, or a part of its text.
-pub(super) mod fetched {
+mod fetched {
     use super::*;
 
     #[derive(Default, Serialize, Deserialize)]
@@ -121,7 +266,7 @@ pub(super) mod fetched {
     }
 
     #[allow(clippy::ref_option, reason = "serde hands over the fields")]
-    pub(in crate::log) fn serialize<S: Serializer>(
+    pub(super) fn serialize<S: Serializer>(
         epoch: &Option<Ballot>,
         piece: &Piece,
         serializer: S,
@@ -155,9 +300,7 @@ pub(super) mod fetched {
         members.serialize(serializer)
     }
 
-    pub(in crate::log) fn deserialize<'de, D: Deserializer<'de>>(
-        members: D,
-    ) -> Result<(Option<Ballot>, Piece), D::Error> {
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(members: D) -> Result<(Option<Ballot>, Piece), D::Error> {
         let Members { epoch, after, hash, entries, slot, offset, total, bytes, rows, next, members } =
             Members::deserialize(members)?;
         let part = slot.zip(hash.map(i64::cast_unsigned)).zip(offset);

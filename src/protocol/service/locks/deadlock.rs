@@ -1,4 +1,4 @@
-//! What a client that waits for a lock is told about the holder.
+//! Deadlock detection in the wait-for graph of the locks.
 //!
 //! *Caveat*: owners are only names. If two clients use one name, a deadlock may be reported that is none. So it is only
 //! told, and no wait ends because of it.
@@ -7,56 +7,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter;
 use std::sync::Arc;
 
-use super::methods::LockAnswer;
-use super::{Grant, LockInfo, Locks, Share};
-use crate::protocol::log::entries::Command;
+use super::{Grant, Locks, Share};
 use crate::protocol::rules::{Rules, may_read_lock};
-use crate::protocol::service::command::proposed_time;
-use crate::protocol::service::queues::methods::ItemRow;
-use crate::protocol::strong::Strong;
-
-/// Adds to an answer what the state has to say: to a grant its item, and to one that is none who holds the lock.
-pub(super) fn told(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
-    let services = strong.services();
-    if let Some(token) = answer.token {
-        return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::of(id, item)), ..answer };
-    }
-    // Who waits for an item waits for no holder.
-    let Some(lock) = services.lock_holder(name).filter(|lock| lock.share != Share::Items) else { return answer };
-    LockAnswer { holder: Some(lock.owner.to_string()), held_for_ms: held_for_ms(strong, &lock), ..answer }
-}
-
-/// The same for a client that has waited, which is also told if that was in a circle.
-pub(super) fn told_after_waiting(
-    strong: &Strong,
-    name: &str,
-    owner: &str,
-    rules: &Rules,
-    answer: LockAnswer,
-) -> LockAnswer {
-    let answer = told(strong, name, answer);
-    if answer.holder.is_none() {
-        return answer;
-    }
-    LockAnswer { deadlock: deadlock(&strong.services().state.locks, name, owner, rules), ..answer }
-}
-
-/// For how long a lock has been held, in log time; `None` if this node has the grant from a snapshot, and its log no longer
-/// has the entry that made it.
-pub(in crate::service) fn held_for_ms(strong: &Strong, lock: &LockInfo) -> Option<u64> {
-    let logged = || match &strong.log().memory().entries.get(lock.at.counter)?.command {
-        Command::Service(bytes) => proposed_time(bytes),
-        _ => None,
-    };
-    Some(strong.shown_time_ms().saturating_sub(lock.since_ms.or_else(logged)?))
-}
 
 /// The shortest cycle in the wait-for graph through this owner, beginning with it. The owner counts as waiting for the
 /// lock `name`, whose queue it has left if its wait timed out. Only exclusive and shared locks make a waiter depend on
 /// each holder. Locks that the caller's rules do not let it read are left out.
 ///
 /// The search is breadth-first and visits each lock and each owner once, so it is linear in the grants and waits.
-fn deadlock(locks: &Locks, name: &str, owner: &str, rules: &Rules) -> Option<Vec<String>> {
+pub(super) fn deadlock(locks: &Locks, name: &str, owner: &str, rules: &Rules) -> Option<Vec<String>> {
     let (name, owner): (Arc<str>, Arc<str>) = (name.into(), owner.into());
     let blocks = |grant: &&Grant| matches!(grant.terms.share, Share::Alone | Share::Shared);
     let mut visited = BTreeSet::new();

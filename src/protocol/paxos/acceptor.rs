@@ -1,0 +1,167 @@
+//! The acceptor: phases 1b and 2b of "Paxos Made Simple", section 2.2.
+//!
+//! Its state is the highest ballot that it has promised, and the highest ballot that it has accepted, with the value.
+//! It saves every change before it responds.
+
+use super::memory::Remembered;
+use super::{MAX_ROUND_LEAP, Message, Paxos};
+use crate::protocol::types::{Ballot, Instance, NodeId, Value};
+use crate::protocol::{Out, Record};
+
+impl Paxos {
+    /// Phase 1b. The acceptor promises to accept no lower ballot, and reports the highest proposal that it has accepted.
+    pub(super) fn on_prepare(&mut self, from: NodeId, instance: Instance, ballot: Ballot, out: &mut Out) {
+        let Some(acceptor) = self.acceptor(&instance, from, ballot, out) else { return };
+        if let Some(promised) = acceptor.promised
+            && !may_promise(ballot, promised)
+        {
+            return out.send(from, Message::Reject { instance, ballot, promised });
+        }
+        if !acceptor.has_promised(ballot) {
+            acceptor.promised = Some(ballot);
+            out.save(Record::Promise { instance: instance.clone(), ballot });
+        }
+        out.send(from, Message::Promise { instance, ballot, accepted: acceptor.highest_accepted() });
+    }
+
+    /// Phase 2b. The acceptor accepts the proposal, unless it has promised a higher ballot.
+    pub(super) fn on_accept(&mut self, from: NodeId, instance: Instance, ballot: Ballot, value: Value, out: &mut Out) {
+        let Some(acceptor) = self.acceptor(&instance, from, ballot, out) else { return };
+        if let Some(promised) = acceptor.promised
+            && !may_accept(ballot, promised)
+        {
+            return out.send(from, Message::Reject { instance, ballot, promised });
+        }
+        if let Some(conflict) = acceptor.conflict(ballot, &value) {
+            return out.ignore(from, conflict);
+        }
+        if !acceptor.has_accepted(ballot) {
+            acceptor.accept(ballot, value.clone());
+            if acceptor.decided.is_none() {
+                self.learner.opened(&instance, self.now_ticks);
+            }
+            out.save(Record::Accept { instance: instance.clone(), ballot, value });
+        }
+        out.send(from, Message::Accepted { instance, ballot });
+    }
+
+    /// The acceptor of an instance, created if necessary. `None` if it must ignore this request, which is always safe.
+    fn acceptor(
+        &mut self,
+        instance: &Instance,
+        from: NodeId,
+        ballot: Ballot,
+        out: &mut Out,
+    ) -> Option<&mut Remembered> {
+        let reason = if self.forgetful {
+            "this node may have forgotten what it promised, and asks the others first"
+        } else if !may_use(from, ballot) {
+            "the ballot is another node's"
+        } else if !is_plausible(ballot, self.promised_round(instance)) {
+            "the ballot leaps too far above what was promised here"
+        } else if !self.has_capacity_for(instance) {
+            "this node holds as many instances as it may"
+        } else {
+            return Some(self.instances.entry(instance.clone()).or_default());
+        };
+        out.ignore(from, reason);
+        None
+    }
+
+    /// Recovery, which is not in the paper: merges a peer's state of an instance into state that may be incomplete.
+    pub(crate) fn inherit(&mut self, instance: &Instance, peer: &Remembered, out: &mut Out) {
+        let acceptor = self.instances.entry(instance.clone()).or_default();
+        if let Some(ballot) = peer.promised
+            && acceptor.lacks_promise(ballot)
+        {
+            acceptor.promised = Some(ballot);
+            out.save(Record::Promise { instance: instance.clone(), ballot });
+        }
+        if let Some((ballot, value)) = peer.accepted.clone()
+            && Some(ballot) > acceptor.accepted_ballot()
+        {
+            acceptor.inherit(ballot, value.clone());
+            if acceptor.decided.is_none() {
+                self.learner.opened(instance, self.now_ticks);
+            }
+            out.save(Record::Inherit { instance: instance.clone(), ballot, value });
+        }
+        if let Some((ballot, value)) = &peer.decided {
+            self.decide(instance, *ballot, value, out);
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A promise never decreases. The promised ballot itself is allowed, so that a duplicate Prepare gets a response.
+fn may_promise(ballot: Ballot, promised: Ballot) -> bool {
+    ballot >= promised || mutant!(PromisesLower)
+}
+
+/// P1a: an acceptor may accept a proposal if and only if it has not promised a higher ballot.
+fn may_accept(ballot: Ballot, promised: Ballot) -> bool {
+    ballot >= promised || mutant!(AcceptsLower)
+}
+
+/// Proposers use disjoint sets of ballots. A guest of the lab may use any.
+fn may_use(proposer: NodeId, ballot: Ballot) -> bool {
+    proposer == ballot.node || proposer == NodeId::GUEST || mutant!(AnyonesBallot)
+}
+
+/// No single message may exhaust the rounds.
+fn is_plausible(ballot: Ballot, promised_round: u64) -> bool {
+    ballot.round <= promised_round.saturating_add(MAX_ROUND_LEAP) || mutant!(BallotsLeap)
+}
+
+impl Remembered {
+    /// Whether a Prepare is a duplicate, so that its promise is already durable.
+    fn has_promised(&self, ballot: Ballot) -> bool {
+        self.promised == Some(ballot) && !mutant!(SavesPromiseAgain)
+    }
+
+    /// The accepted proposal that a Promise reports (P2c).
+    fn highest_accepted(&self) -> Option<(Ballot, Value)> {
+        self.accepted.clone().filter(|_| !mutant!(PromiseHidesAccepted))
+    }
+
+    /// Whether an Accept is a duplicate, so that its acceptance is already durable.
+    fn has_accepted(&self, ballot: Ballot) -> bool {
+        self.accepted_ballot() == Some(ballot) && !self.is_inherited && !mutant!(SavesAcceptanceAgain)
+    }
+
+    /// Why no correct proposer can have made this proposal: a ballot has one value, and a chosen value is final (P2b).
+    fn conflict(&self, ballot: Ballot, value: &Value) -> Option<&'static str> {
+        let differs = |(_, known): &(Ballot, Value)| known != value;
+        if self.decided.as_ref().is_some_and(differs) {
+            return Some("the instance is decided, and not with this value");
+        }
+        let is_second_value = self.accepted_ballot() == Some(ballot) && self.accepted.as_ref().is_some_and(differs);
+        (is_second_value && !mutant!(AcceptsTwoValues)).then_some("another value was accepted in this very ballot")
+    }
+
+    /// Accepts a proposal. This also promises its ballot, whose Prepare may not have arrived.
+    fn accept(&mut self, ballot: Ballot, value: Value) {
+        if !mutant!(AcceptKeepsPromise) {
+            self.promised = Some(ballot);
+        }
+        self.accepted = Some((ballot, value));
+        self.is_inherited = false;
+    }
+
+    /// Whether a peer's promise is higher than this one, so that recovery must copy it.
+    fn lacks_promise(&self, ballot: Ballot) -> bool {
+        Some(ballot) > self.promised && !mutant!(PromiseUninherited)
+    }
+
+    /// Copies a peer's acceptance. Promises report it, but it does not count as this acceptor's vote.
+    fn inherit(&mut self, ballot: Ballot, value: Value) {
+        self.promised = self.promised.max(Some(ballot));
+        self.accepted = Some((ballot, value));
+        self.is_inherited = !mutant!(InheritedVotes);
+    }
+
+    fn accepted_ballot(&self) -> Option<Ballot> {
+        self.accepted.as_ref().map(|(ballot, _)| *ballot)
+    }
+}

@@ -1,0 +1,64 @@
+//! A client's proposal, and its outcome.
+
+use crate::protocol::types::{Ballot, Instance, NodeId, Value};
+
+/// A client's proposal.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Proposal {
+    /// The instance.
+    pub instance: Instance,
+    /// The proposed value.
+    pub value: Value,
+    /// After this many first rejections the proposer tries again without a pause; the lab uses this to show a livelock.
+    pub impatient: u32,
+    /// The timeout of a ballot in ticks, if it differs from [`Options::ballot_ticks`](super::Options::ballot_ticks).
+    pub ballot_ticks: Option<u64>,
+}
+
+/// The outcome of a client's proposal.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Outcome {
+    /// The instance is decided.
+    Chosen {
+        /// The ballot by which this node learned it.
+        ballot: Ballot,
+        /// The chosen value.
+        value: Value,
+        /// Whether it equals the value that this client proposed.
+        yours: bool,
+        /// How many ballots this node started for the client.
+        attempts: u32,
+    },
+    /// Definite: the proposer sent no Accept with this value while a client waited here, because higher ballots
+    /// pre-empted it.
+    Preempted {
+        /// The ballot named in the last rejection.
+        ballot: Ballot,
+        /// How many ballots this node started.
+        attempts: u32,
+    },
+    /// Definite: the proposer sent no Accept with this value while a client waited here, because no majority answered.
+    Unavailable {
+        /// The members that did not answer the last ballot.
+        silent: Vec<NodeId>,
+        /// How many ballots this node started.
+        attempts: u32,
+    },
+    /// Indefinite: the proposer sent an Accept with this value, but got no majority of answers.
+    Unknown {
+        /// The last ballot with such an Accept.
+        ballot: Ballot,
+        /// The members that did not answer the last ballot.
+        silent: Vec<NodeId>,
+        /// How many ballots this node started.
+        attempts: u32,
+    },
+    /// The node was restarted during the call, and has deleted the instance.
+    Restarted,
+    /// Definite: the node has reached its limit on instances.
+    Full,
+    /// Definite: the node's disk is full.
+    NoRoom,
+    /// Definite: the node is no acceptor, and is not about to become one.
+    NoMember,
+}

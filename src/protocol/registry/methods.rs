@@ -1,0 +1,73 @@
+//! The RPC methods of all protocols in the registry, as one list.
+
+use serde::de::{Deserializer, Error as _};
+
+use super::{Protocol, with_protocols};
+use crate::protocol::method::{Caller, Entry, Methods, Place, Runner};
+use crate::protocol::rules::Object;
+
+/// The methods of a protocol that clients call.
+pub trait Callable: Protocol {
+    /// All of them.
+    type Methods: Methods<Node = Place>;
+}
+
+macro_rules! protocol_methods {
+    ($($(#[$about:meta])* $module:ident::$Name:ident;)*) => {
+        $(use crate::protocol::$module::$Name;)*
+
+        /// A call of one of their methods.
+        #[derive(Debug)]
+        pub enum ProtocolMethods {
+            $($Name(<$Name as Callable>::Methods),)*
+        }
+
+        impl Methods for ProtocolMethods {
+            type Node = Place;
+
+            fn all() -> Vec<&'static Entry> {
+                let mut all = Vec::new();
+                $(all.extend(<<$Name as Callable>::Methods as Methods>::all());)*
+                all
+            }
+
+            fn read<'de, D: Deserializer<'de>>(number: usize, parameters: D) -> Result<Self, D::Error> {
+                let mut number = number;
+                $(
+                    let own = <<$Name as Callable>::Methods as Methods>::all().len();
+                    if number < own {
+                        return Methods::read(number, parameters).map(Self::$Name);
+                    }
+                    number -= own;
+                )*
+                Err(D::Error::custom(format!("there are {number} methods too few")))
+            }
+
+            fn i8(&self) -> Option<bool> {
+                match self {
+                    $(Self::$Name(method) => method.i8(),)*
+                }
+            }
+
+            fn objects(&self) -> Option<Vec<Object<'_>>> {
+                match self {
+                    $(Self::$Name(method) => method.objects(),)*
+                }
+            }
+
+            fn is_given_up(&self) -> bool {
+                match self {
+                    $(Self::$Name(method) => method.is_given_up(),)*
+                }
+            }
+
+            fn start<R: Runner>(self, place: &Place, caller: &Caller<'_>, runner: R) -> R::Started {
+                match self {
+                    $(Self::$Name(method) => method.start(place, caller, runner),)*
+                }
+            }
+        }
+    };
+}
+
+with_protocols!(protocol_methods);

@@ -1,0 +1,22 @@
+//! The position of an entry in the replicated log.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The position of an entry in the log, which identifies it: ZooKeeper's transaction id.
+///
+/// The counter alone is unique, because the log is contiguous over all epochs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Position {
+    /// The round of the ballot that is the entry's epoch.
+    pub epoch: u64,
+    /// The slot.
+    pub counter: u64,
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.epoch, self.counter)
+    }
+}

@@ -1,0 +1,153 @@
+//! The messages between the node that took a call and the leader, and the ways in which a call can fail.
+
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::log::members::{Change, Unchanged};
+use crate::protocol::service::sessions::SessionIds;
+use crate::protocol::types::{Ballot, NodeId};
+
+/// The messages about calls.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Message {
+    /// Asks the leader to append a command: ZooKeeper's transaction request.
+    #[serde(rename = "log.forward")]
+    Forward {
+        /// The sender's number for the call.
+        id: u64,
+        /// The epoch of the leader that the message is for; nodes of an earlier version leave it out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        epoch: Option<Ballot>,
+        /// The command.
+        #[serde(rename = "bytes", with = "serde_bytes")]
+        command: Vec<u8>,
+    },
+    /// Asks the leader for a membership change.
+    #[serde(rename = "log.change")]
+    Change {
+        /// The sender's number for the call.
+        id: u64,
+        /// The change.
+        #[serde(flatten)]
+        change: Change,
+    },
+    /// The change was refused, and this call will have no effect.
+    #[serde(rename = "log.unchanged")]
+    Unchanged {
+        /// The receiver's number for the call.
+        id: u64,
+        /// The reason.
+        #[serde(rename = "unchanged")]
+        why: Unchanged,
+    },
+    /// The answer to an entry; without a reply the command did not become an entry, and will not.
+    #[serde(rename = "log.answer")]
+    Answer {
+        /// The receiver's number for the call.
+        id: u64,
+        /// The encoded [`Reply`](crate::protocol::service::reply::Reply).
+        #[serde(default, rename = "bytes", skip_serializing_if = "Option::is_none", with = "serde_bytes")]
+        reply: Option<Vec<u8>>,
+    },
+    /// Asks the leader for the slot from which on the sender may answer a read.
+    #[serde(rename = "log.read")]
+    AskRead {
+        /// The sender's number for the read.
+        id: u64,
+    },
+    /// Asks the leader to hand its place over to a member.
+    #[serde(rename = "log.transfer")]
+    Transfer {
+        /// The member.
+        node: NodeId,
+    },
+    /// The slot for a read; `None` if the sender does not lead.
+    #[serde(rename = "log.readable")]
+    ReadAt {
+        /// The receiver's number for the read.
+        id: u64,
+        /// The slot.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        slot: Option<u64>,
+    },
+    /// Asks the leader to let sessions live on, and for a slot as for a read.
+    #[serde(rename = "log.renew")]
+    Renew {
+        /// The sender's number for the read.
+        id: u64,
+        /// The sessions.
+        #[serde(rename = "session")]
+        sessions: SessionIds,
+        /// The name of the client's credentials.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        caller: Option<String>,
+    },
+    /// A new acceptor has copied the state of the previous ones.
+    #[serde(rename = "log.copied")]
+    Copied {
+        /// The number of the assignment.
+        #[serde(rename = "slot")]
+        number: u64,
+    },
+}
+
+impl Message {
+    /// Whether the transport must not send the message again when it does not know whether it arrived. A repeated
+    /// membership change would be refused because of the first; and after a repeated refusal a node could forward a
+    /// command again that has become an entry meanwhile. A forwarded command may arrive twice: see `forwarded.rs`.
+    #[must_use]
+    pub const fn is_sent_once(&self) -> bool {
+        matches!(self, Self::Change { .. } | Self::Unchanged { .. } | Self::Answer { reply: None, .. })
+    }
+
+    /// The size of its command, reply or list, in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        match self {
+            Self::Forward { command, .. } => command.len(),
+            Self::Answer { reply, .. } => reply.as_ref().map_or(0, Vec::len),
+            // What an id takes in XML at most.
+            Self::Renew { sessions: SessionIds::Many(ids), .. } => ids.len() * 48,
+            _ => 0,
+        }
+    }
+
+    /// Whether it is a request, and not an answer to this node's message.
+    pub(super) const fn asks(&self) -> bool {
+        matches!(
+            self,
+            Self::Forward { .. }
+                | Self::Change { .. }
+                | Self::AskRead { .. }
+                | Self::Transfer { .. }
+                | Self::Renew { .. }
+                | Self::Copied { .. }
+        )
+    }
+}
+
+/// Why a call failed.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Failure {
+    /// Definite: no leader took the call in time.
+    Unavailable {
+        /// The last known coordinator.
+        leader: Option<NodeId>,
+    },
+    /// Indefinite: a leader had the call, or may have had it, and did not answer.
+    Unknown,
+    /// The node was restarted during the call.
+    Restarted,
+    /// Definite: the members were not changed.
+    Unchanged(Unchanged),
+    /// Definite: this node is no member of the cluster, and has no leader for the call.
+    NoMember,
+    /// Definite: a member does not know the command yet; see `strong::versions`.
+    Older {
+        /// The member.
+        node: NodeId,
+    },
+    /// Definite: a disk is full; see [`super::room`].
+    NoRoom {
+        /// The node with the full disk: the one that took the call, or the leader.
+        node: NodeId,
+    },
+}
