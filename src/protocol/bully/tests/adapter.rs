@@ -231,7 +231,7 @@ impl BullyCluster {
 
     /// Sets the end of a node's log.
     pub(super) fn set_log(&mut self, id: NodeId, epoch: Option<Ballot>, length: u64) {
-        let epoch = epoch.or(self.disks[&id].log.accepted);
+        let epoch = epoch.or_else(|| self.disks[&id].log.accepted);
         let log = &mut self.disk_mut(id).log;
         (log.accepted, log.committed) = (epoch, length);
         if let Some(bully) = self.nodes.get_mut(&id) {
