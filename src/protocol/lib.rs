@@ -43,6 +43,7 @@ pub mod bully;
 pub mod clock;
 pub mod cluster;
 mod compat;
+mod config;
 pub mod delivery;
 pub mod durable;
 pub mod eventual;
@@ -81,9 +82,6 @@ use synod_base::debug;
 
 use ask::Done;
 use types::{Ballot, Instance, NodeId, RequestId, Value};
-
-/// Whether this build is for tests only. It then has every mutant, and sizes so small that short runs exceed them.
-const TESTING: bool = cfg!(any(test, feature = "testing"));
 
 /// What a step asks of the world, in an order that matters.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -41,11 +41,12 @@ use std::thread::LocalKey;
 #[doc(hidden)]
 pub use list::{Finder, Mutant};
 
+use crate::protocol::config::TESTING;
 use crate::protocol::eventual::Eventual;
 use crate::protocol::log::memory::Record as log;
 use crate::protocol::register::Register;
 use crate::protocol::registry::Registered;
-use crate::protocol::{Effect, Message, Record, TESTING, paxos};
+use crate::protocol::{Effect, Message, Record, paxos};
 
 impl Mutant {
     /// Whether this build can switch it on.

@@ -10,11 +10,11 @@ use crate::protocol::service::Services;
 use crate::xmlrpc::{Bytes, any_u64};
 
 /// The size of a piece; only its last row may exceed it. The node answers nothing else while it cuts one.
-const PIECE_BYTES: usize = if crate::TESTING { 50 } else { 256 << 10 };
+const PIECE_BYTES: usize = if crate::config::TESTING { 50 } else { 256 << 10 };
 /// After so many ticks without a call a backup has been given up.
 const PATIENCE_TICKS: u64 = 6000;
 /// After so many ticks it ends in any case: the copy costs the more, the more is written meanwhile.
-const MOST_TICKS: u64 = if crate::TESTING { 3 * PATIENCE_TICKS } else { 60 * PATIENCE_TICKS };
+const MOST_TICKS: u64 = if crate::config::TESTING { 3 * PATIENCE_TICKS } else { 60 * PATIENCE_TICKS };
 
 /// Serves the pieces of one backup at a time.
 #[derive(Debug, Clone, Default)]

@@ -26,7 +26,7 @@ use crate::protocol::types::Value;
 
 /// A larger block is split. The first write after a snapshot copies the block, and the snapshot keeps the old one: larger
 /// blocks would need less of a tree, but more memory for those copies.
-const MOST_BYTES: usize = if crate::TESTING { 256 } else { 2048 };
+const MOST_BYTES: usize = if crate::config::TESTING { 256 } else { 2048 };
 /// A longer value is large.
 const INLINE_BYTES: usize = MOST_BYTES / 4;
 /// A longer value is not short. To compute the hash of its row again would cost more than eight bytes are worth.

@@ -13,7 +13,7 @@ use smol_str::SmolStr;
 use super::block::{Block, common_bytes};
 
 /// A branch with more children is split.
-const MOST_CHILDREN: usize = if crate::TESTING { 3 } else { 32 };
+const MOST_CHILDREN: usize = if crate::config::TESTING { 3 } else { 32 };
 /// For how many keys at once [`Tree::prefetch`] goes down. A processor has room for about so many misses.
 const SIDE_BY_SIDE: usize = 8;
 
