@@ -82,7 +82,9 @@ pub(crate) mod in_root {
 
         pub mod reply {
             use crate::protocol::service::reply as new;
-            pub use crate::protocol::service::reply::{Notice, Outcome, Refusal, Reply, Resource, Standing};
+            pub use crate::protocol::service::reply::{
+                LockStatus as Standing, Notice, Outcome, Refusal, Reply, Resource,
+            };
 
             aliases!(Position);
         }

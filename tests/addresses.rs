@@ -13,7 +13,7 @@ use crate::bench::until_measured;
 use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
-use crate::support::shell::{Place, Shell};
+use crate::support::shell::{Sandbox, Shell};
 use crate::support::until;
 
 /// The addresses of all nodes, as `--connect` takes them.
@@ -196,14 +196,14 @@ fn config_tells_what_a_shell_and_a_node_would_use() {
 
 #[test]
 fn a_shell_takes_its_options_from_the_environment() {
-    let place = Place::new();
-    let (first, data) = (place.ports.first().to_string(), place.data.path().to_str().unwrap());
+    let sandbox = Sandbox::new();
+    let (first, data) = (sandbox.ports.first().to_string(), sandbox.data.path().to_str().unwrap());
     let shell = Shell::bare().env("SYNOD_NODES", "1").env("SYNOD_BASE_PORT", &first).env("SYNOD_DATA", data);
     // Nodes are told by options where they keep their state, and not by the variable of the shell.
     let ran = shell.env("SYNOD_OUTPUT", "json").commands(["status"]);
     let status: Json = serde_json::from_str(ran.good()[0]).unwrap();
     assert!(status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 1), "{status}");
-    assert!(place.data.path().join(&first).join("node.db").exists());
+    assert!(sandbox.data.path().join(&first).join("node.db").exists());
 }
 
 #[test]
@@ -228,8 +228,8 @@ fn a_node_takes_its_options_from_the_environment() {
 /// What is meant for a running cluster, or for another node, does not reach the nodes that a shell starts.
 #[test]
 fn a_shell_with_nodes_of_its_own_heeds_no_variable() {
-    let place = Place::new();
-    let shell = place.shell().env("SYNOD_CONNECT", "127.0.0.1:1").env("SYNOD_CREDENTIALS", "/nowhere");
+    let sandbox = Sandbox::new();
+    let shell = sandbox.shell().env("SYNOD_CONNECT", "127.0.0.1:1").env("SYNOD_CREDENTIALS", "/nowhere");
     let ran = shell.env("SYNOD_TLS_CA", "/nowhere").env("SYNOD_USER", "alice").commands(["status"]);
     assert!(ran.good().last().unwrap().starts_with("5 of 5 nodes are up"), "{}", ran.stdout);
 }

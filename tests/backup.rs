@@ -18,7 +18,7 @@ use synod::xmlrpc::Value;
 use tempfile::TempDir;
 
 use crate::histories::is_valid;
-use crate::strong::load::change_of;
+use crate::replicated_log::load::change_of;
 use crate::support::nodes::{Nodes, SYNOD, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::process::Process;

@@ -24,9 +24,9 @@ use crate::support::process::{Process, Ran};
 use crate::support::until_so;
 
 /// A directory for all that an operator makes.
-struct Desk(TempDir);
+struct OperatorDir(TempDir);
 
-impl Desk {
+impl OperatorDir {
     fn new() -> Self {
         Self(TempDir::new().unwrap())
     }
@@ -66,7 +66,7 @@ fn mode(path: &Path) -> u32 {
 
 #[test]
 fn two_commands_make_a_cluster_speak_tls() {
-    let desk = Desk::new();
+    let desk = OperatorDir::new();
     let ran = desk.run("certs node node1 --address 127.0.0.1");
     ran.ended_with(1);
     ran.complains(&["ca.pem", "'synod certs init' makes an authority"]);
@@ -85,7 +85,7 @@ fn two_commands_make_a_cluster_speak_tls() {
 
 #[test]
 fn certificates_are_replaced_only_if_that_is_wanted() {
-    let desk = Desk::new();
+    let desk = OperatorDir::new();
     desk.run("certs init --days 100").good();
     // No longer than its authority.
     let expiry = |ran: &Ran| ran.stdout.lines().next().unwrap().split_once("valid until ").unwrap().1.to_owned();
@@ -139,7 +139,7 @@ fn certificates_are_replaced_only_if_that_is_wanted() {
 
 #[test]
 fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
-    let desk = Desk::new();
+    let desk = OperatorDir::new();
     let secret = |ran: Ran| ran.good()[0].to_owned();
     let alice = secret(desk.run("credentials add alice"));
     desk.run("credentials cluster").good();
@@ -206,7 +206,7 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
 
 #[test]
 fn a_caller_gets_a_new_secret_only_if_that_is_wanted() {
-    let desk = Desk::new();
+    let desk = OperatorDir::new();
     let old = desk.run("credentials add alice").good()[0].to_owned();
     let before = fs::read(desk.path("credentials.toml")).unwrap();
     let ran = desk.run("credentials add alice --role admin");
@@ -219,7 +219,7 @@ fn a_caller_gets_a_new_secret_only_if_that_is_wanted() {
 
 #[test]
 fn a_certificate_names_its_caller_and_needs_no_secret() {
-    let desk = Desk::new();
+    let desk = OperatorDir::new();
     desk.run("certs init").good();
     let mut options = desk.options("certs node n --address 127.0.0.1");
     desk.run("credentials cluster cluster.secret").good();
@@ -272,14 +272,14 @@ fn a_certificate_names_its_caller_and_needs_no_secret() {
     until_so("bob to be known", || bob.call::<_, Wrote>("kv.put", &("x", 7)).is_ok());
     assert!(node.call::<_, Got>("kv.get", &("x",)).unwrap().found);
     assert_eq!(fault(node.call::<_, Wrote>("kv.put", &("x", 8))).code, FORBIDDEN.code);
-    let other = Desk::new();
+    let other = OperatorDir::new();
     other.run("certs init").good();
     other.run("certs client ann").good();
     let identity = Some(Identity::read(&other.path("certs/ann.pem")).unwrap());
     let theirs = || Client::calling(&address, &Calling { identity: identity.clone(), ..desk.calling(None) });
     let read = || theirs().call::<_, Got>("kv.get", &("x",));
     assert!(matches!(read(), Err(CallError::NoAnswer(_) | CallError::Unreachable(_))), "of another authority");
-    let authority = |desk: &Desk| fs::read_to_string(desk.path("certs/ca.pem")).unwrap();
+    let authority = |desk: &OperatorDir| fs::read_to_string(desk.path("certs/ca.pem")).unwrap();
     fs::write(desk.path("certs/ca.pem"), authority(&desk) + &authority(&other)).unwrap();
     nodes.process(0).signal("HUP");
     until_so("the other authority", || read().is_ok());
@@ -287,7 +287,7 @@ fn a_certificate_names_its_caller_and_needs_no_secret() {
 
 #[test]
 fn a_node_starts_with_a_certificate_that_has_expired_and_complains() {
-    let (desk, ports) = (Desk::new(), Ports::take(1));
+    let (desk, ports) = (OperatorDir::new(), Ports::take(1));
     let key = KeyPair::generate().unwrap();
     let mut old = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
     (old.not_before, old.not_after) = (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));

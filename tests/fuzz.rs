@@ -34,20 +34,20 @@ enum Edit {
     /// Puts white space or a comment between two tags, or within a text.
     Gap { tag: u8, gap: u8 },
     /// Puts a piece of [`PIECES`] somewhere.
-    Insert { at: Place, piece: u8 },
+    Insert { at: Location, piece: u8 },
     /// Puts a byte in the place of another.
     Byte { at: u16, byte: u8 },
     /// Takes out what is between two places.
-    Cut { from: Place, to: Place },
+    Cut { from: Location, to: Location },
     /// Copies what is between two places of another seed.
-    Graft { at: Place, seed: u8, from: Place, to: Place },
+    Graft { at: Location, seed: u8, from: Location, to: Location },
     /// Repeats what is between two places.
-    Repeat { from: Place, to: Place, times: u8 },
+    Repeat { from: Location, to: Location, times: u8 },
 }
 
 /// Somewhere in a document.
 #[derive(Clone, Copy, Debug, bolero::TypeGenerator)]
-enum Place {
+enum Location {
     /// Before a tag.
     Tag(u8),
     /// After a tag.
@@ -56,7 +56,7 @@ enum Place {
     Byte(u16),
 }
 
-impl Place {
+impl Location {
     fn within(self, document: &[u8]) -> usize {
         let nth = |byte: u8, n: u8| {
             let all: Vec<usize> = (0..document.len()).filter(|&at| document[at] == byte).collect();
@@ -172,7 +172,7 @@ fn bend(good: &[Vec<u8>], bad: &[Vec<u8>], first: u8, edits: &[Edit]) -> Vec<u8>
                 document.splice(at..at, other[value_of(other, of)].iter().copied());
             }
             Edit::Gap { tag, gap } => {
-                let at = Place::Tag(tag).within(&document);
+                let at = Location::Tag(tag).within(&document);
                 document.splice(at..at, GAPS[usize::from(gap) % GAPS.len()].bytes());
             }
             Edit::Insert { at, piece } => {

@@ -9,7 +9,7 @@ use synod::rpc::client::CallError;
 use synod::xmlrpc::Value;
 
 use crate::support::nodes::{Nodes, fault};
-use crate::support::shell::{Place, Shell};
+use crate::support::shell::{Sandbox, Shell};
 use crate::support::until_so;
 
 const SHORT: ProposeOptions = ProposeOptions { deadline_ms: Some(700), impatient: None, ballot_ms: None, i8: None };
@@ -93,9 +93,9 @@ fn what_cannot_be_is_refused_and_changes_nothing() {
 /// The log and the election are cut as well: the majority's side elects a leader and writes, the other one cannot.
 #[test]
 fn a_partition_from_the_shell_and_back() {
-    let place = Place::new();
-    let [p0, p1, p2, p3, p4] = [0, 1, 2, 3, 4].map(|node| place.port(node));
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let [p0, p1, p2, p3, p4] = [0, 1, 2, 3, 4].map(|node| sandbox.port(node));
+    let mut session = sandbox.shell().session();
     session.tell("put color red", "Key 'color'");
     let majority = format!("{p2}, {p3}, {p4} hear only each other: a majority.");
     let lines = session.tell(&format!("partition {p0},{p1} | {p2},{p3},{p4}"), &majority);

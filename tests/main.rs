@@ -6,7 +6,7 @@
 //!
 //! - [`races`]: do the four textbook races end as the textbook says, the same way every time, and leave no gate behind?
 //! - [`shell`]: what do the shell's commands print, and with which exit code does a script end?
-//! - [`manners`]: does the shell start no more than it needs, refuse options that do not hold, and name a line that fails?
+//! - [`shell_startup`]: does the shell start no more than it needs, refuse options that do not hold, and name a line that fails?
 //! - [`services`]: files, board, keys and locks from the shell: is anything lost or done twice when the leader dies?
 //! - [`limits`]: do all nodes keep to the limits that the cluster sets, and say when they are nearly reached?
 //! - [`call_costs`]: is every parameter limited, and does a node survive any one call within a memory cap?
@@ -17,12 +17,12 @@
 //! - [`members`]: nodes join and leave under load: is anything lost that was answered, and who belongs to the cluster?
 //! - [`identity`]: does a client notice another cluster at the same address, and end its locks and watches?
 //! - [`recovery`]: bootstrap, contacts, readmission, repair, slow links and disks, and the replacement of every member.
-//! - [`names`]: by which host names may a node be called, before and after it joins?
+//! - [`host_names`]: by which host names may a node be called, before and after it joins?
 //! - [`output`]: output that cannot be written: who hears of it, and is a secret that was never shown in a file?
-//! - [`positions`]: is a position of another history refused, be it before a restart or of another cluster?
-//! - [`strong`]: election, log and services while leaders are killed, sleep or are cut off, and disks are damaged.
+//! - [`watch_cursors`]: is a position of another history refused, be it before a restart or of another cluster?
+//! - [`replicated_log`]: election, log and services while leaders are killed, sleep or are cut off, and disks are damaged.
 //! - [`overlays`]: does a hash table keep its keys while nodes leave, die and join? What do flooding and an index find?
-//! - [`sessions`]: whose nodes are they? Shells that share nodes, ports that are taken, signals, directories in use.
+//! - [`shell_sessions`]: whose nodes are they? Shells that share nodes, ports that are taken, signals, directories in use.
 //! - [`durability`]: does SIGKILL of some or all nodes lose anything that was answered, or use a ballot twice?
 //! - [`failures`]: with how many nodes down does the cluster still decide, and what does it say when it cannot?
 //! - [`links`]: cuts, delays and losses by hand: who still hears whom, what is decided on which side, and does it end?
@@ -35,23 +35,23 @@
 //! - [`certificates`]: does what `synod certs` makes work, and does a node read it again without losing a connection?
 //! - [`directories`]: where do nodes keep their state by default, who can read it, and what if none can be kept there?
 //! - [`doctor`]: does the doctor find what was broken, and is nothing that users wrote in a report?
-//! - [`reports`]: does a node in service say who leads, who is lost and what is slow, and is a shell's node quiet?
+//! - [`diagnostic_log`]: does a node in service say who leads, who is lost and what is slow, and is a shell's node quiet?
 //! - [`generations`]: does a message from before a restart act after it?
 //! - [`restarts`]: does `restart` keep keys, files and locks, and can any shell crash and start a node?
 //! - [`python`]: does Python's stock client see the same?
 //! - [`simulate`]: what does `synod sim` print, and does what it found show itself again?
 //! - [`explore`]: the simulation by hand: undo, searches and files; does each mistake of the museum do its harm?
-//! - [`door`]: hostile bytes, few descriptors and a stop under load, met by a real node.
-//! - [`seeing`]: is what happened kept, joined in causal order, drawn, explained and saved?
+//! - [`http_server`]: hostile bytes, few descriptors and a stop under load, met by a real node.
+//! - [`trace_commands`]: is what happened kept, joined in causal order, drawn, explained and saved?
 //! - [`pictures`]: are recorded runs drawn and explained as before, and is every sentence about a random run true?
 //! - [`fuzz`]: the codec against whatever comes; replays a corpus, then bends it at random.
 //! - [`backup`]: does a backup under load hold one moment, what does a new cluster make of it, and who may join that?
 //! - [`bench`]: is what the benchmark counts really there, and does it find what a lost leader loses?
 //! - [`xray`]: which nodes could decide, and which crash would end that?
 //! - [`web`]: the page without scripts: its forms, its live events, who may not use them; health and metrics.
-//! - [`weak`]: the eventual board on both sides of a cut, quorum registers, logical clocks, and the shell about them.
+//! - [`leaderless`]: the eventual board on both sides of a cut, quorum registers, logical clocks, and the shell about them.
 //! - [`transactions`]: does a client see a part of one while leaders are lost, and is the past as it was?
-//! - [`transfers`]: two-phase commit when a participant or the coordinator is killed, as the shell shows it.
+//! - [`two_phase_commit`]: two-phase commit when a participant or the coordinator is killed, as the shell shows it.
 //! - [`packaging`]: does the dashboard name metrics that there are, and does the service manager hear of a node?
 //! - [`grade_class`]: does the grader bound and stop a group's processes, report in each format, and judge the other labs?
 //! - [`grade_paxos`]: does the grader pass correct Paxos servers of every style, and fail each wrong one for its defect?
@@ -72,10 +72,9 @@ mod call_costs;
 mod certificates;
 mod clients;
 mod compat;
+mod diagnostic_log;
 mod directories;
 mod doctor;
-#[cfg(target_os = "linux")]
-mod door;
 mod durability;
 mod expiry;
 mod explore;
@@ -86,40 +85,41 @@ mod grade_class;
 mod grade_paxos;
 mod guarantees;
 mod histories;
+mod host_names;
+#[cfg(target_os = "linux")]
+mod http_server;
 mod identity;
 mod json;
+mod leaderless;
 mod limits;
 mod links;
 mod locks;
-mod manners;
 mod members;
-mod names;
 mod output;
 mod overlays;
 mod packaging;
 mod pictures;
-mod positions;
 mod python;
 mod races;
 mod readback;
 mod recipes;
 mod recovery;
-mod reports;
+mod replicated_log;
 mod restarts;
-mod seeing;
 mod services;
-mod sessions;
 mod shell;
+mod shell_sessions;
+mod shell_startup;
 mod simulate;
 mod stalls;
-mod strong;
 mod support;
 mod terminal;
 mod tidy;
+mod trace_commands;
 mod transactions;
-mod transfers;
+mod two_phase_commit;
 mod upgrade;
-mod weak;
+mod watch_cursors;
 mod web;
 mod wire;
 mod xray;

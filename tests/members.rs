@@ -1,7 +1,7 @@
 //! Members come and go while clients write: is anything lost that was answered, and who belongs to the cluster then?
 
+mod leader_failure;
 mod learners;
-mod loss;
 
 use std::fs::{self, File};
 use std::path::PathBuf;

@@ -11,7 +11,7 @@ use synod::rpc::client::CallError;
 use synod::xmlrpc::Fault;
 
 use crate::support::nodes::Nodes;
-use crate::support::shell::Place;
+use crate::support::shell::Sandbox;
 use crate::support::{until, until_so};
 
 type Called = Result<KeyAnswer, CallError>;
@@ -205,9 +205,9 @@ fn bad_calls_change_nothing_and_say_so() {
 
 #[test]
 fn the_shell_shows_routes_and_the_ring() {
-    let place = Place::new();
-    let port = |index| place.port(index);
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let port = |index| sandbox.port(index);
+    let mut session = sandbox.shell().session();
     session.tell(&format!("dht set color blue {}", port(1)), "Key 'color' is 'blue', in ");
     let lines = session.tell(&format!("dht get color {}", port(3)), "Route: ");
     assert_eq!(lines[0], "blue");
@@ -218,7 +218,7 @@ fn the_shell_shows_routes_and_the_ring() {
     let lines = session.tell("dht ring", "└");
     assert!(lines[0].contains(": joined, with "), "{lines:?}");
     // They are looked up one after the other.
-    until_so("fingers", || place.shell().commands(["dht fingers"]).stdout.contains('└'));
+    until_so("fingers", || sandbox.shell().commands(["dht fingers"]).stdout.contains('└'));
     session.tell(&format!("flood set song tune {}", port(4)), "Key 'song' is 'tune', in 1 copy.");
     assert_eq!(session.tell("flood get song", "Route: ")[0], "tune");
     session.tell(&format!("index set song 'two words' {}", port(4)), "Key 'song' is 'two words', in 1 copy.");
@@ -227,14 +227,14 @@ fn the_shell_shows_routes_and_the_ring() {
     session.tell("index remove song", "Key 'song' was removed, 1 copy of it.");
     session.leave();
     // For programs; and what is not there is refused.
-    let json = |line: &str| place.shell().with(["--output", "json"]).commands([line]);
+    let json = |line: &str| sandbox.shell().with(["--output", "json"]).commands([line]);
     // The nodes were started anew, and have to form their ring first.
     let ran = until("the ring to find the key", || {
         Some(json(&format!("dht get color {}", port(0)))).filter(|ran| !ran.stdout.contains("finds no key"))
     });
     let found: Json = serde_json::from_str(ran.good()[0]).unwrap();
     assert_eq!((&found["value"], found["hops"][0].as_u64()), (&Json::from("blue"), Some(port(0).into())));
-    let ran = place.shell().commands(["dht remove nothing"]);
+    let ran = sandbox.shell().commands(["dht remove nothing"]);
     ran.ended_with(1);
     assert!(ran.stderr.contains("nothing was changed"), "{}", ran.stderr);
 }

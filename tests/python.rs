@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
-use crate::support::shell::Place;
+use crate::support::shell::Sandbox;
 
 #[test]
 fn the_stock_client_of_python_sees_the_interface_as_it_is_described() {
@@ -43,10 +43,10 @@ fn pictures_and_sentences_fit_the_terminal() {
 
 #[track_caller]
 fn at_the_prompt(state: &Path) {
-    let place = Place::new();
-    let port = place.port(0).to_string();
+    let sandbox = Sandbox::new();
+    let port = sandbox.port(0).to_string();
     let program: &OsStr = env!("CARGO_BIN_EXE_synod").as_ref();
-    run("prompt.py", [program, port.as_ref(), place.data.path().as_os_str(), state.as_os_str()]);
+    run("prompt.py", [program, port.as_ref(), sandbox.data.path().as_os_str(), state.as_os_str()]);
 }
 
 /// Runs a script of `tests/python` with the `python3` of this machine, which must say that all is well.

@@ -7,7 +7,7 @@ mod walks;
 use crate::support::files::decided_file;
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
-use crate::support::shell::{Place, Session, Shell};
+use crate::support::shell::{Sandbox, Session, Shell};
 use crate::support::until_so;
 
 /// How a race must end.
@@ -34,11 +34,11 @@ const VALUES: [[(&str, &str); 2]; 4] = [
 
 #[test]
 fn races_end_as_they_must_with_any_proposers_and_values() {
-    let place = Place::new();
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
     for race in [&A_WINS, &B_WINS, &BB_WINS, &LIVELOCK] {
         for (ports, values) in [[0, 1], [1, 0], [4, 2], [2, 4], [3, 0]].into_iter().zip(VALUES.iter().cycle()) {
-            run(race, &place, &mut session, ports, values);
+            run(race, &sandbox, &mut session, ports, values);
         }
     }
     session.leave();
@@ -46,8 +46,8 @@ fn races_end_as_they_must_with_any_proposers_and_values() {
 
 /// Runs a race once, and checks how it ends.
 #[track_caller]
-fn run(race: &Race, place: &Place, session: &mut Session, nodes: [usize; 2], values: &[(&str, &str); 2]) {
-    let ports = nodes.map(|node| place.port(node));
+fn run(race: &Race, sandbox: &Sandbox, session: &mut Session, nodes: [usize; 2], values: &[(&str, &str); 2]) {
+    let ports = nodes.map(|node| sandbox.port(node));
     session.restart();
     let command = format!("{} {} {} {} {}", race.command, ports[0], ports[1], values[0].0, values[1].0);
     let lines = session.tell(&command, "Checked: ");
@@ -63,8 +63,8 @@ fn run(race: &Race, place: &Place, session: &mut Session, nodes: [usize; 2], val
         lines.last().unwrap(),
         &format!("Checked: all 5 nodes have decided '{}', and so say their files.", values[won].1)
     );
-    for port in place.ports.all() {
-        let file = decided_file(place.data.path(), port, "default");
+    for port in sandbox.ports.all() {
+        let file = decided_file(sandbox.data.path(), port, "default");
         assert_eq!(file.as_deref(), Some(values[won].1), "the file of {port} after {command}");
     }
 
@@ -72,7 +72,7 @@ fn run(race: &Race, place: &Place, session: &mut Session, nodes: [usize; 2], val
     let status = session.tell("status", "5 of 5 nodes are up");
     let decided = format!("'{}' in ", values[won].1);
     let rows = ports_in(&status, &decided);
-    assert_eq!(rows, place.ports.all(), "{}", status.join("\n"));
+    assert_eq!(rows, sandbox.ports.all(), "{}", status.join("\n"));
 }
 
 /// The ports of those rows of the table whose column before the last begins so. (A column to the left of it, what is
@@ -91,10 +91,10 @@ fn ports_in(status: &[String], decided: &str) -> Vec<u16> {
 
 #[test]
 fn livelock_shows_as_many_rounds_as_it_is_asked_for_and_their_ballots_climb() {
-    let place = Place::new();
-    let [p1, p2] = [place.port(3), place.port(1)];
+    let sandbox = Sandbox::new();
+    let [p1, p2] = [sandbox.port(3), sandbox.port(1)];
     let script: String = [1, 2, 20].map(|rounds| format!("livelock {p1} {p2} red blue {rounds}\nrestart\n")).concat();
-    let ran = place.shell().run(&script);
+    let ran = sandbox.shell().run(&script);
     let lines = ran.good();
     let mut expected = Vec::new();
     for rounds in [1, 2, 20] {
@@ -156,9 +156,9 @@ fn a_race_that_fails_leaves_no_gate_behind() {
 
 #[test]
 fn a_race_does_not_wait_for_a_node_that_stands_still() {
-    let place = Place::new();
-    let [p1, p2, paused] = [0, 1, 2].map(|node| place.port(node));
-    let ran = place.shell().commands([format!("pause {paused}"), format!("A_wins {p1} {p2} 1 2")]);
+    let sandbox = Sandbox::new();
+    let [p1, p2, paused] = [0, 1, 2].map(|node| sandbox.port(node));
+    let ran = sandbox.shell().commands([format!("pause {paused}"), format!("A_wins {p1} {p2} 1 2")]);
     ran.ended_with(1);
     ran.complains(&[&format!("type 'resume {paused}'")]);
 }

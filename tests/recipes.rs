@@ -19,7 +19,7 @@ use crate::python::script;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::process::{Process as Child, Running};
-use crate::support::shell::{Place, Shell};
+use crate::support::shell::{Sandbox, Shell};
 use crate::support::{until, until_so};
 
 fn together(count: u64) -> LockOptions {
@@ -317,10 +317,10 @@ fn read(client: &Client, number: usize, process: &mut Process<'_>) {
 
 #[test]
 fn the_shell_elects_and_registers() {
-    let place = Place::new();
-    let mut shell = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut shell = sandbox.shell().session();
     shell.tell("election campaign boss ann 600", "'ann' leads 'boss' for 600 s");
-    let second = place.shell().commands(["election campaign boss bob 600"]);
+    let second = sandbox.shell().commands(["election campaign boss bob 600"]);
     assert!(second.ended_with(1)[1].starts_with("'ann' leads 'boss', with token"), "{}", second.stdout);
     shell.tell("election observe boss 0", "'ann' leads 'boss', with token");
     shell.tell("election resign boss ann", "'ann' has resigned");

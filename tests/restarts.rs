@@ -14,7 +14,7 @@ use synod::protocol::{Out, Record, paxos};
 
 use crate::support::files::decided_file;
 use crate::support::nodes::{Nodes, fault};
-use crate::support::shell::{Place, Shell};
+use crate::support::shell::{Sandbox, Shell};
 use crate::support::until_so;
 
 /// Commands that store something, each with one that shows it, and a word of what that shows.
@@ -28,9 +28,9 @@ const STORED: [(&str, &str, &str); 5] = [
 
 #[test]
 fn a_restart_keeps_what_is_stored_also_on_a_node_that_was_down() {
-    let place = Place::new();
-    let [p0, p1, p2, p3, p4] = [0, 1, 2, 3, 4].map(|node| place.port(node));
-    let mut owner = place.shell().session();
+    let sandbox = Sandbox::new();
+    let [p0, p1, p2, p3, p4] = [0, 1, 2, 3, 4].map(|node| sandbox.port(node));
+    let mut owner = sandbox.shell().session();
     owner.tell(&format!("set value old on {p2}"), "Node");
     let shell = || Shell::connect(p2);
     let kept = || STORED.map(|(_, show, word)| shell().commands([show]).stdout.contains(word));
@@ -41,7 +41,7 @@ fn a_restart_keeps_what_is_stored_also_on_a_node_that_was_down() {
     let ran = shell().run(&script);
     assert!(ran.good().contains(&&*format!("Node on port {p2} is down; it will be reset when it is started.")));
     assert_eq!(kept(), [true; 5]);
-    until_so("the old decision's file to go", || decided_file(place.data.path(), p2, "default").is_none());
+    until_so("the old decision's file to go", || decided_file(sandbox.data.path(), p2, "default").is_none());
     shell().commands([format!("set value new on {p2}")]).good();
 
     // A node that has missed a wipe and then a restart keeps nothing.
@@ -115,18 +115,18 @@ fn only_a_lab_follows_restarts_and_only_plausible_ones() {
 
 #[test]
 fn the_parent_refuses_what_cannot_be_done_or_undone() {
-    let place = Place::new();
-    let mut owner = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut owner = sandbox.shell().session();
     owner.restart();
     let refused = |port, command: String, why: &str| {
         let ran = Shell::connect(port).commands([command]);
         ran.ended_with(1);
         ran.complains(&[why]);
     };
-    let [last, other] = [0, 1].map(|node| place.port(node));
+    let [last, other] = [0, 1].map(|node| sandbox.port(node));
     refused(last, format!("start {other}"), "is up already");
     refused(last, "start 1".to_owned(), "1 is no member");
-    Shell::connect(last).commands((1..5).map(|node| format!("crash {}", place.port(node)))).good();
+    Shell::connect(last).commands((1..5).map(|node| format!("crash {}", sandbox.port(node)))).good();
     refused(last, format!("crash {other}"), "is down already");
     refused(last, format!("crash {last}"), "the last node that is up");
     owner.leave();
@@ -137,9 +137,9 @@ fn the_parent_refuses_what_cannot_be_done_or_undone() {
 /// The shell ends what a program under a lock leaves behind. A node that it starts meanwhile is its child, too.
 #[test]
 fn a_node_that_is_started_while_a_program_holds_a_lock_stays_up() {
-    let place = Place::new();
-    let ([up, down], synod) = ([0, 1].map(|node| place.port(node)), env!("CARGO_BIN_EXE_synod"));
+    let sandbox = Sandbox::new();
+    let ([up, down], synod) = ([0, 1].map(|node| sandbox.port(node)), env!("CARGO_BIN_EXE_synod"));
     let start = format!("lock door -- '{synod}' --connect 127.0.0.1:{up} -c 'start {down}'");
-    let ran = place.shell().commands([format!("crash {down}"), start, "status".to_owned()]);
+    let ran = sandbox.shell().commands([format!("crash {down}"), start, "status".to_owned()]);
     assert!(ran.good().contains(&"5 of 5 nodes are up; 2 more may fail."), "{}", ran.stdout);
 }

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value as Json;
 
 use crate::support::process::Ran;
-use crate::support::shell::{Place, Session, Shell};
+use crate::support::shell::{Sandbox, Session, Shell};
 use crate::support::{until, until_so};
 
 /// What `--output json` says to each command.
@@ -32,10 +32,10 @@ fn epoch_in(sentence: &str) -> u64 {
 
 #[test]
 fn the_usual_script_of_a_file_store_runs_unchanged() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     let script = "create file.txt\nsleep 0.3\nappend file.txt Lorem ipsum dolor sit amet, consectetur\n\
                   append file.txt  sed do  eiusmod\nread file.txt\ndelete file.txt\nexit\n";
-    let ran = place.shell().run(script);
+    let ran = sandbox.shell().run(script);
     let expected = [
         "CREATED FILE 'file.txt'",
         "WROTE 'Lorem ipsum dolor sit amet, consectetur' TO FILE 'file.txt'",
@@ -47,7 +47,7 @@ fn the_usual_script_of_a_file_store_runs_unchanged() {
     assert_eq!(ran.good(), expected);
     // What is there, and what is not, is refused, by name; and it all stays for the next shell.
     let ran =
-        place.shell().with(["--keep-going"]).run("create f\ncreate f\nread g\nappend g x\ndelete g\nfiles history\n");
+        sandbox.shell().with(["--keep-going"]).run("create f\ncreate f\nread g\nappend g x\ndelete g\nfiles history\n");
     let lines = ran.ended_with(1);
     assert_eq!(lines[0], "CREATED FILE 'f'");
     ran.complains(&["FILE 'f' ALREADY EXISTS", "FILE 'g' DOESN'T EXIST"]);
@@ -59,8 +59,8 @@ fn the_usual_script_of_a_file_store_runs_unchanged() {
 
 #[test]
 fn the_leader_is_killed_between_two_commands_and_nothing_is_lost() {
-    let place = Place::new();
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
     session.tell("create log", "CREATED FILE 'log'");
     for round in 1..=3 {
         session.tell(&format!("put k{round} {round}"), &format!("Key 'k{round}' is '{round}' (version 1; "));
@@ -83,10 +83,10 @@ fn the_leader_is_killed_between_two_commands_and_nothing_is_lost() {
 
 #[test]
 fn keys_are_set_compared_listed_and_deleted() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     let script = "put color blue\nput n 5\nput t \"5\"\ncas color 1 green\ncas color 1 red\ncas new 0 x\nget color\n\
                   get nope\nlist c\ndel n\ndel n\nlist\nlist zzz\n";
-    let ran = place.shell().with(["--keep-going", "--output", "json"]).run(script);
+    let ran = sandbox.shell().with(["--keep-going", "--output", "json"]).run(script);
     ran.ended_with(1);
     let objects = json_of(&ran);
     let codes: Vec<u64> = objects.iter().map(|object| object["exit_code"].as_u64().unwrap()).collect();
@@ -105,10 +105,10 @@ fn keys_are_set_compared_listed_and_deleted() {
 
 #[test]
 fn a_script_watches_for_a_time() {
-    let place = Place::new();
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
     session.tell("put color red", "Key 'color'");
-    let watch = Shell::connect(place.port(1)).with(["--output", "json"]).start("watch col 3");
+    let watch = Shell::connect(sandbox.port(1)).with(["--output", "json"]).start("watch col 3");
     // The shell that watches says nothing before it ends, so this one goes on changing what it watches.
     let mut watch = Some(watch);
     let ran = until("the watch to end", || {
@@ -131,10 +131,10 @@ fn a_script_watches_for_a_time() {
 
 #[test]
 fn a_lock_is_for_one_owner_until_it_is_released() {
-    let place = Place::new();
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
     session.tell("lock p", "Lock 'p' is held by 'shell-");
-    let other = || Shell::connect(place.port(2));
+    let other = || Shell::connect(sandbox.port(2));
     let ran = other().commands(["lock p"]);
     ran.ended_with(1);
     ran.complains(&["lock 'p' was not granted: 'shell-", "holds it"]);
@@ -150,11 +150,11 @@ fn a_lock_is_for_one_owner_until_it_is_released() {
 
 #[test]
 fn a_program_runs_only_while_the_lock_is_held() {
-    let place = Place::new();
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
     session.tell("leader", "");
-    let connect = || Shell::connect(place.port(0));
-    let file = place.data.path().join("seen");
+    let connect = || Shell::connect(sandbox.port(0));
+    let file = sandbox.data.path().join("seen");
     let path = file.display();
     // Its code and its output are the shell's, and it knows its token. The lock outlasts its time to live,
     // which is long enough for a renewal that a busy machine holds up.
@@ -186,11 +186,11 @@ fn a_program_runs_only_while_the_lock_is_held() {
 
 #[test]
 fn a_program_whose_lock_is_lost_gets_sigterm_and_its_writes_are_refused() {
-    let place = Place::new();
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
     session.tell("leader", "");
-    let connect = || Shell::connect(place.port(0));
-    let file = place.data.path().join("token");
+    let connect = || Shell::connect(sandbox.port(0));
+    let file = sandbox.data.path().join("token");
     // It ends with its file, and so with this test, however that ends.
     let program = "echo $SYNOD_LOCK_TOKEN > $0; while [ -e $0 ]; do sleep 0.05; done";
     let command = format!("lock job me 5 -- sh -c '{program}' {}", file.display());
@@ -212,13 +212,13 @@ fn a_program_whose_lock_is_lost_gets_sigterm_and_its_writes_are_refused() {
 
 #[test]
 fn without_a_majority_a_write_is_unavailable_or_unknown_and_never_done_twice() {
-    let place = Place::new();
-    let ports = place.ports.all();
+    let sandbox = Sandbox::new();
+    let ports = sandbox.ports.all();
     let mut commands = vec!["leader".to_owned(), "create f".to_owned()];
     commands.extend(ports[2..].iter().map(|port| format!("crash {port}")));
     commands.push("append f once".to_owned());
     commands.push("read f".to_owned());
-    let ran = place.shell().with(["--keep-going", "--output", "json"]).commands(&commands);
+    let ran = sandbox.shell().with(["--keep-going", "--output", "json"]).commands(&commands);
     let objects = json_of(&ran);
     let (append, read) = (&objects[5], &objects[6]);
     assert!([3, 4].contains(&append["exit_code"].as_u64().unwrap()), "{append}");
@@ -226,22 +226,22 @@ fn without_a_majority_a_write_is_unavailable_or_unknown_and_never_done_twice() {
     let said = append["error"].as_str().unwrap();
     assert!(said.contains("unavailable") || said.contains("'outcome shell-"), "{said}");
     // A new shell starts all nodes: it is there once or not at all, and if the outcome was certain, as it was said.
-    let ran = place.shell().with(["--output", "json"]).commands(["read f"]);
+    let ran = sandbox.shell().with(["--output", "json"]).commands(["read f"]);
     let lines = json_of(&ran)[0]["line_count"].as_u64().unwrap();
     assert!(lines <= u64::from(append["exit_code"] == 4), "{lines}: {append}");
 }
 
 #[test]
 fn leader_and_elect_say_who_leads() {
-    let place = Place::new();
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
     let first = leader(&mut session);
     session.tell(&format!("crash {first}"), &format!("Node {first} was killed."));
     let second = leader(&mut session);
     assert_ne!(first, second);
     session.tell("put k v", "Key 'k'");
     let known = epoch_in(&session.tell("leader", &format!("{second} leads, in epoch "))[0]);
-    let lowest = place.ports.all().into_iter().find(|port| ![first, second].contains(port)).unwrap();
+    let lowest = sandbox.ports.all().into_iter().find(|port| ![first, second].contains(port)).unwrap();
     session.tell(&format!("elect {lowest}"), &format!("Node {lowest} holds an election."));
     let ended = &session.read_on("elect", "")[0];
     // On a busy machine the leader may not have the highest id, or the others may have missed it for a moment. Then it takes
@@ -250,7 +250,7 @@ fn leader_and_elect_say_who_leads() {
     assert!(was_won || ended.starts_with(&format!("{second} leads on in epoch ")), "{ended}");
     assert!(epoch_in(ended) >= known + u64::from(was_won), "{ended}: {second} led in epoch {known}");
     session.leave();
-    let ran = place.shell().commands(["elect 1"]);
+    let ran = sandbox.shell().commands(["elect 1"]);
     ran.ended_with(2);
     ran.complains(&["there is no node 1"]);
 }

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use crate::support::files::decided_file;
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
-use crate::support::shell::{Place, Shell};
+use crate::support::shell::{Sandbox, Shell};
 
 /// Every command, and the words that stand for it.
 const COMMANDS: [(&str, &[&str]); 55] = [
@@ -71,23 +71,23 @@ const COMMANDS: [(&str, &[&str]); 55] = [
 
 #[test]
 fn set_prints_the_response_and_says_plainly_when_another_value_had_been_chosen() {
-    let place = Place::new();
-    let [p0, p1, p2] = [0, 1, 2].map(|node| place.port(node));
-    let ran = place.shell().commands([format!("set value 5 on {p0}")]);
+    let sandbox = Sandbox::new();
+    let [p0, p1, p2] = [0, 1, 2].map(|node| sandbox.port(node));
+    let ran = sandbox.shell().commands([format!("set value 5 on {p0}")]);
     assert_eq!(ran.good(), [format!("Node {p0} responded: Value '5' has been updated and committed.")]);
     // The same value once more is what was asked for.
-    let ran = place.shell().commands([format!("set value 5 on {p2}")]);
+    let ran = sandbox.shell().commands([format!("set value 5 on {p2}")]);
     assert_eq!(ran.good(), [format!("Node {p2} responded: Value '5' has been updated and committed.")]);
     // The text 5 is not the number 5.
     for (typed, shown) in [("6", "6"), ("\"5\"", "5"), ("\"\"", "")] {
-        let ran = place.shell().commands([format!("set value {typed} on {p1}")]);
+        let ran = sandbox.shell().commands([format!("set value {typed} on {p1}")]);
         let lines = ran.ended_with(1);
         assert_eq!(lines[0], format!("Node {p1} responded: Value '5' has been updated and committed."));
         assert!(lines[1].starts_with(&format!("Your value '{shown}' was not chosen: '5' had been")), "{lines:?}");
         assert!(lines[1].contains("restart"), "{lines:?}");
         assert_eq!(lines.len(), 2);
     }
-    place.files_come_to_say("5");
+    sandbox.files_come_to_say("5");
 }
 
 #[test]
@@ -118,27 +118,27 @@ fn values_are_kept_as_typed() {
 
 #[test]
 fn restart_says_so_for_each_node_and_wipes_the_files() {
-    let place = Place::new();
-    let ran = place.shell().commands([format!("set value 5 on {}", place.port(4)), "restart".to_owned()]);
-    let mut expected = vec![format!("Node {} responded: Value '5' has been updated and committed.", place.port(4))];
-    expected.extend(place.ports.all().iter().map(|port| format!("Node on port {port} has been restarted.")));
+    let sandbox = Sandbox::new();
+    let ran = sandbox.shell().commands([format!("set value 5 on {}", sandbox.port(4)), "restart".to_owned()]);
+    let mut expected = vec![format!("Node {} responded: Value '5' has been updated and committed.", sandbox.port(4))];
+    expected.extend(sandbox.ports.all().iter().map(|port| format!("Node on port {port} has been restarted.")));
     expected.push("All nodes are restarted and their states reset.".to_owned());
     assert_eq!(ran.good(), expected);
-    for port in place.ports.all() {
-        assert_eq!(decided_file(place.data.path(), port, "default"), None);
+    for port in sandbox.ports.all() {
+        assert_eq!(decided_file(sandbox.data.path(), port, "default"), None);
     }
-    place.shell().commands([format!("set value 6 on {}", place.port(0))]).good();
+    sandbox.shell().commands([format!("set value 6 on {}", sandbox.port(0))]).good();
 }
 
 #[test]
 fn status_is_a_table_of_what_each_node_knows() {
-    let place = Place::new();
-    let [p0, p3] = [0, 3].map(|node| place.port(node));
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let [p0, p3] = [0, 3].map(|node| sandbox.port(node));
+    let mut session = sandbox.shell().session();
     let mut lines = session.tell("status", "5 of 5 nodes are up; 2 more may fail.");
     session.tell(&format!("set value \"two words\" on {p0}"), &format!("Node {p0} responded: "));
     // The files say when all have heard of the decision.
-    place.until_files_say("two words");
+    sandbox.until_files_say("two words");
     session.tell(&format!("crash {p3}"), &format!("Node {p3} was killed."));
     lines.extend(session.tell("show", "4 of 5 nodes are up; 1 more may fail."));
     session.tell(&format!("start {p3}"), &format!("Node {p3} is up again."));
@@ -160,13 +160,13 @@ fn status_is_a_table_of_what_each_node_knows() {
     for table in about_logs.chunks(6) {
         assert_eq!(table[0].1, header, "{lines:?}");
         let nodes: Vec<&str> = table[1..].iter().map(|(_, row)| &*row[0]).collect();
-        assert_eq!(nodes, place.ports.all().iter().map(u16::to_string).collect::<Vec<_>>());
+        assert_eq!(nodes, sandbox.ports.all().iter().map(u16::to_string).collect::<Vec<_>>());
     }
     let header = ["node", "state", "promised", "accepted", "decided", "generation"];
     assert_eq!((&*rows[0], &*rows[6]), (&header.map(str::to_owned)[..], &header.map(str::to_owned)[..]));
     let ballot = format!("1.{p0}");
     let decided = format!("'two words' in {ballot}");
-    for (index, port) in place.ports.all().into_iter().enumerate() {
+    for (index, port) in sandbox.ports.all().into_iter().enumerate() {
         let port_text = port.to_string();
         assert_eq!(rows[1 + index], [&port_text, "up", "-", "-", "-", "1"]);
         let row = &rows[7 + index];
@@ -180,35 +180,35 @@ fn status_is_a_table_of_what_each_node_knows() {
 
 #[test]
 fn crash_and_start_keep_what_was_decided_and_tell_when_too_few_are_left() {
-    let place = Place::new();
-    let ports = place.ports.all();
+    let sandbox = Sandbox::new();
+    let ports = sandbox.ports.all();
     let mut script = format!("set value 5 on {}\n", ports[0]);
     ports[..3].iter().for_each(|port| script.push_str(&format!("crash {port}\n")));
     script.push_str(&format!("status\ncrash {}\n", ports[0]));
-    let ran = place.shell().run(&script);
+    let ran = sandbox.shell().run(&script);
     ran.ended_with(1);
     ran.complains(&[&format!("node {} is down already", ports[0]), &format!("start {}", ports[0])]);
     assert!(ran.stdout.contains("2 of 5 nodes are up, and a decision takes 3."), "{}", ran.stdout);
     // A new shell starts them all, and they remember.
-    let ran = place.shell().commands([format!("start {}", ports[0])]);
+    let ran = sandbox.shell().commands([format!("start {}", ports[0])]);
     ran.ended_with(1);
     ran.complains(&["up already"]);
-    let ran = place.shell().commands([format!("set value 6 on {}", ports[1])]);
+    let ran = sandbox.shell().commands([format!("set value 6 on {}", ports[1])]);
     assert!(ran.ended_with(1)[1].contains("'5' had been"), "{}", ran.stdout);
 }
 
 #[test]
 fn unavailable_ends_with_3() {
-    let place = Place::new();
-    let ports = place.ports.all();
+    let sandbox = Sandbox::new();
+    let ports = sandbox.ports.all();
     // The node that is asked is down: nothing was sent.
-    let ran = place.shell().commands([format!("crash {}", ports[0]), format!("set value 5 on {}", ports[0])]);
+    let ran = sandbox.shell().commands([format!("crash {}", ports[0]), format!("set value 5 on {}", ports[0])]);
     ran.ended_with(3);
     ran.complains(&["unavailable", &format!("node {} is down", ports[0]), &format!("start {}", ports[0])]);
     // It is up, and has no majority: after the default deadline.
     let mut commands: Vec<String> = ports[2..].iter().map(|port| format!("crash {port}")).collect();
     commands.push(format!("set value 5 on {}", ports[0]));
-    let ran = place.shell().commands(&commands);
+    let ran = sandbox.shell().commands(&commands);
     ran.ended_with(3);
     ran.complains(&["unavailable", "'5' was not written", &ports[0].to_string()]);
     // No process listens at all.
@@ -219,8 +219,8 @@ fn unavailable_ends_with_3() {
 
 #[test]
 fn usage_errors_end_with_2_and_say_where_and_how() {
-    let place = Place::new();
-    let port = place.port(0);
+    let sandbox = Sandbox::new();
+    let port = sandbox.port(0);
     for (line, texts) in [
         ("sett value 5 on 8000", &["there is no command 'sett'", "did you mean 'set'?"][..]),
         ("set value 5", &["on <port>", "usage: set value <v> on <port>"]),
@@ -235,13 +235,13 @@ fn usage_errors_end_with_2_and_say_where_and_how() {
         ("help me", &["there is no command 'me'"]),
         ("set value \"open on 8000", &["never closed"]),
     ] {
-        let ran = place.shell().run(&format!("# a comment\n\n{line}\n"));
+        let ran = sandbox.shell().run(&format!("# a comment\n\n{line}\n"));
         assert_eq!(ran.ended_with(2), Vec::<&str>::new(), "{line}");
         ran.complains(texts);
         ran.complains(&["stdin:3: "]);
     }
     // A node that does not exist is a mistake too.
-    let ran = place.shell().commands([format!("set value 5 on {}", port - 1)]);
+    let ran = sandbox.shell().commands([format!("set value 5 on {}", port - 1)]);
     ran.ended_with(2);
     ran.complains(&[&format!("there is no node {}", port - 1), &format!("{port}, ")]);
     // And so are the program's own arguments.
@@ -251,43 +251,43 @@ fn usage_errors_end_with_2_and_say_where_and_how() {
     let ran = Shell::bare().with(["leader"]).run("");
     ran.ended_with(2);
     ran.complains(&["synod -c 'leader"]);
-    let ran = place.shell().with(["-f", "/no/such/file"]).run("");
+    let ran = sandbox.shell().with(["-f", "/no/such/file"]).run("");
     ran.ended_with(2);
     ran.complains(&["/no/such/file"]);
 }
 
 #[test]
 fn a_script_stops_at_its_first_error_unless_told_to_go_on() {
-    let place = Place::new();
-    let port = place.port(0);
+    let sandbox = Sandbox::new();
+    let port = sandbox.port(0);
     let script = format!("set value 5 on {port}\nset value 6 on {port}\nnonsense\nset value 5 on {port}\n");
     let good = format!("Node {port} responded: Value '5' has been updated and committed.");
     let count = |ran: &Ran| ran.stdout.lines().filter(|line| **line == good).count();
-    let ran = place.shell().run(&script);
+    let ran = sandbox.shell().run(&script);
     ran.ended_with(1);
     assert_eq!(count(&ran), 2);
     assert!(!ran.stderr.contains("nonsense"), "{}", ran.stderr);
-    let ran = place.shell().with(["--keep-going"]).run(&script);
+    let ran = sandbox.shell().with(["--keep-going"]).run(&script);
     ran.ended_with(1);
     assert_eq!(count(&ran), 3);
     ran.complains(&["stdin:3: there is no command 'nonsense'"]);
     // The exit code is that of the first failure.
-    let ran = place.shell().with(["--keep-going"]).run(&format!("nonsense\n{script}"));
+    let ran = sandbox.shell().with(["--keep-going"]).run(&format!("nonsense\n{script}"));
     ran.ended_with(2);
     assert_eq!(count(&ran), 3);
 }
 
 #[test]
 fn arguments_a_file_and_a_pipe_say_the_same() {
-    let place = Place::new();
-    let port = place.port(1);
+    let sandbox = Sandbox::new();
+    let port = sandbox.port(1);
     let [five, six] = ["5", "6"].map(|value| format!("set value {value} on {port}"));
     let lines = ["restart", &five, &six, "status"];
     let script = format!("{}\n", lines.join("\n"));
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("demo.synod");
     fs::write(&file, format!("\u{feff}{}", script.replace('\n', "\r\n"))).unwrap();
-    let keep_going = || place.shell().with(["--keep-going"]);
+    let keep_going = || sandbox.shell().with(["--keep-going"]);
     // How wide the table about the log is, and who votes yet, is a matter of how far an election has come.
     let is_of_table = |line: &str| line.starts_with(['│', '┌', '╞', '└']) || line.contains(" does not vote: ");
     let without_table = |ran: Ran| {
@@ -305,13 +305,13 @@ fn arguments_a_file_and_a_pipe_say_the_same() {
 
 #[test]
 fn commands_are_case_insensitive_and_values_are_not() {
-    let place = Place::new();
-    let [p0, p1] = [0, 1].map(|node| place.port(node));
+    let sandbox = Sandbox::new();
+    let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let script = format!(
         "SET Value MiXed Case oN {p0}\nRESTART\na_WINS {p0} {p1} Red BLUE\nShow\nRestart\n\
          LIVELOCK {p1} {p0} x X 1\nQuit\nnonsense\n"
     );
-    let ran = place.shell().run(&script);
+    let ran = sandbox.shell().run(&script);
     ran.good();
     assert!(ran.stdout.contains("Value 'MiXed Case' has been"), "{}", ran.stdout);
     assert!(ran.stdout.contains(&format!("Final response from Node {p1}: Value 'Red' has")), "{}", ran.stdout);
@@ -319,21 +319,21 @@ fn commands_are_case_insensitive_and_values_are_not() {
 
 #[test]
 fn state_stays_from_one_shell_to_the_next() {
-    let place = Place::new();
-    place.shell().commands([format!("set value stays on {}", place.port(2))]).good();
-    let ran = place.shell().commands([format!("set value other on {}", place.port(3))]);
+    let sandbox = Sandbox::new();
+    sandbox.shell().commands([format!("set value stays on {}", sandbox.port(2))]).good();
+    let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
     assert!(ran.ended_with(1)[1].contains("'stays' had been"), "{}", ran.stdout);
-    place.files_come_to_say("stays");
+    sandbox.files_come_to_say("stays");
     // A restart stays too.
-    place.shell().commands(["restart"]).good();
-    let ran = place.shell().commands([format!("set value other on {}", place.port(3))]);
+    sandbox.shell().commands(["restart"]).good();
+    let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
     ran.good();
 }
 
 #[test]
 fn json_is_one_object_a_command() {
-    let place = Place::new();
-    let [p0, p1] = [0, 1].map(|node| place.port(node));
+    let sandbox = Sandbox::new();
+    let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let commands = [
         format!("set value 5 on {p0}"),
         format!("set value 6 on {p1}"),
@@ -345,7 +345,7 @@ fn json_is_one_object_a_command() {
         format!("set value 7 on {p0}"),
         format!("start {p0}"),
     ];
-    let ran = place.shell().with(["--output", "json", "--keep-going"]).commands(&commands);
+    let ran = sandbox.shell().with(["--output", "json", "--keep-going"]).commands(&commands);
     let objects: Vec<Json> =
         ran.ended_with(1).iter().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect();
     let codes: Vec<u64> = objects.iter().map(|object| object["exit_code"].as_u64().unwrap()).collect();
@@ -371,8 +371,8 @@ fn json_is_one_object_a_command() {
 
 #[test]
 fn json_is_one_object_for_the_shells_own_commands_too() {
-    let place = Place::new();
-    let ran = place.shell().with(["--output", "json"]).commands(["help exit", "history", "sleep 0.001", "status"]);
+    let sandbox = Sandbox::new();
+    let ran = sandbox.shell().with(["--output", "json"]).commands(["help exit", "history", "sleep 0.001", "status"]);
     let lines = ran.ended_with(0);
     assert!(
         lines.iter().all(|line| serde_json::from_str::<Json>(line).is_ok_and(|json| json.is_object())),
@@ -383,22 +383,22 @@ fn json_is_one_object_for_the_shells_own_commands_too() {
 
 #[test]
 fn json_tells_of_a_cluster_that_cannot_be_reached() {
-    let place = Place::new();
-    let ran = Shell::connect(place.port(0)).with(["--output", "json"]).commands(["status"]);
+    let sandbox = Sandbox::new();
+    let ran = Shell::connect(sandbox.port(0)).with(["--output", "json"]).commands(["status"]);
     let lines = ran.ended_with(3);
     assert_eq!(lines.len(), 1);
     let object: Json = serde_json::from_str(lines[0]).unwrap();
     assert_eq!((&object["exit_code"], &object["status"]), (&3.into(), &"unavailable".into()));
-    assert!(object["error"].as_str().unwrap().contains(&place.port(0).to_string()), "{object}");
+    assert!(object["error"].as_str().unwrap().contains(&sandbox.port(0).to_string()), "{object}");
 }
 
 #[test]
 fn a_pipe_gets_no_escape_bytes() {
-    let place = Place::new();
-    let [p0, p1] = [0, 1].map(|node| place.port(node));
+    let sandbox = Sandbox::new();
+    let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let script = format!("A_wins {p0} {p1} 1 2\nstatus\nset value 9 on {p0}\nnonsense\nhelp\nA_wins {p0} {p1} 1 2\n");
     for no_color in [None, Some("1")] {
-        let mut shell = place.shell().with(["--keep-going"]);
+        let mut shell = sandbox.shell().with(["--keep-going"]);
         if let Some(value) = no_color {
             shell = shell.env("NO_COLOR", value);
         }
@@ -410,8 +410,8 @@ fn a_pipe_gets_no_escape_bytes() {
 
 #[test]
 fn every_command_has_a_help_text() {
-    let place = Place::new();
-    let overview = place.shell().commands(["help all"]);
+    let sandbox = Sandbox::new();
+    let overview = sandbox.shell().commands(["help all"]);
     let overview = overview.good();
     let mut commands: Vec<String> = Vec::new();
     for (name, spellings) in COMMANDS {
@@ -420,7 +420,7 @@ fn every_command_has_a_help_text() {
         commands.extend(spellings.iter().map(|spelling| format!("HELP {spelling}")));
     }
     // One shell for all: as JSON, one line for each.
-    let ran = place.shell().with(["--output", "json"]).commands(&commands);
+    let ran = sandbox.shell().with(["--output", "json"]).commands(&commands);
     let texts: Vec<Json> = ran.good().iter().map(|line| serde_json::from_str(line).unwrap()).collect();
     let mut texts = texts.iter().map(|object| object["lines"].as_array().unwrap());
     for (name, spellings) in COMMANDS {
@@ -436,8 +436,8 @@ fn every_command_has_a_help_text() {
 
 #[test]
 fn history_and_exit_work_in_scripts() {
-    let place = Place::new();
-    let ran = place.shell().run("help exit\n\n# a comment\nsleep 0.001\nhistory\nexit\nnonsense\n");
+    let sandbox = Sandbox::new();
+    let ran = sandbox.shell().run("help exit\n\n# a comment\nsleep 0.001\nhistory\nexit\nnonsense\n");
     let lines = ran.good();
     let tail: Vec<&str> = lines[lines.len() - 4..].iter().map(|line| line.trim()).collect();
     assert_eq!(tail, ["1  help exit", "2  # a comment", "3  sleep 0.001", "4  history"]);
@@ -466,12 +466,12 @@ fn the_program_explains_itself() {
 
 #[test]
 fn bytes_that_are_no_text_are_told_with_their_line() {
-    let place = Place::new();
-    let mut session = place.shell().session();
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
     session.tell("put k v", "Key 'k'");
-    let file = place.data.path().join("script");
+    let file = sandbox.data.path().join("script");
     fs::write(&file, b"get k\nput k \xe4\nput \xff 1\nget k\n").unwrap();
-    let connect = || Shell::connect(place.port(0));
+    let connect = || Shell::connect(sandbox.port(0));
     let ran = connect().with(["-f".as_ref(), file.as_os_str()]).run("");
     assert_eq!(ran.ended_with(2), ["v"]);
     ran.complains(&["script:2: the line is not UTF-8 text"]);

@@ -13,9 +13,9 @@ use synod::protocol::types::Value;
 use synod::protocol::values::shown;
 use synod::rpc::client::Client;
 
-use crate::strong::hurried;
-use crate::strong::load::Over;
-use crate::strong::losses::lose_leaders;
+use crate::replicated_log::failover::lose_leaders;
+use crate::replicated_log::hurried;
+use crate::replicated_log::load::Over;
 use crate::support::nodes::{Nodes, fault};
 use crate::support::{until, until_so};
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use jiff::tz::TimeZone;
 use log::error;
-use synod::api::Piece;
+use synod::api::BackupChunk;
 use synod::protocol::service::reply::Position;
 use synod::protocol::types::NodeId;
 use synod::rpc::client::{CallError, Calling, Client};
@@ -124,7 +124,7 @@ fn take(connection: &ConnectArgs, file: &Path) -> Result<Head, Failure> {
     let mut writer = Writer::create(file)?;
     let (node, client, mut piece) = begin(connection.addresses()?.unwrap_or_default(), &connection.calling()?)?;
     loop {
-        let Piece { epoch, counter, generation, rows, next } = piece;
+        let BackupChunk { epoch, counter, generation, rows, next } = piece;
         writer.add(&rows.0)?;
         let Some(next) = next else { return Ok(writer.finish(generation, Position { epoch, counter })?) };
         piece =
@@ -133,7 +133,7 @@ fn take(connection: &ConnectArgs, file: &Path) -> Result<Head, Failure> {
 }
 
 /// The first piece, of the first node that gives it. That node keeps the others.
-fn begin(addresses: &[String], calling: &Calling) -> Result<(String, Client, Piece), Failure> {
+fn begin(addresses: &[String], calling: &Calling) -> Result<(String, Client, BackupChunk), Failure> {
     let mut whys = Vec::new();
     for node in addresses {
         let client = Client::calling(node, calling);

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Subcommand, ValueEnum};
 use log::error;
+use synod::protocol::acl::{Rule, Rules};
 use synod::protocol::method::Role;
-use synod::protocol::rules::{Rule, Rules};
 use synod::rpc::access::{self, AccessError};
 
 use crate::encoding::{self, Kind};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use log::LevelFilter;
-use synod::store::recover::{Outlook, Plan, RecoverError, look};
+use synod::store::recover::{Plan, Preview, RecoverError, look};
 
 use crate::data_dir;
 use crate::output::{self, quoted};
@@ -51,7 +51,7 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
 
 /// Says what would be given up, and changes nothing.
 fn ask(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
-    let Outlook { id, losses } = look_quietly(args)?;
+    let Preview { id, losses } = look_quietly(args)?;
     let dir = args.dir.display();
     if losses.is_empty() {
         return Ok((format!("{dir}: node {id} has nothing that would have to be given up\n"), Outcome::Done));
@@ -67,7 +67,7 @@ fn ask(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
 }
 
 /// What a store warns of is that it has noted damage, or made a file anew. Here that was a copy, which is gone.
-fn look_quietly(args: &RecoverArgs) -> Result<Outlook, RecoverError> {
+fn look_quietly(args: &RecoverArgs) -> Result<Preview, RecoverError> {
     let level = log::max_level();
     if level == LevelFilter::Warn {
         log::set_max_level(LevelFilter::Error);

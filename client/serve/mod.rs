@@ -27,7 +27,7 @@ use synod::protocol::types::NodeId;
 use synod::protocol::{paxos, strong};
 use synod::rpc::access::{Access, Secret};
 use synod::rpc::client::{Calling, PEER_TIMEOUT};
-use synod::rpc::http::Certified;
+use synod::rpc::http::ServerCertificate;
 use synod::server::{LocalSocket, Node, Settings};
 
 use crate::cluster::args::LocalArgs;
@@ -96,8 +96,8 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let calling = Calling { timeout: PEER_TIMEOUT, authorization, authorities, identity: None };
     let tls = args.tls_cert.as_deref().zip(args.tls_key.as_deref());
     let read = |(cert, key): (&Path, &Path)| match &args.tls_clients {
-        None => Certified::read(cert, key),
-        Some(authorities) => Certified::read_for_clients_of(cert, key, authorities),
+        None => ServerCertificate::read(cert, key),
+        Some(authorities) => ServerCertificate::read_for_clients_of(cert, key, authorities),
     };
     let tls = tls.map(read).transpose().map_err(|error| usage(error.to_string()))?;
     // A lab shows the lecture's messages, to all, and none without a client's call; a service saves what it can.

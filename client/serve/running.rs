@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use log::{error, info, warn};
 use synod::node::rate_limiter::RateLimiter;
-use synod::node::{NodeError, Room};
-use synod::rpc::http::{Certified, TlsError};
+use synod::node::{FreeSpace, NodeError};
+use synod::rpc::http::{ServerCertificate, TlsError};
 use synod::server::Node;
 
 use super::args::ServeArgs;
@@ -31,7 +31,7 @@ impl DiskWatch {
     }
 
     /// What to log now. `room` is asked once a minute.
-    fn look(&mut self, now: Instant, room: impl FnOnce() -> Option<Room>) -> Option<String> {
+    fn look(&mut self, now: Instant, room: impl FnOnce() -> Option<FreeSpace>) -> Option<String> {
         if !self.looks.allows(now) {
             return None;
         }
@@ -51,26 +51,26 @@ impl DiskWatch {
 pub(super) fn run(
     args: &ServeArgs,
     node: &Node,
-    certified: Option<Certified>,
+    certified: Option<ServerCertificate>,
     requests: &Receiver<Request>,
 ) -> Result<(), NodeError> {
     let id = args.id;
     info!("{}", greeting(args, node));
     // Of one that has expired, the loop below speaks.
-    if let Some(Err(early @ TlsError::TooEarly { .. })) = certified.as_ref().map(Certified::check) {
+    if let Some(Err(early @ TlsError::TooEarly { .. })) = certified.as_ref().map(ServerCertificate::check) {
         error!("{early}");
     }
     // It does not wait for a leader: for that the other nodes must start, too.
     notify::tell("READY=1");
     let (data, mut disk, mut expiries) = (super::data_of(args), DiskWatch::new(), RateLimiter::new(DAY));
     while !node.has_ended() {
-        if let Some(seconds) = certified.as_ref().map(Certified::expires_in)
+        if let Some(seconds) = certified.as_ref().map(ServerCertificate::expires_in)
             && let Some(when) = expiry(seconds)
             && expiries.allows(Instant::now())
         {
             warn_of_expiry(&when, seconds < 0);
         }
-        if let Some(text) = disk.look(Instant::now(), || Room::on_disk_of(&data).ok()) {
+        if let Some(text) = disk.look(Instant::now(), || FreeSpace::on_disk_of(&data).ok()) {
             warn!("{text}");
         }
         match requests.recv_timeout(POLL_INTERVAL) {
@@ -123,7 +123,7 @@ fn warn_of_expiry(when: &str, has_expired: bool) {
 }
 
 /// Reads the credentials and the certificate again. What cannot be used changes nothing.
-fn reload(args: &ServeArgs, node: &Node, certified: Option<&Certified>) {
+fn reload(args: &ServeArgs, node: &Node, certified: Option<&ServerCertificate>) {
     if let Some(file) = &args.credentials {
         let read =
             check_file(file, Kind::Toml).and_then(|()| node.access().reload().map_err(|error| error.to_string()));
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn a_disk_that_is_nearly_full_is_told_when_it_becomes_so_and_once_a_day() {
         let (mut disk, start) = (DiskWatch::new(), Instant::now());
-        let room = |gigabytes: u64| Some(Room { free: gigabytes * 1_000_000_000, size: 100_000_000_000 });
+        let room = |gigabytes: u64| Some(FreeSpace { free: gigabytes * 1_000_000_000, size: 100_000_000_000 });
         let mut look = |minute: u64, room| disk.look(start + Duration::from_secs(60 * minute), || room);
         assert_eq!(look(0, room(50)), None);
         let text = look(1, room(9)).unwrap();

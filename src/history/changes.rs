@@ -20,7 +20,7 @@ use super::{Answer, Change, History, Kind, Object, Op, Operation, Row, Witness};
 
 /// A change that a write makes, as far as its client knows.
 #[derive(Debug, Clone, Copy)]
-struct Made<'a> {
+struct ExpectedChange<'a> {
     key: &'a str,
     /// `None` if it deletes the key.
     value: Option<&'a str>,
@@ -31,7 +31,7 @@ struct Made<'a> {
 #[derive(Debug)]
 struct Written<'a> {
     by: &'a Operation,
-    made: Vec<Made<'a>>,
+    made: Vec<ExpectedChange<'a>>,
 }
 
 /// Why an answer cannot be.
@@ -133,7 +133,7 @@ impl<'a> Writes<'a> {
         Ok(writes)
     }
 
-    fn followed(&self, mut made: Vec<Made<'a>>) -> Vec<Made<'a>> {
+    fn followed(&self, mut made: Vec<ExpectedChange<'a>>) -> Vec<ExpectedChange<'a>> {
         made.retain(|made| !self.short_lived.contains(made.key));
         made
     }
@@ -225,7 +225,7 @@ impl<'a> Writes<'a> {
             }
         }
         lists.sort_by_key(|(revision, ..)| *revision);
-        let mut known: BTreeMap<&str, (Made<'_>, &Operation)> = BTreeMap::new();
+        let mut known: BTreeMap<&str, (ExpectedChange<'_>, &Operation)> = BTreeMap::new();
         let mut writes = self.by_revision.iter().peekable();
         for (revision, is_newest, list, prefix, keys) in lists {
             while let Some((_, Written { by, made })) = writes.next_if(|(at, _)| **at <= revision) {
@@ -245,7 +245,7 @@ impl<'a> Writes<'a> {
     /// Checks a list against the last change of each key up to its revision.
     fn listed(
         &self,
-        known: &BTreeMap<&str, (Made<'a>, &'a Operation)>,
+        known: &BTreeMap<&str, (ExpectedChange<'a>, &'a Operation)>,
         list: &'a Operation,
         prefix: &str,
         keys: &'a [Row],
@@ -283,15 +283,17 @@ impl<'a> Writes<'a> {
 }
 
 /// The changes that an operation with this answer has made.
-fn made<'a>(op: &'a Op, answer: &Answer) -> Vec<Made<'a>> {
+fn made<'a>(op: &'a Op, answer: &Answer) -> Vec<ExpectedChange<'a>> {
     match (op, answer) {
         (Op::Put { key, value } | Op::Cas { key, value, .. }, Answer::Written { version }) => {
-            vec![Made { key, value: Some(value), version: Some(*version) }]
+            vec![ExpectedChange { key, value: Some(value), version: Some(*version) }]
         }
         (Op::Put { key, value } | Op::Cas { key, value, .. }, Answer::Done) => {
-            vec![Made { key, value: Some(value), version: None }]
+            vec![ExpectedChange { key, value: Some(value), version: None }]
         }
-        (Op::Remove { key }, Answer::Written { .. } | Answer::Done) => vec![Made { key, value: None, version: None }],
+        (Op::Remove { key }, Answer::Written { .. } | Answer::Done) => {
+            vec![ExpectedChange { key, value: None, version: None }]
+        }
         (Op::Txn { then, otherwise, .. }, Answer::Transacted { succeeded, results }) => {
             let operations = if *succeeded { then } else { otherwise };
             operations.iter().zip(results).flat_map(|(op, answer)| made(op, answer)).collect()
@@ -301,7 +303,7 @@ fn made<'a>(op: &'a Op, answer: &Answer) -> Vec<Made<'a>> {
 }
 
 /// What an operation of unknown outcome may have changed: a transaction did one list or the other.
-fn possible(op: &Op) -> Vec<Vec<Made<'_>>> {
+fn possible(op: &Op) -> Vec<Vec<ExpectedChange<'_>>> {
     let done = |op| made(op, &Answer::Done);
     match op {
         Op::Txn { then, otherwise, .. } => [then, otherwise].map(|list| list.iter().flat_map(done).collect()).to_vec(),
@@ -311,7 +313,7 @@ fn possible(op: &Op) -> Vec<Vec<Made<'_>>> {
 
 /// Whether a watcher of these keys is told of what a write has made. If its outcome is unknown, so is whether there was a
 /// key to delete.
-fn are_told(told: &[Change], made: &[Made<'_>], prefixes: &[String], is_open: bool) -> bool {
+fn are_told(told: &[Change], made: &[ExpectedChange<'_>], prefixes: &[String], is_open: bool) -> bool {
     let mut told = told.iter().peekable();
     let watched = made.iter().filter(|made| prefixes.iter().any(|prefix| made.key.starts_with(prefix.as_str())));
     for made in watched {
@@ -322,13 +324,13 @@ fn are_told(told: &[Change], made: &[Made<'_>], prefixes: &[String], is_open: bo
     told.next().is_none()
 }
 
-impl Made<'_> {
+impl ExpectedChange<'_> {
     fn is(&self, row: &Row) -> bool {
         self.key == row.key && self.value == row.value.as_deref() && self.version.is_none_or(|own| own == row.version)
     }
 }
 
-impl fmt::Display for Made<'_> {
+impl fmt::Display for ExpectedChange<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.value {
             Some(value) => write!(f, "{:?} was {value:?}", self.key),

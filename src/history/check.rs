@@ -8,7 +8,7 @@ use rayon::prelude::*;
 
 use super::models::{Board, Call, Decision, Key, Keys, Lock, Model, Queue, Register, TextFile};
 use super::objects::with_ends;
-use super::search::{Budget, Found, search};
+use super::search::{Budget, SearchResult, search};
 use super::witness::{self, Witness};
 use super::{History, Kind, Object, Operation, changes, lists};
 
@@ -46,7 +46,7 @@ pub enum Verdict {
 
 /// The check of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trial {
+pub struct ObjectReport {
     /// The object.
     pub object: Object,
     /// How many operations it has.
@@ -61,7 +61,7 @@ pub struct Trial {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     /// One for each object.
-    pub trials: Vec<Trial>,
+    pub trials: Vec<ObjectReport>,
 }
 
 impl Report {
@@ -114,13 +114,13 @@ pub fn check_alone(history: &History, budget: u64) -> Report {
     Report { trials: trials.collect() }
 }
 
-fn try_object(history: &History, object: &Object, operations: &[Operation], budget: u64) -> Trial {
+fn try_object(history: &History, object: &Object, operations: &[Operation], budget: u64) -> ObjectReport {
     match object.kind {
         Kind::Decision => try_model(&Decision, object, operations, budget),
         Kind::Key => try_model(&Key, object, operations, budget),
         Kind::Keys => {
             let trial = try_model(&Keys, object, &with_ends(operations), budget);
-            Trial { operations: operations.len(), ..trial }
+            ObjectReport { operations: operations.len(), ..trial }
         }
         Kind::File => try_model(&TextFile, object, operations, budget),
         Kind::Lock => try_model(&Lock, object, operations, budget),
@@ -133,20 +133,20 @@ fn try_object(history: &History, object: &Object, operations: &[Operation], budg
 }
 
 /// What needs no search.
-fn judged(object: &Object, operations: &[Operation], witness: Option<Witness>) -> Trial {
+fn judged(object: &Object, operations: &[Operation], witness: Option<Witness>) -> ObjectReport {
     let verdict = witness.map_or(Verdict::Valid, |witness| Verdict::Invalid(Box::new(witness)));
-    Trial { object: object.clone(), operations: operations.len(), steps: 0, verdict }
+    ObjectReport { object: object.clone(), operations: operations.len(), steps: 0, verdict }
 }
 
-fn try_model<M: Model>(model: &M, object: &Object, operations: &[Operation], steps: u64) -> Trial {
+fn try_model<M: Model>(model: &M, object: &Object, operations: &[Operation], steps: u64) -> ObjectReport {
     let calls: Vec<Call<'_>> = operations.iter().map(Call::of).collect();
     let mut budget = Budget::new(steps);
     let verdict = match search(model, &calls, &mut budget) {
-        Found::Order => Verdict::Valid,
-        Found::None => Verdict::Invalid(Box::new(witness::of(model, object, operations, Budget::new(steps)))),
-        Found::GaveUp => Verdict::Undecided,
+        SearchResult::Order => Verdict::Valid,
+        SearchResult::None => Verdict::Invalid(Box::new(witness::of(model, object, operations, Budget::new(steps)))),
+        SearchResult::GaveUp => Verdict::Undecided,
     };
-    Trial { object: object.clone(), operations: operations.len(), steps: steps - budget.left(), verdict }
+    ObjectReport { object: object.clone(), operations: operations.len(), steps: steps - budget.left(), verdict }
 }
 
 impl fmt::Display for Verdict {

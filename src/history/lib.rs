@@ -80,13 +80,14 @@ mod search;
 mod tests;
 mod witness;
 
+pub use crate::compat::in_root::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use answer::{Answer, Change, Post, Row};
 #[doc(hidden)]
 pub use check::check_alone;
-pub use check::{Options, Report, Trial, Verdict, check};
+pub use check::{ObjectReport, Options, Report, Verdict, check};
 pub use event::{Element, Event, Held, Kind, Object, Op};
 pub use file::{ReadError, VERSION};
 pub use recorder::{Pending, Process, Recorder};

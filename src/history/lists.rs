@@ -42,7 +42,7 @@ struct Lists<'a> {
 
 /// Why one operation must have come before another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Because<'a> {
+enum Dependency<'a> {
     Appended(&'a str),
     WasRead(&'a str),
     Read(&'a str),
@@ -53,7 +53,7 @@ enum Because<'a> {
 #[derive(Debug, Clone, Copy)]
 struct Next<'a> {
     to: usize,
-    because: Because<'a>,
+    because: Dependency<'a>,
 }
 
 /// What an operation reads, in each list.
@@ -142,20 +142,20 @@ impl<'a> Lists<'a> {
         };
         let later = |list: &str| self.later.get(list).into_iter().flatten().copied();
         for (&list, order) in &self.orders {
-            order.windows(2).for_each(|pair| add(pair[0], pair[1], Because::Appended(list)));
+            order.windows(2).for_each(|pair| add(pair[0], pair[1], Dependency::Appended(list)));
             if let Some(&last) = order.last() {
-                later(list).for_each(|to| add(last, to, Because::Appended(list)));
+                later(list).for_each(|to| add(last, to, Dependency::Appended(list)));
             }
         }
         for (at, reader) in self.operations.iter().enumerate() {
             for (list, elements) in reads(reader) {
                 let (order, count) = (&self.orders[list], elements.len());
                 if count > 0 {
-                    add(order[count - 1], at, Because::WasRead(list));
+                    add(order[count - 1], at, Dependency::WasRead(list));
                 }
                 match order.get(count) {
-                    Some(&to) => add(at, to, Because::Read(list)),
-                    None => later(list).for_each(|to| add(at, to, Because::Read(list))),
+                    Some(&to) => add(at, to, Dependency::Read(list)),
+                    None => later(list).for_each(|to| add(at, to, Dependency::Read(list))),
                 }
             }
         }
@@ -164,7 +164,7 @@ impl<'a> Lists<'a> {
     }
 
     /// Of those that had ended when an operation began only the last ones count: the others had ended when these began.
-    fn in_time(&self, mut add: impl FnMut(usize, usize, Because<'a>)) {
+    fn in_time(&self, mut add: impl FnMut(usize, usize, Dependency<'a>)) {
         let of = |at: usize| &self.operations[at];
         let mut ended: Vec<usize> = (0..self.operations.len()).filter(|&at| of(at).returned.is_some()).collect();
         ended.sort_by_key(|&at| of(at).ended());
@@ -175,21 +175,21 @@ impl<'a> Lists<'a> {
                 if began.is_some_and(|began| of(from).ended() < began) {
                     break;
                 }
-                add(from, to, Because::Ended);
+                add(from, to, Dependency::Ended);
                 began = began.max(Some(of(from).invoked));
             }
         }
     }
 
     /// The shortest circle, as its operations and why each comes before the next; the last one comes before the first.
-    fn circle(&self) -> Option<Vec<(usize, Because<'a>)>> {
+    fn circle(&self) -> Option<Vec<(usize, Dependency<'a>)>> {
         let next = self.next();
         let in_circles = without_ends(&next);
         let from = |start: usize| shortest(&next, &in_circles, start);
         in_circles.iter().filter_map(|&start| from(start)).min_by_key(Vec::len)
     }
 
-    fn witness(&self, object: &Object, circle: &[(usize, Because<'a>)]) -> Witness {
+    fn witness(&self, object: &Object, circle: &[(usize, Dependency<'a>)]) -> Witness {
         let mut operations: Vec<&Operation> = circle.iter().map(|&(at, _)| &self.operations[at]).collect();
         let reasons = circle.iter().enumerate().map(|(place, (_, because))| {
             let next = operations[(place + 1) % operations.len()].process;
@@ -240,8 +240,8 @@ fn without_ends(next: &[Vec<Next<'_>>]) -> BTreeSet<usize> {
 }
 
 /// The shortest way from an operation to itself among these.
-fn shortest<'a>(next: &[Vec<Next<'a>>], among: &BTreeSet<usize>, start: usize) -> Option<Vec<(usize, Because<'a>)>> {
-    let mut reached: BTreeMap<usize, (usize, Because<'a>)> = BTreeMap::new();
+fn shortest<'a>(next: &[Vec<Next<'a>>], among: &BTreeSet<usize>, start: usize) -> Option<Vec<(usize, Dependency<'a>)>> {
+    let mut reached: BTreeMap<usize, (usize, Dependency<'a>)> = BTreeMap::new();
     let mut queue = VecDeque::from([start]);
     while let Some(from) = queue.pop_front() {
         for step in next[from].iter().filter(|step| among.contains(&step.to)) {
@@ -264,19 +264,19 @@ fn shortest<'a>(next: &[Vec<Next<'a>>], among: &BTreeSet<usize>, start: usize) -
 }
 
 /// Adya's name of a circle.
-fn name(circle: &[(usize, Because<'_>)]) -> String {
-    let count = |is_so: fn(&Because<'_>) -> bool| circle.iter().filter(|(_, because)| is_so(because)).count();
-    let name = match count(|because| matches!(because, Because::Read(_))) {
-        0 if count(|because| matches!(because, Because::WasRead(_))) == 0 => "G0",
+fn name(circle: &[(usize, Dependency<'_>)]) -> String {
+    let count = |is_so: fn(&Dependency<'_>) -> bool| circle.iter().filter(|(_, because)| is_so(because)).count();
+    let name = match count(|because| matches!(because, Dependency::Read(_))) {
+        0 if count(|because| matches!(because, Dependency::WasRead(_))) == 0 => "G0",
         0 => "G1c",
         1 => "G-single",
         _ => "G2",
     };
-    let in_time = if count(|because| *because == Because::Ended) > 0 { " in real time" } else { "" };
+    let in_time = if count(|because| *because == Dependency::Ended) > 0 { " in real time" } else { "" };
     format!("{name}{in_time}")
 }
 
-impl Because<'_> {
+impl Dependency<'_> {
     fn tell(self, first: u64, next: u64) -> String {
         match self {
             Self::Appended(list) => format!("process {first} appended to {list:?} before process {next}"),

@@ -19,11 +19,11 @@ use super::{Answer, Event, EventError, History, Op};
 pub struct Recorder {
     began: Instant,
     processes: AtomicU64,
-    kept: Mutex<Kept>,
+    kept: Mutex<Recording>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Recording {
     events: Vec<Event>,
     file: Option<BufWriter<File>>,
     /// The file's first error; after it nothing more is written.
@@ -86,7 +86,7 @@ impl Recorder {
     /// # Errors
     /// The file's first error.
     pub fn finish(self) -> io::Result<()> {
-        let Kept { file, failed, .. } = self.kept.into_inner();
+        let Recording { file, failed, .. } = self.kept.into_inner();
         match (failed, file) {
             (Some(error), _) => Err(error),
             (None, Some(mut file)) => file.flush(),
@@ -99,7 +99,7 @@ impl Recorder {
     /// that is found invalid is invalid.
     fn note(&self, event: impl FnOnce(u64) -> Event) {
         let mut kept = self.kept.lock();
-        let Kept { events, file, failed } = &mut *kept;
+        let Recording { events, file, failed } = &mut *kept;
         let time_ns = u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let event = event(time_ns);
         if let (Some(out), None) = (file, &failed) {

@@ -27,7 +27,7 @@ use super::models::{Call, Model};
 
 /// The result of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum SearchResult {
     /// There is an order.
     Order,
     /// There is no order.
@@ -66,13 +66,13 @@ impl Budget {
 }
 
 /// Searches for an order of these calls, given in the order in which they began.
-pub(super) fn search<M: Model>(model: &M, calls: &[Call<'_>], budget: &mut Budget) -> Found {
-    let mut found = Found::None;
+pub(super) fn search<M: Model>(model: &M, calls: &[Call<'_>], budget: &mut Budget) -> SearchResult {
+    let mut found = SearchResult::None;
     let finished = ends(model, calls, budget, |_| {
-        found = Found::Order;
+        found = SearchResult::Order;
         false
     });
-    if finished || found == Found::Order { found } else { Found::GaveUp }
+    if finished || found == SearchResult::Order { found } else { SearchResult::GaveUp }
 }
 
 /// Passes the states in which orders of these calls can end to `more`, each at least once, until `more` returns
@@ -86,7 +86,7 @@ pub(super) fn ends<M: Model>(
     let calls = Calls::of(model, calls);
     let mut queue = Queue::default();
     queue.push(Configuration::initial(model.initial()));
-    let mut known = Known::default();
+    let mut known = Visited::default();
     while let Some(now) = queue.pop() {
         if !known.is_new(&now) {
             continue;
@@ -277,15 +277,15 @@ impl<S> Queue<S> {
 
 /// The visited configurations: for each state and set of answered calls, the minimal sets of others.
 #[derive(Debug)]
-struct Known<S>(HashMap<(usize, Vec<usize>, S), Vec<Vec<usize>>>);
+struct Visited<S>(HashMap<(usize, Vec<usize>, S), Vec<Vec<usize>>>);
 
-impl<S> Default for Known<S> {
+impl<S> Default for Visited<S> {
     fn default() -> Self {
         Self(HashMap::new())
     }
 }
 
-impl<S: Clone + Eq + std::hash::Hash> Known<S> {
+impl<S: Clone + Eq + std::hash::Hash> Visited<S> {
     /// Whether no visited configuration allows at least as much; if so, remembers this one.
     fn is_new(&mut self, configuration: &Configuration<S>) -> bool {
         let Configuration { first, ahead, used, state, .. } = configuration;

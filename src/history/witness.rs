@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::models::{Call, Model};
-use super::search::{Budget, Found, ends, search};
+use super::search::{Budget, SearchResult, ends, search};
 use super::{Answer, Object, Op, Operation};
 
 /// Operations of one object that no order explains.
@@ -140,7 +140,7 @@ fn shrink<M: Model>(model: &M, lines: &mut [Line<'_>], culprit: &Operation, budg
 /// Whether there is certainly no order. A single search may use only part of the remaining budget, so that a hard one
 /// does not use up all of it.
 fn is_impossible<M: Model>(model: &M, lines: &[Line<'_>], budget: &mut Budget) -> bool {
-    budget.lend(8, |part| search(model, &calls_of(lines), part)) == Found::None
+    budget.lend(8, |part| search(model, &calls_of(lines), part)) == SearchResult::None
 }
 
 /// The states that the object can have had when the culprit took effect, ignoring its answer; and whether the list is

@@ -2,6 +2,11 @@
 
 use crate::{DeferredReply, Reply, Request};
 
+pub(crate) mod in_root {
+    #[doc(hidden)]
+    pub use crate::ServerCertificate as Certified;
+}
+
 #[doc(hidden)]
 impl DeferredReply {
     #[deprecated(since = "0.2.0", note = "use `send`")]

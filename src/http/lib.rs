@@ -136,7 +136,7 @@ pub use self::listener::Listener;
 pub use self::reply::Reply;
 #[doc(hidden)]
 pub use self::socket::{configure as configure_socket, receive_within, send_now, send_within};
-pub use self::tls::{Certified, OF_SERVER, TlsError};
+pub use self::tls::{OF_SERVER, ServerCertificate, TlsError};
 #[doc(hidden)]
 pub use self::tls::{check_identity, not_a_certificate};
 
@@ -145,6 +145,7 @@ use self::connection_table::{ConnectionSlot, ConnectionTable, Full, SlotKind};
 use self::deferred::{Deferral, ReplySender};
 use self::poller::Poller;
 use self::reply::Refusal;
+pub use crate::compat::in_root::*;
 
 /// How long the accept thread pauses after an error that may pass, such as too many open descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -194,7 +195,7 @@ pub struct Options {
     /// Serve only loopback addresses among the IP literals: for a server that listens on loopback.
     pub loopback_only: bool,
     /// The certificate for TLS; `None` for plain HTTP.
-    pub tls: Option<Certified>,
+    pub tls: Option<ServerCertificate>,
 }
 
 impl Default for Options {

@@ -116,7 +116,7 @@ pub enum TlsError {
 /// can be read again while the server runs: new connections then get the new certificate, and the others continue.
 /// Clones share the certificate.
 #[derive(Clone)]
-pub struct Certified(Arc<Inner>);
+pub struct ServerCertificate(Arc<Inner>);
 
 struct Inner {
     files: Files,
@@ -139,7 +139,7 @@ struct Loaded {
     validity: [ASN1Time; 2],
 }
 
-impl Certified {
+impl ServerCertificate {
     /// Reads a certificate and its key. `certificates` holds the chain, the server's own certificate first. `key` holds
     /// the private key (PKCS#8, PKCS#1 or SEC1). Both are PEM files.
     ///
@@ -150,13 +150,13 @@ impl Certified {
         Self::of(Files { certificates: certificates.to_owned(), key: key.to_owned(), client_authorities: None })
     }
 
-    /// Like [`Certified::read`], but clients may show a certificate that one of those in `authorities` has signed: see
+    /// Like [`ServerCertificate::read`], but clients may show a certificate that one of those in `authorities` has signed: see
     /// [`Request::certified`](super::Request::certified). A client with a certificate of another authority gets no
     /// connection.
     ///
     /// # Errors
     ///
-    /// The same as for [`Certified::read`].
+    /// The same as for [`ServerCertificate::read`].
     pub fn read_for_clients_of(certificates: &Path, key: &Path, authorities: &Path) -> Result<Self, TlsError> {
         let client_authorities = Some(authorities.to_owned());
         Self::of(Files { certificates: certificates.to_owned(), key: key.to_owned(), client_authorities })
@@ -171,7 +171,7 @@ impl Certified {
     ///
     /// # Errors
     ///
-    /// The same as for [`Certified::read`], or the new certificate is not valid now; then the old one stays in use.
+    /// The same as for [`ServerCertificate::read`], or the new certificate is not valid now; then the old one stays in use.
     pub fn reload(&self) -> Result<(), TlsError> {
         let new = Loaded::read(&self.0.files)?;
         new.check(&self.0.files.certificates)?;
@@ -212,7 +212,7 @@ impl Certified {
     }
 }
 
-impl fmt::Debug for Certified {
+impl fmt::Debug for ServerCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Certified({})", self.0.files.certificates.display())
     }

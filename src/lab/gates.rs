@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
+pub use crate::compat::in_gates::*;
 use crate::protocol::delivery::{Kind, Outgoing};
 use crate::protocol::types::NodeId;
 
@@ -44,7 +45,7 @@ pub struct Next {
 
 /// The state of one gate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct GateStatus {
     /// The kind of messages it holds.
     pub kind: Kind,
     /// The receiver of these messages.
@@ -163,8 +164,8 @@ impl Gates {
 
     /// All closed gates.
     #[must_use]
-    pub fn standing(&self) -> Vec<Standing> {
+    pub fn standing(&self) -> Vec<GateStatus> {
         let gates = self.gates.lock();
-        gates.iter().map(|(&(kind, to), gate)| Standing { kind, to, held: gate.held.len() }).collect()
+        gates.iter().map(|(&(kind, to), gate)| GateStatus { kind, to, held: gate.held.len() }).collect()
     }
 }

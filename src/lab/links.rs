@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
+pub use crate::compat::in_links::*;
 use crate::protocol::delivery::{Arrival, Outgoing};
 use crate::protocol::types::NodeId;
 
@@ -58,7 +59,7 @@ pub enum Late {
 
 /// What the link does to a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum FaultAction {
     /// Delivers it at once.
     Passes,
     /// Delivers it after this delay.
@@ -69,7 +70,7 @@ pub enum Fate {
 
 /// The state of a faulty link.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct LinkStatus {
     /// The receiver.
     pub to: NodeId,
     /// Whether it is cut.
@@ -137,19 +138,19 @@ impl Links {
 
     /// Decides what happens to a message that is sent to a node now.
     #[must_use]
-    pub fn fate(&self, to: NodeId) -> Fate {
+    pub fn fate(&self, to: NodeId) -> FaultAction {
         if !self.any.load(Ordering::Acquire) {
-            return Fate::Passes;
+            return FaultAction::Passes;
         }
         let mut state = self.state.lock();
         state.expire(Instant::now());
-        let Some(&link) = state.links.get(&to) else { return Fate::Passes };
+        let Some(&link) = state.links.get(&to) else { return FaultAction::Passes };
         let mut loses = |(percent, _): (u8, Instant)| state.rng.random_range(0..100) < percent;
         match link {
-            Link { cut: Some(_), .. } => Fate::Lost,
-            Link { loss: Some(loss), .. } if loses(loss) => Fate::Lost,
-            Link { delay: Some((delay, _)), .. } => Fate::Late(delay),
-            _ => Fate::Passes,
+            Link { cut: Some(_), .. } => FaultAction::Lost,
+            Link { loss: Some(loss), .. } if loses(loss) => FaultAction::Lost,
+            Link { delay: Some((delay, _)), .. } => FaultAction::Late(delay),
+            _ => FaultAction::Passes,
         }
     }
 
@@ -192,11 +193,11 @@ impl Links {
 
     /// All faulty links.
     #[must_use]
-    pub fn standing(&self) -> Vec<Standing> {
+    pub fn standing(&self) -> Vec<LinkStatus> {
         let mut state = self.state.lock();
         let now = Instant::now();
         state.expire(now);
-        let standing = |(&to, link): (&NodeId, &Link)| Standing {
+        let standing = |(&to, link): (&NodeId, &Link)| LinkStatus {
             to,
             cut: link.cut.is_some(),
             delay: link.delay.map(|(delay, _)| delay),
@@ -267,13 +268,13 @@ mod tests {
     #[test]
     fn a_cut_is_about_one_direction_and_one_node() {
         let links = Links::new(1);
-        assert_eq!(links.fate(node(1)), Fate::Passes);
+        assert_eq!(links.fate(node(1)), FaultAction::Passes);
         links.cut(node(1), LONG);
         links.delay(node(1), Duration::from_millis(5), LONG);
-        assert_eq!(links.fate(node(1)), Fate::Lost);
-        assert_eq!(links.fate(node(2)), Fate::Passes);
+        assert_eq!(links.fate(node(1)), FaultAction::Lost);
+        assert_eq!(links.fate(node(2)), FaultAction::Passes);
         assert_eq!((links.heal(Some(node(2))), links.heal(None), links.heal(None)), (0, 1, 0));
-        assert_eq!(links.fate(node(1)), Fate::Passes);
+        assert_eq!(links.fate(node(1)), FaultAction::Passes);
     }
 
     #[test]
@@ -282,7 +283,7 @@ mod tests {
         links.cut(node(1), Duration::ZERO);
         links.lose(node(1), 100, Duration::ZERO);
         links.delay(node(2), Duration::from_millis(7), LONG);
-        assert_eq!(links.fate(node(1)), Fate::Passes);
+        assert_eq!(links.fate(node(1)), FaultAction::Passes);
         let standing = links.standing();
         assert_eq!((standing.len(), standing[0].to), (1, node(2)));
         assert_eq!((standing[0].cut, standing[0].delay), (false, Some(Duration::from_millis(7))));
@@ -293,17 +294,17 @@ mod tests {
     fn a_lossy_link_drops_about_its_percentage() {
         let links = Links::new(7);
         links.lose(node(1), 30, LONG);
-        let lost = (0..10_000).filter(|_| links.fate(node(1)) == Fate::Lost).count();
+        let lost = (0..10_000).filter(|_| links.fate(node(1)) == FaultAction::Lost).count();
         assert!((2500..3500).contains(&lost), "{lost}");
         links.lose(node(1), 0, LONG);
-        assert!((0..1000).all(|_| links.fate(node(1)) == Fate::Passes));
+        assert!((0..1000).all(|_| links.fate(node(1)) == FaultAction::Passes));
     }
 
     #[test]
     fn late_messages_keep_their_order_and_are_bounded() {
         let links = Links::new(1);
         links.delay(node(1), 2 * MAX_DELAY, LONG);
-        assert_eq!(links.fate(node(1)), Fate::Late(MAX_DELAY));
+        assert_eq!(links.fate(node(1)), FaultAction::Late(MAX_DELAY));
         links.heal(None);
         for to in [3, 1, 2] {
             assert!(links.postpone(late(to), Duration::ZERO));

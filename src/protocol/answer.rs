@@ -69,7 +69,7 @@ pub struct Answer {
     pub instance: Option<Instance>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
-    pub said: Option<Said>,
+    pub said: Option<ResponseMessage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -94,9 +94,9 @@ pub struct Answer {
 /// A message that answers another, as a struct of its method and its members; `None` if this version does not know it.
 #[derive(Debug, Clone, PartialEq)]
 #[doc(hidden)]
-pub struct Said(Option<Message>);
+pub struct ResponseMessage(Option<Message>);
 
-impl Serialize for Said {
+impl Serialize for ResponseMessage {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut said = serializer.serialize_struct("said", 2)?;
         if let Some((message, method)) =
@@ -109,18 +109,18 @@ impl Serialize for Said {
     }
 }
 
-impl<'de> Deserialize<'de> for Said {
+impl<'de> Deserialize<'de> for ResponseMessage {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Parts;
 
         impl<'de> Visitor<'de> for Parts {
-            type Value = Said;
+            type Value = ResponseMessage;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a struct of method and members")
             }
 
-            fn visit_map<A: MapAccess<'de>>(self, mut parts: A) -> Result<Said, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(self, mut parts: A) -> Result<ResponseMessage, A::Error> {
                 let (mut method, mut said) = (None::<Cow<'_, str>>, None);
                 while let Some(part) = parts.next_key::<Cow<'_, str>>()? {
                     match (&*part, &method) {
@@ -132,7 +132,7 @@ impl<'de> Deserialize<'de> for Said {
                         _ => _ = parts.next_value::<IgnoredAny>()?,
                     }
                 }
-                Ok(Said(said))
+                Ok(ResponseMessage(said))
             }
         }
 
@@ -146,7 +146,7 @@ impl Answer {
     pub fn of(message: &Message) -> Self {
         match message {
             Message::Paxos(message) => message.answer(),
-            _ => Self { said: message.method().map(|_| Said(Some(message.clone()))), ..Self::default() },
+            _ => Self { said: message.method().map(|_| ResponseMessage(Some(message.clone()))), ..Self::default() },
         }
     }
 
@@ -154,7 +154,7 @@ impl Answer {
     #[doc(hidden)]
     pub fn understood(self, asked: &Message) -> Option<Message> {
         match (self, asked) {
-            (Self { said: Some(Said(message)), .. }, _) => message,
+            (Self { said: Some(ResponseMessage(message)), .. }, _) => message,
             (answer, Message::Paxos(asked)) => asked.understand(answer).map(Message::from),
             _ => None,
         }

@@ -64,14 +64,14 @@ pub enum Done {
 impl Ask {
     /// The end of a call that came when the disk of its node was full: nothing was done.
     #[must_use]
-    pub fn without_room(&self, node: NodeId) -> Done {
+    pub fn disk_full_result(&self, node: NodeId) -> Done {
         match self {
             Self::Propose(_) => Done::Chosen(Outcome::NoRoom),
             Self::Command { .. } | Self::Change(_) => {
                 Done::Applied { result: Err(Failure::NoRoom { node }), entry: None }
             }
             Self::Read | Self::ReadWithin(_) | Self::Renew { .. } => Done::Readable(Err(Failure::NoRoom { node })),
-            Self::Registered(ask) => Done::Registered(ask.without_room()),
+            Self::Registered(ask) => Done::Registered(ask.disk_full_result()),
         }
     }
 }

@@ -108,7 +108,7 @@ impl VectorClock {
     /// The known number of events of a node.
     #[must_use]
     pub fn of(&self, node: NodeId) -> u64 {
-        self.place(node).map_or(0, |at| self.0[at].1)
+        self.index_of(node).map_or(0, |at| self.0[at].1)
     }
 
     /// All entries, by node.
@@ -166,12 +166,12 @@ impl VectorClock {
         self.raise(node, count.max(self.of(node)).min(MAX));
     }
 
-    fn place(&self, node: NodeId) -> Result<usize, usize> {
+    fn index_of(&self, node: NodeId) -> Result<usize, usize> {
         self.0.binary_search_by_key(&node, |&(node, _)| node)
     }
 
     fn raise(&mut self, node: NodeId, count: u64) {
-        match self.place(node) {
+        match self.index_of(node) {
             Ok(at) => self.0[at].1 = count,
             Err(at) if count > 0 && self.0.len() < MAX_ENTRIES => self.0.insert(at, (node, count)),
             Err(_) => {}

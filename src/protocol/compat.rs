@@ -1,14 +1,230 @@
 //! Deprecated paths of earlier releases. The facade's `src/compat.rs` explains the technique.
 
-use crate::about::{About, Facts};
+use crate::ask::{Ask, Done};
+use crate::description::{Description, Facts};
+use crate::durable::Durable;
 use crate::eventual::Eventual;
 use crate::host::Host;
 use crate::overlay::Overlay;
 use crate::register::Register;
-use crate::{Event, Message, Record};
+use crate::types::NodeId;
+use crate::{Event, Message, Out, Record};
+
+pub(crate) mod in_root {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::description`")]
+    pub mod about {
+        pub use crate::description::*;
+
+        pub type About = crate::description::Description;
+    }
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::acl`")]
+    pub mod rules {
+        pub use crate::acl::*;
+
+        pub type Rule = crate::acl::Rule;
+    }
+}
+
+pub(crate) mod in_durable {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::durable::InstanceState`")]
+    pub type Remembered = crate::durable::InstanceState;
+}
+
+pub(crate) mod in_eventual {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::eventual::state`")]
+    pub mod memory {
+        pub use crate::eventual::state::*;
+
+        pub type Entry = crate::eventual::state::Entry;
+        pub type Memory = crate::eventual::state::DurableState;
+        pub type Operation = crate::eventual::state::Operation;
+        pub type Record = crate::eventual::state::Record;
+        pub type Stamp = crate::eventual::state::Stamp;
+    }
+}
+
+pub(crate) mod in_eventual_board {
+    #[doc(hidden)]
+    pub use crate::eventual::board::ChangeKind as What;
+}
+
+pub(crate) mod in_log {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::log::state`")]
+    pub mod memory {
+        pub use crate::log::state::*;
+
+        pub type Gap = crate::log::state::Gap;
+        pub type Memory = crate::log::state::DurableState;
+        pub type Snapshot = crate::log::state::Snapshot;
+    }
+}
+
+pub(crate) mod in_log_entries {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::log::entries::Compacted`")]
+    pub type Forgotten = crate::log::entries::Compacted;
+}
+
+pub(crate) mod in_log_members {
+    #[doc(hidden)]
+    pub use crate::log::members::ChangeRefusal as Unchanged;
+}
+
+pub(crate) mod in_overlay {
+    #[doc(hidden)]
+    pub use crate::overlay::OverlayKind as Which;
+
+    #[doc(hidden)]
+    pub use crate::overlay::Namespace as Shelf;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::overlay::DurableState`")]
+    pub type Memory = crate::overlay::DurableState;
+}
+
+pub(crate) mod in_overlay_chord {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::overlay::chord::VirtualNode`")]
+    pub type Virtual = crate::overlay::chord::VirtualNode;
+}
+
+pub(crate) mod in_recovery {
+    #[doc(hidden)]
+    pub use crate::recovery::Disposition as Hearing;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::recovery::StartContext`")]
+    pub type Beginning = crate::recovery::StartContext;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::recovery::MissingResponses`")]
+    pub type Lack = crate::recovery::MissingResponses;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::recovery::state`")]
+    pub mod memory {
+        pub use crate::recovery::state::*;
+
+        pub type Damage = crate::recovery::state::Corruption;
+        pub type Heard = crate::recovery::state::PeerState;
+        pub type Life = crate::recovery::state::BootId;
+        pub type Memory = crate::recovery::state::DurableState;
+    }
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::recovery::forced`")]
+    pub mod resort {
+        pub use crate::recovery::forced::*;
+
+        pub type Resort = crate::recovery::forced::ForcedRecovery;
+    }
+}
+
+pub(crate) mod in_recovery_message {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::recovery::message::InquiryResponse`")]
+    pub type Told = crate::recovery::message::InquiryResponse;
+}
+
+pub(crate) mod in_register {
+    #[doc(hidden)]
+    pub use crate::register::InvalidQuorumSizes as BadSizes;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::register::QuorumSizes`")]
+    pub type Sizes = crate::register::QuorumSizes;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::register::state`")]
+    pub mod memory {
+        pub use crate::register::state::*;
+
+        pub type Held = crate::register::state::Timestamped;
+        pub type Memory = crate::register::state::DurableState;
+        pub type Record = crate::register::state::Record;
+        pub type Timestamp = crate::register::state::Timestamp;
+    }
+}
+
+pub(crate) mod in_registry {
+    #[doc(hidden)]
+    pub use crate::registry::Recoverable as Losses;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::registry::DurableStates`")]
+    pub type Memories = crate::registry::DurableStates;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::registry::state`")]
+    pub mod memory {
+        pub use crate::registry::state::Persistent as Memory;
+        pub use crate::registry::state::*;
+
+        pub type Change = crate::registry::state::Change;
+        pub type Table = crate::registry::state::Table;
+    }
+}
+
+pub(crate) mod in_service {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::service::dedup`")]
+    pub mod answers {}
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::service::chunks`")]
+    pub mod pieces {
+        pub use crate::service::chunks::*;
+
+        pub type Place = crate::service::chunks::FilePosition;
+    }
+}
+
+pub(crate) mod in_service_kv {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::service::kv::expiry`")]
+    pub mod lives {
+        pub use crate::service::kv::expiry::Lifetime as Life;
+        pub use crate::service::kv::expiry::*;
+    }
+}
+
+pub(crate) mod in_service_reply {
+    #[doc(hidden)]
+    pub use crate::service::reply::LockStatus as Standing;
+}
+
+pub(crate) mod in_strong {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::strong::disk_full`")]
+    pub mod room {
+        pub use crate::strong::disk_full::*;
+    }
+}
+
+pub(crate) mod in_strong_backup {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::strong::backup::BackupChunk`")]
+    pub type Piece = crate::strong::backup::BackupChunk;
+}
+
+pub(crate) mod in_tpc {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::protocol::tpc::state`")]
+    pub mod memory {
+        pub use crate::tpc::state::*;
+
+        pub type Memory = crate::tpc::state::DurableState;
+    }
+}
 
 #[doc(hidden)]
-impl About {
+impl Description {
     #[deprecated(since = "0.2.0", note = "use `Message::about`")]
     pub fn message(message: &Message) -> Self {
         message.about()
@@ -60,5 +276,23 @@ impl Host {
     #[deprecated(since = "0.2.0", note = "the protocols of a `Host` are internal; start calls with `Host::ask`")]
     pub fn overlay_mut(&mut self) -> Option<&mut Overlay> {
         self.protocol_mut()
+    }
+
+    #[deprecated(since = "0.2.0", note = "use `set_disk_low`")]
+    pub fn set_short(&mut self, disk_low: bool) {
+        self.set_disk_low(disk_low);
+    }
+
+    #[deprecated(since = "0.2.0", note = "use `on_disk_full`")]
+    pub fn lose_room(&mut self, durable: Durable, out: &mut Out) -> u64 {
+        self.on_disk_full(durable, out)
+    }
+}
+
+#[doc(hidden)]
+impl Ask {
+    #[deprecated(since = "0.2.0", note = "use `disk_full_result`")]
+    pub fn without_room(&self, node: NodeId) -> Done {
+        self.disk_full_result(node)
     }
 }

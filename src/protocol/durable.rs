@@ -5,13 +5,14 @@
 use std::collections::BTreeMap;
 
 use super::cluster::Stored;
-use super::log::memory::Memory;
-use super::registry::Memories;
+use super::log::state::DurableState;
+use super::registry::DurableStates;
 use super::restart_count::RestartCount;
 use super::types::Instance;
 use super::{Record, recovery};
+pub use crate::compat::in_durable::*;
 
-pub use super::paxos::memory::Remembered;
+pub use super::paxos::state::InstanceState;
 
 /// A node's memory.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -23,15 +24,15 @@ pub struct Durable {
     /// The restarts and resets in this generation, as in [`Record::Restart`].
     pub restarts: u64,
     /// What it promised, accepted and learned, by instance.
-    pub instances: BTreeMap<Instance, Remembered>,
+    pub instances: BTreeMap<Instance, InstanceState>,
     /// The decided instances, in the order in which this node learned them.
     pub decided: Vec<Instance>,
     /// The replicated log.
-    pub log: Memory,
+    pub log: DurableState,
     /// What the protocols of the registry have saved.
-    pub registered: Memories,
+    pub registered: DurableStates,
     /// Its life, what of all this it may have forgotten, and what it has heard of the other nodes' lives.
-    pub recovery: recovery::memory::Memory,
+    pub recovery: recovery::state::DurableState,
 }
 
 impl Default for Durable {
@@ -42,9 +43,9 @@ impl Default for Durable {
             restarts: 0,
             instances: BTreeMap::new(),
             decided: Vec::new(),
-            log: Memory::default(),
-            registered: Memories::default(),
-            recovery: recovery::memory::Memory::default(),
+            log: DurableState::default(),
+            registered: DurableStates::default(),
+            recovery: recovery::state::DurableState::default(),
         }
     }
 }
@@ -53,7 +54,7 @@ impl Durable {
     /// What an empty disk comes to.
     #[must_use]
     pub fn empty() -> Self {
-        Self { recovery: recovery::memory::Memory::empty(), ..Self::default() }
+        Self { recovery: recovery::state::DurableState::empty(), ..Self::default() }
     }
 
     /// Takes one record more.
@@ -98,7 +99,7 @@ impl Durable {
             }
             Record::Generation { generation, followed } => {
                 // A restart forgets what was agreed, but not whether this node's memory was whole, nor whom it met.
-                let log = Memory { proven: self.log.proven, ..Memory::default() };
+                let log = DurableState { proven: self.log.proven, ..DurableState::default() };
                 let mut recovery = std::mem::take(&mut self.recovery);
                 recovery.cluster.enter(*generation);
                 *self = Self { generation: *generation, followed: *followed, log, recovery, ..Self::default() };
@@ -110,9 +111,9 @@ impl Durable {
     /// yet.
     #[must_use]
     pub fn is_blank(&self) -> bool {
-        let has_forgotten_all = self.recovery.forgotten.len() == recovery::memory::Part::ALL.len();
-        let has_no_memory = !self.recovery.is_founded || has_forgotten_all;
-        has_no_memory && self.instances.is_empty() && self.log.length() == 0
+        let has_forgotten_all = self.recovery.forgotten.len() == recovery::state::Part::ALL.len();
+        let has_no_votes = !self.recovery.is_founded || has_forgotten_all;
+        has_no_votes && self.instances.is_empty() && self.log.length() == 0
     }
 
     /// What has the node begin in another generation, where it asks the others for what they know; `None` if there is
@@ -121,13 +122,13 @@ impl Durable {
     /// cluster, those would believe that they have lost their memory.
     #[must_use]
     pub fn begin_in(&self, generation: u64) -> Option<Vec<Record>> {
-        use recovery::memory::{Heard, Part, Record as OfMemory};
+        use recovery::state::{Part, PeerState, Record as OfMemory};
         let was_told_nothing =
-            self.instances.is_empty() && self.log.length() == 0 && self.registered == Memories::default();
+            self.instances.is_empty() && self.log.length() == 0 && self.registered == DurableStates::default();
         if !self.is_blank() && !was_told_nothing {
             return None;
         }
-        let unheard = self.recovery.heard.keys().map(|&node| OfMemory::Hear { node, heard: Heard::default() });
+        let unheard = self.recovery.heard.keys().map(|&node| OfMemory::Hear { node, heard: PeerState::default() });
         // It founded another cluster.
         let forgets = self.recovery.is_founded.then(|| OfMemory::Forget { parts: Part::ALL.into() });
         let unknown = (self.recovery.cluster != Stored::default()).then(|| OfMemory::Cluster(Box::default()));
@@ -137,7 +138,7 @@ impl Durable {
 
     /// What a process that starts with this memory saves before it says anything.
     #[must_use]
-    pub fn begin(&self, how: recovery::Beginning) -> Vec<Record> {
+    pub fn begin(&self, how: recovery::StartContext) -> Vec<Record> {
         self.recovery.begin(how, self.has_forgotten_log())
     }
 
@@ -150,8 +151,8 @@ impl Durable {
     }
 
     /// What a record about the memory means for its parts.
-    fn follow_recovery(&mut self, record: &recovery::memory::Record) {
-        use recovery::memory::{Part, Record};
+    fn follow_recovery(&mut self, record: &recovery::state::Record) {
+        use recovery::state::{Part, Record};
         match record {
             // An empty log is whole where the cluster is new.
             Record::Found => self.log.proven = true,
@@ -170,9 +171,9 @@ impl Durable {
         }
     }
 
-    fn instance(&mut self, instance: &Instance) -> &mut Remembered {
+    fn instance(&mut self, instance: &Instance) -> &mut InstanceState {
         if !self.instances.contains_key(instance) {
-            self.instances.insert(instance.clone(), Remembered::default());
+            self.instances.insert(instance.clone(), InstanceState::default());
         }
         self.instances.get_mut(instance).expect("it was just inserted")
     }

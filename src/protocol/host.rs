@@ -48,12 +48,12 @@ use rand_pcg::Pcg64Mcg;
 
 use super::ask::{Ask, Done};
 use super::cluster::Cluster;
-use super::durable::{Durable, Remembered};
+use super::durable::{Durable, InstanceState};
 use super::log::members::Membership;
-use super::log::memory::Memory;
+use super::log::state::DurableState;
 use super::paxos::{self, Outcome, Paxos};
 use super::quorum::Members;
-use super::recovery::memory::{Part, Record as RecoveryRecord};
+use super::recovery::state::{Part, Record as RecoveryRecord};
 use super::recovery::{Identity, Recovery};
 use super::registry::{self, Protocols, Registered, Start, Steps};
 use super::restart_count::RestartCount;
@@ -107,14 +107,14 @@ pub struct Host {
     /// The nodes in the start options; this one too, unless it joins.
     contacts: Membership,
     /// The initial members, or the contacts while they are unknown.
-    founding: Membership,
+    initial_members: Membership,
     /// The nodes to which others have referred this one during its recovery.
     referred: BTreeMap<NodeId, Arc<str>>,
     /// The peers whose start options name no other node.
     without_contacts: BTreeSet<NodeId>,
     /// The last node of another cluster that has sent a message, and its cluster.
     foreign: Option<(NodeId, Cluster)>,
-    running: BTreeMap<NodeId, identity::Running>,
+    running: BTreeMap<NodeId, identity::KnownPeer>,
     /// For how many more ticks the only member listens for former peers before it votes.
     listening_ticks: u64,
     /// The random part of the ID that this node would propose.
@@ -134,7 +134,7 @@ pub struct Host {
     /// The generation that other nodes are in, if this node is in an earlier one and may not follow them.
     later: Option<u64>,
     /// Whether the disk is short of room.
-    short: bool,
+    disk_low: bool,
     registered: Protocols,
     recovery: Recovery,
     rng: Pcg64Mcg,
@@ -158,7 +158,7 @@ impl Done {
             }
             Self::Chosen(outcome) => Self::Chosen(outcome),
             Self::Applied { result, entry } => {
-                Self::Applied { result: strong::room::withheld(node, result, entry, reached), entry }
+                Self::Applied { result: strong::disk_full::withheld(node, result, entry, reached), entry }
             }
             Self::Readable(result) => Self::Readable(result.and(Err(strong::Failure::NoRoom { node }))),
             Self::Registered(done) => Self::Registered(done.withheld(alone)),
@@ -172,8 +172,8 @@ impl Host {
     #[must_use]
     pub fn new(id: NodeId, contacts: impl Into<Membership>, options: Options, mut durable: Durable, seed: u64) -> Self {
         let contacts = contacts.into();
-        let founding = identity::initial_members(&durable.recovery.cluster, &contacts);
-        let members = founding.members();
+        let initial_members = identity::initial_members(&durable.recovery.cluster, &contacts);
+        let members = initial_members.members();
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let (generation, followed, restarts) = (durable.generation, durable.followed, durable.restarts);
         let log = std::mem::take(&mut durable.log);
@@ -182,9 +182,9 @@ impl Host {
         let paxos = Paxos::new(id, members.clone(), options.paxos, durable, Pcg64Mcg::seed_from_u64(rng.random()));
         let strong = options.strong.map(|options| {
             let rng = Pcg64Mcg::seed_from_u64(rng.random());
-            Strong::new(id, founding.clone(), options, log, rng)
+            Strong::new(id, initial_members.clone(), options, log, rng)
         });
-        let (short, later) = (false, None);
+        let (disk_low, later) = (false, None);
         let today = strong.as_ref().map_or(members, |strong| strong.log().members());
         let start = Start { id, founders: members, members: today, recovery: &memories };
         let mut of_recovery = None;
@@ -204,7 +204,7 @@ impl Host {
         let mut host = Self {
             id,
             contacts,
-            founding,
+            initial_members,
             referred: BTreeMap::new(),
             without_contacts: BTreeSet::new(),
             foreign: None,
@@ -223,10 +223,10 @@ impl Host {
             registered,
             recovery,
             later,
-            short,
+            disk_low,
             rng,
         };
-        host.look_at_memory();
+        host.update_recovering();
         host.configure(&mut Out::default());
         host
     }
@@ -385,7 +385,7 @@ impl Host {
     }
 
     /// Returns what this node knows of an instance, for a caller; it saves that first.
-    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<Remembered> {
+    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
         self.paxos.tell(instance, out)
     }
 
@@ -438,19 +438,19 @@ impl Host {
         self.enter(generation, false, out);
     }
 
-    /// Whether the disk is short of room, from now on: see [`super::strong::room`].
-    pub fn set_short(&mut self, short: bool) {
-        self.short = short;
-        self.paxos.set_short(short);
+    /// Whether the disk is short of room, from now on: see [`super::strong::disk_full`].
+    pub fn set_disk_low(&mut self, disk_low: bool) {
+        self.disk_low = disk_low;
+        self.paxos.set_disk_low(disk_low);
         if let Some(strong) = &mut self.strong {
-            strong.set_short(short);
+            strong.set_disk_low(disk_low);
         }
     }
 
     /// A save has failed for want of room. The node goes back to what is on its disk, as if it had crashed there and
     /// started again, and is short of room; waiting clients are told what is known. Nothing in `out` needs a save. Gives the
     /// slot up to which an entry of the log may be on our disk, or on another node.
-    pub fn lose_room(&mut self, mut durable: Durable, out: &mut Out) -> u64 {
+    pub fn on_disk_full(&mut self, mut durable: Durable, out: &mut Out) -> u64 {
         // The commit index is saved once in a while. Entries that are on disk stay committed, so reads of this node's
         // state do not go back behind what they have shown.
         if let Some(strong) = &self.strong {
@@ -465,14 +465,14 @@ impl Host {
         if durable.has_forgotten_log() && !mutant!(FullDiskEndsRepair) {
             durable.apply(&Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() }));
         }
-        self.paxos.lose_room(out);
+        self.paxos.on_disk_full(out);
         let kept = durable.log.length();
-        let reached = self.strong.as_mut().map_or(0, |strong| strong.lose_room(kept, out));
-        self.registered.lose_room(&durable.registered, out);
+        let reached = self.strong.as_mut().map_or(0, |strong| strong.on_disk_full(kept, out));
+        self.registered.on_disk_full(&durable.registered, out);
         *self = Self::new(self.id, self.contacts.clone(), self.options, durable, self.rng.random());
         self.listening_ticks = 0;
-        self.look_at_memory();
-        self.set_short(true);
+        self.update_recovering();
+        self.set_disk_low(true);
         if let Some(strong) = &self.strong {
             out.notify(Event::Correspondents { addresses: strong.log().correspondents() });
         }
@@ -481,24 +481,24 @@ impl Host {
 
     fn enter(&mut self, generation: u64, followed: bool, out: &mut Out) {
         self.recovery.enter(generation);
-        self.forget_agreement(0, false, out);
+        self.clear_instances(0, false, out);
         let before = self.addresses();
         (self.generation, self.followed) = (generation, followed);
         if let (Some(strong), Some(options)) = (&mut self.strong, self.options.strong) {
             strong.abandon(out);
             // A restart forgets the log, but not whether this node's memory was whole.
-            let log = Memory { proven: strong.log().memory().proven, ..Memory::default() };
+            let log = DurableState { proven: strong.log().memory().proven, ..DurableState::default() };
             let rng = Pcg64Mcg::seed_from_u64(self.rng.random());
-            *strong = Strong::new(self.id, self.founding.clone(), options, log, rng);
+            *strong = Strong::new(self.id, self.initial_members.clone(), options, log, rng);
         }
-        self.set_short(self.short);
+        self.set_disk_low(self.disk_low);
         self.registered.each_mut().for_each(|protocol| protocol.abandon(out));
-        let members = self.founding.members();
+        let members = self.initial_members.members();
         let start = Start { id: self.id, founders: members, members, recovery: self.recovery.memory() };
         let nothing = Default::default();
         let anew = Protocols::new(start, &self.options.registry, nothing, |_| drawn(&mut self.rng));
         let earlier = std::mem::replace(&mut self.registered, anew);
-        self.look_at_memory();
+        self.update_recovering();
         self.configure(out);
         if let Some(addresses) = self.addresses().filter(|now| Some(now) != before.as_ref()) {
             out.notify(Event::Correspondents { addresses });
@@ -572,9 +572,9 @@ impl Host {
     }
 
     fn enter_restart(&mut self, count: RestartCount, followed: bool, out: &mut Out) {
-        self.forget_agreement(count.into(), followed, out);
-        self.set_short(self.short);
-        self.look_at_memory();
+        self.clear_instances(count.into(), followed, out);
+        self.set_disk_low(self.disk_low);
+        self.update_recovering();
         out.save(Record::Restart { restarts: count.at_last_restart().into() });
         if count.is_reset() {
             out.save(Record::Restart { restarts: count.into() });
@@ -595,7 +595,7 @@ impl Host {
     }
 
     /// Empties single-decree Paxos in memory, and tells the clients that wait for it.
-    fn forget_agreement(&mut self, restarts: u64, followed: bool, out: &mut Out) {
+    fn clear_instances(&mut self, restarts: u64, followed: bool, out: &mut Out) {
         for request in self.paxos.waiting() {
             out.done(request, Done::Chosen(Outcome::Restarted));
         }
@@ -628,7 +628,7 @@ impl Host {
     /// The initial members, or the contacts while they are unknown.
     #[must_use]
     pub const fn members(&self) -> &Members {
-        self.founding.members()
+        self.initial_members.members()
     }
 
     /// The generation that other nodes are in, if this one knows nothing yet and may not follow them. A node that knows

@@ -35,7 +35,7 @@ pub use synod_xmlrpc as xmlrpc;
 #[macro_use]
 pub mod mutants;
 
-pub mod about;
+pub mod acl;
 #[doc(hidden)]
 pub mod answer;
 pub mod ask;
@@ -45,6 +45,7 @@ pub mod cluster;
 mod compat;
 mod config;
 pub mod delivery;
+pub mod description;
 pub mod durable;
 pub mod eventual;
 pub mod faults;
@@ -59,7 +60,6 @@ pub mod register;
 pub mod registry;
 #[doc(hidden)]
 pub mod restart_count;
-pub mod rules;
 pub mod service;
 pub mod strong;
 #[cfg(test)]
@@ -80,6 +80,7 @@ use serde::de::Deserializer;
 use serde::ser::{Error as _, Serialize, Serializer};
 use synod_base::debug;
 
+pub use crate::compat::in_root::*;
 use ask::Done;
 use types::{Ballot, Instance, NodeId, RequestId, Value};
 
@@ -289,9 +290,9 @@ pub enum Record {
         value: Value,
     },
     /// Something about the replicated log.
-    Log(log::memory::Record),
+    Log(log::state::Record),
     /// Something about this node's memory itself, or about the other nodes'.
-    Recovery(recovery::memory::Record),
+    Recovery(recovery::state::Record),
     /// What a protocol of the [`registry`] saves.
     Registered(Box<registry::Record>),
     /// Earlier records of single-decree Paxos are void: all after a restart, those of the instance `default` after a

@@ -23,7 +23,7 @@
 //!
 //! - `public`: about the node, the cluster or the caller itself, and nothing that other callers have stored;
 //! - `reads(SPACE PARAMETER)`, `writes(SPACE PARAMETER)` or `lists(SPACE PARAMETER)`: the names that a call concerns, as
-//!   [`rules`](super::rules) have them; a text may stand in place of a parameter, and several parameters if their types
+//!   [`acl`](super::acl) have them; a text may stand in place of a parameter, and several parameters if their types
 //!   say themselves what each name is for; `A + B` is one name made of two parameters;
 //! - `writes(own)`: only what belongs to the caller itself, which the services check;
 //! - `reads` or `writes` alone: more than rules can name, so no caller with rules may call it.
@@ -50,10 +50,10 @@ use serde::{Deserialize, Serialize};
 use self::limits::{Checker, Unit};
 use self::slots::Slot;
 use super::Out;
+use super::acl::{Object, Rule};
 use super::ask::{Ask, Done};
 use super::faults::{BAD_OPTION, DISK_FULL};
 use super::host::Host;
-use super::rules::{Object, Rule};
 use super::types::{Ballot, Instance, NodeId, Value};
 use crate::xmlrpc::{Bytes, Fault, Shape};
 
@@ -142,7 +142,7 @@ pub trait Method: Definition {
 /// The data about a node that the protocols' methods need.
 #[derive(Debug, Clone, Copy)]
 #[doc(hidden)]
-pub struct Place {
+pub struct NodeInfo {
     /// The node's id.
     #[doc(hidden)]
     pub id: NodeId,
@@ -179,7 +179,7 @@ pub enum Plan<A> {
     Ask { ask: Ask, deadline_ticks: u64, then: Then<A> },
     /// Changes this node's state without other nodes. The answer is sent when all records are saved. If the disk has no
     /// room for them, nothing was done, and the other plan is used.
-    Act { act: Act<A>, without_room: Box<Self> },
+    Act { act: MutateFn<A>, disk_full_result: Box<Self> },
     /// Reads this node's saved state.
     Look(Read<A>),
     /// Checks the state after every change of the topic, for this many ticks, until the plan can continue.
@@ -218,7 +218,7 @@ impl Topic {
 }
 
 /// Changes the node's state, and emits the records to save.
-pub(crate) type Act<A> = Box<dyn FnOnce(&mut Host, &mut Out) -> Result<A, Fault> + Send>;
+pub(crate) type MutateFn<A> = Box<dyn FnOnce(&mut Host, &mut Out) -> Result<A, Fault> + Send>;
 
 /// Reads the node's state.
 pub(crate) type Read<A> = Box<dyn FnOnce(&Host) -> Result<A, Fault> + Send>;
@@ -275,7 +275,7 @@ impl<A> Plan<A> {
         act: impl FnOnce(&mut Host, &mut Out) -> Result<A, Fault> + Send + 'static,
     ) -> Self {
         let full = disk_full(node, "nothing was changed");
-        Self::Act { act: Box::new(act), without_room: Box::new(Self::Answer(Err(full))) }
+        Self::Act { act: Box::new(act), disk_full_result: Box::new(Self::Answer(Err(full))) }
     }
 }
 
@@ -511,7 +511,7 @@ macro_rules! __method {
                 $crate::protocol::method::Options::i8(&self.$options)
             })?
 
-            fn objects(&self) -> Option<Vec<$crate::protocol::rules::Object<'_>>> {
+            fn objects(&self) -> Option<Vec<$crate::protocol::acl::Object<'_>>> {
                 let objects = $crate::protocol::method::method!(@objects self $($flag)*);
                 $(let objects = objects.map(|mut objects: Vec<_>| {
                     objects.extend($crate::protocol::method::Options::objects(&self.$options));
@@ -566,7 +566,7 @@ macro_rules! __method {
     (@admin $space:ident $of:expr) => { $crate::protocol::method::method!(@of $space Write $of) };
     (@writes $space:ident $of:expr) => { $crate::protocol::method::method!(@of $space Write $of) };
     (@of $space:ident $usage:ident $of:expr) => {{
-        use $crate::protocol::rules::{Concerns, Space, Use};
+        use $crate::protocol::acl::{Concerns, Space, Use};
         Concerns::objects($of, Space::$space, Use::$usage)
     }};
 }
@@ -703,7 +703,7 @@ macro_rules! __methods {
                 }
             }
 
-            fn objects(&self) -> Option<Vec<$crate::protocol::rules::Object<'_>>> {
+            fn objects(&self) -> Option<Vec<$crate::protocol::acl::Object<'_>>> {
                 match self {
                     $(Self::$Method(method) => $crate::protocol::method::Definition::objects(method),)+
                 }

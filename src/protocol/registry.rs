@@ -1,14 +1,14 @@
 //! The registry: a line for each protocol that the rest of a node runs without knowing it.
 //!
-//! Such a protocol is one folder beside this file, and implements [`Protocol`] and [`Losses`]. [`super::host::Host`] hands
+//! Such a protocol is one folder beside this file, and implements [`Protocol`] and [`Recoverable`]. [`super::host::Host`] hands
 //! it messages, ticks and calls, and tells it what has become of the node's memory; the store keeps what it saves
-//! ([`memory`]); the trace and the method table take what it says of itself. So to add a protocol, write a folder, and a
+//! ([`state`]); the trace and the method table take what it says of itself. So to add a protocol, write a folder, and a
 //! line at the end of this file.
 
 mod contract;
-pub mod memory;
 #[doc(hidden)]
 pub mod methods;
+pub mod state;
 
 use std::collections::BTreeSet;
 
@@ -16,14 +16,14 @@ use rand_pcg::Pcg64Mcg;
 use serde::de::{Deserializer, Error as _};
 use serde::ser::Serializer;
 
-use super::about::About;
+use super::description::Description;
 use super::quorum::Members;
-use super::recovery::memory::Part;
+use super::recovery::state::Part;
 use super::types::{NodeId, RequestId, Value};
 use super::{Out, wire};
-use memory::{Field, Memory, Table, Writer};
+use state::{Field, Persistent, Table, Writer};
 
-pub use contract::{Losses, Protocol, Start, Steps};
+pub use contract::{Protocol, Recoverable, Start, Steps};
 
 /// Finds a protocol among all of them. The registry implements it.
 pub trait Registered: Protocol {
@@ -40,7 +40,7 @@ pub trait Registered: Protocol {
 }
 
 /// What a step of a protocol changes.
-pub type RecordOf<P> = <<P as Protocol>::Memory as Memory>::Record;
+pub type RecordOf<P> = <<P as Protocol>::Memory as Persistent>::Record;
 
 macro_rules! registry {
     ($($(#[$about:meta])* $module:ident::$Name:ident;)*) => {
@@ -72,7 +72,7 @@ macro_rules! registry {
 
         /// What a node has saved of all of them.
         #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-        pub struct Memories {
+        pub struct DurableStates {
             $($(#[$about])* pub $module: <$Name as Protocol>::Memory,)*
         }
 
@@ -142,7 +142,7 @@ macro_rules! registry {
             }
         }
 
-        impl Memories {
+        impl DurableStates {
             /// Applies a record.
             pub(super) fn apply(&mut self, record: &Record) {
                 match record {
@@ -159,7 +159,7 @@ macro_rules! registry {
                 taken
             }
 
-            /// These parts are forgotten: see [`Memory::forget`].
+            /// These parts are forgotten: see [`Persistent::forget`].
             #[doc(hidden)] pub fn forget(&mut self, parts: &BTreeSet<Part>) {
                 $(if has_table_of::<$Name>(parts) {
                     self.$module.forget();
@@ -183,7 +183,7 @@ macro_rules! registry {
             }
         }
 
-        /// Writes what [`Memories::forget`] changes.
+        /// Writes what [`DurableStates::forget`] changes.
         #[doc(hidden)] pub fn write_forgetting<W: Writer>(parts: &BTreeSet<Part>, writer: &mut W) -> Result<(), W::Error> {
             $(if has_table_of::<$Name>(parts) {
                 <$Name as Protocol>::Memory::write_forgetting(writer)?;
@@ -206,7 +206,7 @@ macro_rules! registry {
                 }
             }
 
-            pub(super) fn about(&self) -> About {
+            pub(super) fn about(&self) -> Description {
                 match self {
                     $(Self::$Name(record) => <$Name as Protocol>::Memory::about(record),)*
                 }
@@ -218,7 +218,7 @@ macro_rules! registry {
             pub(super) fn new(
                 start: Start<'_>,
                 options: &Options,
-                memories: Memories,
+                memories: DurableStates,
                 mut seeded: impl FnMut(bool) -> Pcg64Mcg,
             ) -> Self {
                 $(
@@ -231,19 +231,19 @@ macro_rules! registry {
             }
 
             /// Each that runs.
-            pub(super) fn each(&self) -> impl Iterator<Item = &dyn Losses> {
-                [$(self.$module.as_ref().map(|protocol| -> &dyn Losses { protocol }),)*].into_iter().flatten()
+            pub(super) fn each(&self) -> impl Iterator<Item = &dyn Recoverable> {
+                [$(self.$module.as_ref().map(|protocol| -> &dyn Recoverable { protocol }),)*].into_iter().flatten()
             }
 
             /// Each that runs.
-            pub(super) fn each_mut(&mut self) -> impl Iterator<Item = &mut dyn Losses> {
-                [$(self.$module.as_mut().map(|protocol| -> &mut dyn Losses { protocol }),)*].into_iter().flatten()
+            pub(super) fn each_mut(&mut self) -> impl Iterator<Item = &mut dyn Recoverable> {
+                [$(self.$module.as_mut().map(|protocol| -> &mut dyn Recoverable { protocol }),)*].into_iter().flatten()
             }
 
             /// The part of the persistent state that the protocol of a message keeps.
             pub(super) fn part_of(&self, message: &Message) -> Option<Part> {
                 match message {
-                    $(Message::$Name(_) => self.$module.as_ref().and_then(Losses::part),)*
+                    $(Message::$Name(_) => self.$module.as_ref().and_then(Recoverable::part),)*
                 }
             }
 
@@ -278,8 +278,8 @@ macro_rules! registry {
                 })*
             }
 
-            pub(super) fn lose_room(&mut self, kept: &Memories, out: &mut Out) {
-                $(self.$module.iter_mut().for_each(|protocol| Protocol::lose_room(protocol, &kept.$module, out));)*
+            pub(super) fn on_disk_full(&mut self, kept: &DurableStates, out: &mut Out) {
+                $(self.$module.iter_mut().for_each(|protocol| Protocol::on_disk_full(protocol, &kept.$module, out));)*
             }
         }
 
@@ -333,7 +333,7 @@ macro_rules! registry {
                 }
             }
 
-            pub(super) fn about(&self) -> About {
+            pub(super) fn about(&self) -> Description {
                 match self {
                     $(Self::$Name(message) => {
                         <$Name as Protocol>::about(message, wire::name(message))
@@ -344,9 +344,9 @@ macro_rules! registry {
 
         #[allow(unreachable_code, reason = "some protocols answer all calls at once")]
         impl Ask {
-            pub(super) fn without_room(&self) -> Done {
+            pub(super) fn disk_full_result(&self) -> Done {
                 match self {
-                    $(Self::$Name(ask) => Done::$Name(<$Name as Protocol>::without_room(ask)),)*
+                    $(Self::$Name(ask) => Done::$Name(<$Name as Protocol>::disk_full_result(ask)),)*
                 }
             }
         }
@@ -411,6 +411,7 @@ macro_rules! with_protocols {
         }
     };
 }
+pub use crate::compat::in_registry::*;
 use with_protocols;
 
 with_protocols!(registry);

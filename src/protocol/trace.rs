@@ -1,7 +1,7 @@
 //! Describes messages, records and events for traces. Each protocol's own `trace` describes its part.
 
-use super::about::{About, shortened};
 use super::ask::Done;
+use super::description::{Description, shortened};
 use super::paxos::proposal::Outcome;
 use super::restart_count::RestartCount;
 use super::types::Instance;
@@ -10,7 +10,7 @@ use super::{Event, Message, Record};
 impl Message {
     /// What it is about.
     #[must_use]
-    pub fn about(&self) -> About {
+    pub fn about(&self) -> Description {
         let name = self.method().unwrap_or_default();
         match self {
             Self::Paxos(message) => message.about(),
@@ -19,7 +19,7 @@ impl Message {
             Self::Strong(message) => message.about(name),
             Self::Recovery(message) => message.about(name),
             Self::Registered(message) => message.about(),
-            Self::Elsewhere => About::named("Elsewhere", "the sender lives in a later generation"),
+            Self::Elsewhere => Description::named("Elsewhere", "the sender lives in a later generation"),
         }
     }
 
@@ -40,20 +40,26 @@ impl Message {
 impl Record {
     /// What it is about.
     #[must_use]
-    pub fn about(&self) -> About {
+    pub fn about(&self) -> Description {
         match self {
-            Self::Promise { instance, ballot } => About::single("Promise", instance, *ballot),
-            Self::Accept { instance, ballot, value } => About::single("Accept", instance, *ballot).with_value(value),
-            Self::Inherit { instance, ballot, value } => About::single("Inherit", instance, *ballot).with_value(value),
-            Self::Decide { instance, ballot, value } => About::single("Decide", instance, *ballot).with_value(value),
+            Self::Promise { instance, ballot } => Description::single("Promise", instance, *ballot),
+            Self::Accept { instance, ballot, value } => {
+                Description::single("Accept", instance, *ballot).with_value(value)
+            }
+            Self::Inherit { instance, ballot, value } => {
+                Description::single("Inherit", instance, *ballot).with_value(value)
+            }
+            Self::Decide { instance, ballot, value } => {
+                Description::single("Decide", instance, *ballot).with_value(value)
+            }
             Self::Restart { restarts } if RestartCount::from(*restarts).is_reset() => {
-                About::named("Restart", format!("the instance {} is deleted", Instance::default()))
+                Description::named("Restart", format!("the instance {} is deleted", Instance::default()))
             }
             Self::Restart { restarts } => {
-                About::named("Restart", format!("the agreement is forgotten: restart {restarts}"))
+                Description::named("Restart", format!("the agreement is forgotten: restart {restarts}"))
             }
             Self::Generation { generation, .. } => {
-                About::named("Generation", format!("everything is forgotten: generation {generation}"))
+                Description::named("Generation", format!("everything is forgotten: generation {generation}"))
             }
             Self::Log(record) => record.about(),
             Self::Recovery(record) => record.about(),
@@ -75,25 +81,29 @@ impl Record {
 impl Event {
     /// What it is about.
     #[must_use]
-    pub fn about(&self) -> About {
+    pub fn about(&self) -> Description {
         match self {
             Self::Done { request, done } => about_done(request.0, done),
-            Self::Proposing { instance, ballot } => About::single("Proposing", instance, *ballot),
-            Self::Decided { instance, ballot, value } => About::single("Decided", instance, *ballot).with_value(value),
+            Self::Proposing { instance, ballot } => Description::single("Proposing", instance, *ballot),
+            Self::Decided { instance, ballot, value } => {
+                Description::single("Decided", instance, *ballot).with_value(value)
+            }
             Self::Correspondents { addresses } => {
                 let nodes: Vec<String> = addresses.keys().map(ToString::to_string).collect();
-                About::named("Correspondents", format!("speaks to {} from now on", nodes.join(", ")))
+                Description::named("Correspondents", format!("speaks to {} from now on", nodes.join(", ")))
             }
-            Self::Restarted { generation } => About::named("Restarted", format!("lives in generation {generation}")),
+            Self::Restarted { generation } => {
+                Description::named("Restarted", format!("lives in generation {generation}"))
+            }
             // Readers of a trace begin a new run at this name.
-            Self::Reset { instance } => About::named("Restarted", format!("has reset the instance {instance}")),
-            Self::Ignored { from, reason } => About::named("Ignored", format!("of {from}: {reason}")),
+            Self::Reset { instance } => Description::named("Restarted", format!("has reset the instance {instance}")),
+            Self::Ignored { from, reason } => Description::named("Ignored", format!("of {from}: {reason}")),
         }
     }
 }
 
 /// What became of what a client asked for.
-fn about_done(request: u64, done: &Done) -> About {
+fn about_done(request: u64, done: &Done) -> Description {
     let (name, what) = match done {
         Done::Chosen(outcome) => return about_outcome(request, outcome),
         Done::Applied { result, .. } => {
@@ -102,10 +112,10 @@ fn about_done(request: u64, done: &Done) -> About {
         Done::Readable(result) => ("Readable", if result.is_ok() { "may read" } else { "may not read" }.to_owned()),
         Done::Registered(done) => done.about(),
     };
-    About::named(name, format!("client {request}: {what}"))
+    Description::named(name, format!("client {request}: {what}"))
 }
 
-fn about_outcome(request: u64, outcome: &Outcome) -> About {
+fn about_outcome(request: u64, outcome: &Outcome) -> Description {
     let (ballot, value, word) = match outcome {
         Outcome::Chosen { ballot, value, yours, .. } => {
             (Some(*ballot), Some(value), if *yours { "yours" } else { "another's" })
@@ -118,6 +128,6 @@ fn about_outcome(request: u64, outcome: &Outcome) -> About {
         Outcome::Full => (None, None, "full"),
         Outcome::NoRoom => (None, None, "the disk is full"),
     };
-    let about = About::new("Answered", ballot).with_note(format!("client {request}: {word}"));
-    About { value: value.map(shortened), ..about }
+    let about = Description::new("Answered", ballot).with_note(format!("client {request}: {word}"));
+    Description { value: value.map(shortened), ..about }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::clock::{Stamp, VectorClock};
 use super::cluster::Cluster;
 use super::recovery::Identity;
-use super::recovery::memory::{Life, Part};
+use super::recovery::state::{BootId, Part};
 use super::types::{Ballot, Instance, NodeId, Value};
 use super::wire::as_text;
 use crate::xmlrpc::{self, Fragment, to_fragment};
@@ -51,7 +51,7 @@ impl<'de> Deserialize<'de> for Instance {
     }
 }
 
-as_text!(VectorClock, Stamp, Identity, Life, Part, Cluster);
+as_text!(VectorClock, Stamp, Identity, BootId, Part, Cluster);
 
 impl Serialize for Ballot {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

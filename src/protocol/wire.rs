@@ -64,7 +64,7 @@ pub(crate) use as_numbered;
 /// The methods of a protocol's messages.
 pub(super) fn names<M: DeserializeOwned>() -> &'static [&'static str] {
     match M::deserialize(Names) {
-        Err(Told::Names(names)) => names,
+        Err(Extracted::Names(names)) => names,
         Ok(_) | Err(_) => &[],
     }
 }
@@ -72,7 +72,7 @@ pub(super) fn names<M: DeserializeOwned>() -> &'static [&'static str] {
 /// The method of a message.
 pub(super) fn name<M: Serialize>(message: &M) -> &'static str {
     match message.serialize(Name) {
-        Err(Told::Name(name)) => name,
+        Err(Extracted::Name(name)) => name,
         Ok(never) => match never {},
         Err(_) => "",
     }
@@ -90,27 +90,27 @@ pub(super) fn read<'de, M: Deserialize<'de>, D: Deserializer<'de>>(method: &str,
 
 /// Carries a result out of serde's error path.
 #[derive(Debug)]
-enum Told {
+enum Extracted {
     Name(&'static str),
     Names(&'static [&'static str]),
     Nothing,
 }
 
-impl fmt::Display for Told {
+impl fmt::Display for Extracted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("this is no message")
     }
 }
 
-impl std::error::Error for Told {}
+impl std::error::Error for Extracted {}
 
-impl ser::Error for Told {
+impl ser::Error for Extracted {
     fn custom<T: fmt::Display>(_: T) -> Self {
         Self::Nothing
     }
 }
 
-impl de::Error for Told {
+impl de::Error for Extracted {
     fn custom<T: fmt::Display>(_: T) -> Self {
         Self::Nothing
     }
@@ -120,10 +120,10 @@ impl de::Error for Told {
 struct Names;
 
 impl<'de> Deserializer<'de> for Names {
-    type Error = Told;
+    type Error = Extracted;
 
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Told> {
-        Err(Told::Nothing)
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Extracted> {
+        Err(Extracted::Nothing)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -131,8 +131,8 @@ impl<'de> Deserializer<'de> for Names {
         _: &'static str,
         names: &'static [&'static str],
         _: V,
-    ) -> Result<V::Value, Told> {
-        Err(Told::Names(names))
+    ) -> Result<V::Value, Extracted> {
+        Err(Extracted::Names(names))
     }
 
     forward_to_deserialize_any! {
@@ -220,17 +220,17 @@ struct Name;
 
 impl Serializer for Name {
     type Ok = Never;
-    type Error = Told;
-    type SerializeSeq = Impossible<Never, Told>;
-    type SerializeTuple = Impossible<Never, Told>;
-    type SerializeTupleStruct = Impossible<Never, Told>;
-    type SerializeTupleVariant = Impossible<Never, Told>;
-    type SerializeMap = Impossible<Never, Told>;
-    type SerializeStruct = Impossible<Never, Told>;
-    type SerializeStructVariant = Impossible<Never, Told>;
+    type Error = Extracted;
+    type SerializeSeq = Impossible<Never, Extracted>;
+    type SerializeTuple = Impossible<Never, Extracted>;
+    type SerializeTupleStruct = Impossible<Never, Extracted>;
+    type SerializeTupleVariant = Impossible<Never, Extracted>;
+    type SerializeMap = Impossible<Never, Extracted>;
+    type SerializeStruct = Impossible<Never, Extracted>;
+    type SerializeStructVariant = Impossible<Never, Extracted>;
 
-    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<Never, Told> {
-        Err(Told::Name(name))
+    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<Never, Extracted> {
+        Err(Extracted::Name(name))
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -239,8 +239,8 @@ impl Serializer for Name {
         _: u32,
         name: &'static str,
         _: &T,
-    ) -> Result<Never, Told> {
-        Err(Told::Name(name))
+    ) -> Result<Never, Extracted> {
+        Err(Extracted::Name(name))
     }
 
     fn serialize_struct_variant(
@@ -249,8 +249,8 @@ impl Serializer for Name {
         _: u32,
         name: &'static str,
         _: usize,
-    ) -> Result<Self::SerializeStructVariant, Told> {
-        Err(Told::Name(name))
+    ) -> Result<Self::SerializeStructVariant, Extracted> {
+        Err(Extracted::Name(name))
     }
 
     only_variants!();

@@ -1,6 +1,7 @@
 //! What methods take and return: the structs of the interface, for programs that call a node from Rust. Each is defined beside its
 //! method, which says what its members mean.
 
+pub use crate::compat::in_api::*;
 pub use crate::protocol::eventual::methods::{BoardStatus, ChangeRow, Changes, EntryRow, ListOptions};
 pub use crate::protocol::method::AnswerOptions;
 pub use crate::protocol::overlay::methods::{FingerRow, KeyAnswer, OverlayOptions, OwnRow, PointRow, RingAnswer};
@@ -22,7 +23,7 @@ pub use crate::protocol::service::queues::methods::{ItemRow, ListedItems, Listed
 pub use crate::protocol::service::reply::Wrote;
 pub use crate::protocol::service::sessions::methods::{ListedSessions, Renewed, RenewedAll, SessionRow};
 pub use crate::protocol::service::txn::methods::{CompareRow, OperationRow, TxnAnswer, TxnResult};
-pub use crate::protocol::strong::backup::Piece;
+pub use crate::protocol::strong::backup::BackupChunk;
 pub use crate::protocol::strong::methods::{AddOptions, ChangeOptions, Member, MembersAnswer};
 pub use crate::protocol::strong::status::StrongStatus;
 pub use crate::rpc::lab::{

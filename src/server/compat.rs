@@ -43,10 +43,10 @@ pub(crate) mod in_rpc {
         pub type Promise = new::DeferredReply;
 
         // `server_config_for_clients_of` is not restored: it required client certificates, which are optional with
-        // `Certified::read_for_clients_of`. Forwarding would silently admit more clients.
-        #[deprecated(since = "0.2.0", note = "use `synod::rpc::http::Certified::read`")]
-        pub fn server_config(cert_pem: &Path, key_pem: &Path) -> Result<new::Certified, TlsError> {
-            new::Certified::read(cert_pem, key_pem)
+        // `ServerCertificate::read_for_clients_of`. Forwarding would silently admit more clients.
+        #[deprecated(since = "0.2.0", note = "use `synod::rpc::http::ServerCertificate::read`")]
+        pub fn server_config(cert_pem: &Path, key_pem: &Path) -> Result<new::ServerCertificate, TlsError> {
+            new::ServerCertificate::read(cert_pem, key_pem)
         }
     }
 
@@ -150,10 +150,32 @@ pub(crate) mod in_rpc_wire {
 
 pub(crate) mod in_node {
     #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::node::FreeSpace`")]
+    pub type Room = crate::node::FreeSpace;
+
+    #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::server::Node`")]
     pub type Node = crate::server::Node;
 
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::server::Settings`")]
     pub type Settings = crate::server::Settings;
+}
+
+pub(crate) mod in_api {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::api::BackupChunk`")]
+    pub type Piece = crate::api::BackupChunk;
+}
+
+pub(crate) mod in_node_status {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::node::status::RecoveryStatus`")]
+    pub type MemoryStatus = crate::node::status::RecoveryStatus;
+}
+
+pub(crate) mod in_rpc_access {
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `synod::rpc::access::Principal`")]
+    pub type Known = crate::rpc::access::Principal;
 }

@@ -19,15 +19,16 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::faults::Fortune;
+use super::faults::FaultRng;
+pub use crate::compat::in_disk::*;
 use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 use crate::protocol::log::entries::Entries;
-use crate::protocol::log::memory::{Gap, Memory};
+use crate::protocol::log::state::{DurableState, Gap};
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::memory::{Damage, Life, Part};
+use crate::protocol::recovery::state::{BootId, Corruption, Part};
 use crate::protocol::service::Services;
-use crate::protocol::service::pieces::Place;
+use crate::protocol::service::chunks::FilePosition;
 use crate::protocol::types::NodeId;
 
 /// How many older states are kept for a rollback.
@@ -49,9 +50,9 @@ pub struct Disk {
     /// The file with the states of snapshots.
     states: States,
     /// Where the state of the durable snapshot ends.
-    named: Place,
+    named: FilePosition,
     /// The damage that the next start will find.
-    harm: Option<Harm>,
+    disk_fault: Option<DiskFault>,
     /// The incarnation in which the disk was rolled back, until another node has told the node.
     unaware: Option<u64>,
 }
@@ -63,12 +64,12 @@ struct States {
     /// How many of them are on disk for certain.
     synced: usize,
     /// The last state written, and where it ends.
-    last: (Services, Place),
+    last: (Services, FilePosition),
 }
 
 impl States {
     /// Appends what has changed since the last state, unless this is the last one. Returns where it ends.
-    fn write(&mut self, state: &Services) -> Place {
+    fn write(&mut self, state: &Services) -> FilePosition {
         let (last, place) = &self.last;
         if place.end == 0 || last != state {
             // After a crash a part of another state may follow.
@@ -81,7 +82,7 @@ impl States {
     }
 
     /// Writes a state that a record names, and syncs it before.
-    fn keep(&mut self, state: &Services) -> Place {
+    fn keep(&mut self, state: &Services) -> FilePosition {
         let place = self.write(state);
         self.synced = self.bytes.len();
         place
@@ -102,12 +103,12 @@ struct Frame {
     record: Record,
     checksum: u64,
     /// Where the state of its snapshot ends, if it has one.
-    state: Option<Place>,
+    state: Option<FilePosition>,
 }
 
 /// The kinds of damage.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Harm {
+pub(super) enum DiskFault {
     /// A row of this part is damaged or stale; its present content comes from this older state.
     Part(Part, usize),
     /// Entries of the log are damaged, from one slot to another.
@@ -130,16 +131,24 @@ pub struct Recovered {
     /// Whether an incomplete record was removed.
     pub cut: bool,
     /// The damage, if data are missing.
-    pub harmed: Option<Harmed>,
+    pub harmed: Option<DiskFaultEffects>,
 }
 
 /// The consequences of damage.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Harmed {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct DiskFaultEffects {
     /// Whether promises and acceptances may be lost; otherwise only entries are missing.
     pub forgot: bool,
     /// Whether the node notices.
     pub noticed: bool,
+}
+
+// Traces contain this output, so it keeps the name that releases printed.
+impl std::fmt::Debug for DiskFaultEffects {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { forgot, noticed } = self;
+        f.debug_struct("Harmed").field("forgot", forgot).field("noticed", noticed).finish()
+    }
 }
 
 impl Default for Disk {
@@ -150,8 +159,8 @@ impl Default for Disk {
             syncs: 0,
             copies: Vec::new(),
             states: States::default(),
-            named: Place::default(),
-            harm: None,
+            named: FilePosition::default(),
+            disk_fault: None,
             unaware: None,
         }
     }
@@ -213,29 +222,29 @@ impl Disk {
     }
 
     /// Draws damage for this disk: a damaged or stale row.
-    pub(super) fn draw_rot(&self, fortune: &mut Fortune, parts: &[Part]) -> Option<Harm> {
+    pub(super) fn draw_rot(&self, fault_rng: &mut FaultRng, parts: &[Part]) -> Option<DiskFault> {
         let log = &self.durable.log;
         let (base, length) = (log.entries.base(), log.length());
-        if parts.contains(&Part::Log) && length > base && log.gaps.is_empty() && fortune.is_one_of(2) {
-            let from = fortune.within(base + 1..=length);
-            return Some(Harm::Entries(from, (from + fortune.within(0..=3)).min(length)));
+        if parts.contains(&Part::Log) && length > base && log.gaps.is_empty() && fault_rng.is_one_of(2) {
+            let from = fault_rng.within(base + 1..=length);
+            return Some(DiskFault::Entries(from, (from + fault_rng.within(0..=3)).min(length)));
         }
-        if parts.contains(&Part::Log) && log.snapshot.is_some() && fortune.is_one_of(6) {
-            return Some(Harm::Snapshot);
+        if parts.contains(&Part::Log) && log.snapshot.is_some() && fault_rng.is_one_of(6) {
+            return Some(DiskFault::Snapshot);
         }
         // The cast is lossless: the value is below a length.
-        let part = *parts.get(fortune.within(0..=(parts.len() as u64).max(1) - 1) as usize)?;
-        Some(Harm::Part(part, self.draw_copy(fortune)?))
+        let part = *parts.get(fault_rng.within(0..=(parts.len() as u64).max(1) - 1) as usize)?;
+        Some(DiskFault::Part(part, self.draw_copy(fault_rng)?))
     }
 
     /// Draws one of the older states.
-    pub(super) fn draw_copy(&self, fortune: &mut Fortune) -> Option<usize> {
+    pub(super) fn draw_copy(&self, fault_rng: &mut FaultRng) -> Option<usize> {
         let last = self.copies.len().checked_sub(1)?;
-        Some(fortune.within(0..=last as u64) as usize)
+        Some(fault_rng.within(0..=last as u64) as usize)
     }
 
     /// Whether a node that remembers this incarnation and progress would notice a rollback to this state.
-    pub(super) fn shows(&self, copy: usize, life: Life, progress: u64) -> bool {
+    pub(super) fn shows(&self, copy: usize, life: BootId, progress: u64) -> bool {
         self.copies.get(copy).is_some_and(|(syncs, old)| {
             life.incarnation > old.recovery.life.incarnation
                 || life.start > old.recovery.life.start
@@ -250,32 +259,32 @@ impl Disk {
     }
 
     /// Harms the disk; the next start finds it so.
-    pub(super) fn hurt(&mut self, harm: Harm) {
-        self.harm = Some(harm);
+    pub(super) fn corrupt(&mut self, disk_fault: DiskFault) {
+        self.disk_fault = Some(disk_fault);
     }
 
     /// Whether it is damaged, or belongs to a node that does not know yet what it has forgotten.
     pub(super) fn is_impaired(&self) -> bool {
         let Durable { recovery, log, .. } = &self.durable;
-        let harmed = self.harm.as_ref().is_some_and(|harm| !matches!(harm, Harm::Entries(..)));
+        let harmed = self.disk_fault.as_ref().is_some_and(|disk_fault| !matches!(disk_fault, DiskFault::Entries(..)));
         let is_unaware = self.unaware.is_some_and(|incarnation| incarnation >= recovery.life.incarnation);
         harmed || is_unaware || !recovery.is_founded || !recovery.forgotten.is_empty() || !log.proven
     }
 
     /// Whether entries of its log are damaged and not repaired.
     pub(super) fn lacks_entries(&self) -> bool {
-        !self.durable.log.gaps.is_empty() || matches!(self.harm, Some(Harm::Entries(..)))
+        !self.durable.log.gaps.is_empty() || matches!(self.disk_fault, Some(DiskFault::Entries(..)))
     }
 
     /// Whether the next start will find damage.
-    pub(super) const fn is_harmed(&self) -> bool {
-        self.harm.is_some()
+    pub(super) const fn is_corrupt(&self) -> bool {
+        self.disk_fault.is_some()
     }
 
     /// Whether this disk has all entries in this range.
     pub(super) fn holds(&self, from: u64, through: u64, hash: u64) -> bool {
-        let Memory { entries, gaps, .. } = &self.durable.log;
-        let whole = gaps.is_empty() && self.harm.is_none();
+        let DurableState { entries, gaps, .. } = &self.durable.log;
+        let whole = gaps.is_empty() && self.disk_fault.is_none();
         whole && entries.base() < from && entries.hash_at(through) == Some(hash)
     }
 
@@ -288,7 +297,7 @@ impl Disk {
         }
         let records = if self.frames.is_empty() { Vec::new() } else { self.sync() };
         self.read_state();
-        let harmed = self.harm.take().map(|harm| self.find(&harm, true));
+        let harmed = self.disk_fault.take().map(|disk_fault| self.find(&disk_fault, true));
         if let (Some(_), Some(snapshot)) = (harmed, &self.durable.log.snapshot) {
             // Older data come with the state that they name.
             self.named = self.states.keep(&snapshot.state);
@@ -309,22 +318,22 @@ impl Disk {
     pub(super) fn recover_blindly(&mut self) {
         self.frames.iter_mut().for_each(|frame| frame.checksum = checksum(&frame.record));
         self.sync();
-        if let Some(harm) = self.harm.take() {
-            _ = self.find(&harm, false);
+        if let Some(disk_fault) = self.disk_fault.take() {
+            _ = self.find(&disk_fault, false);
         }
     }
 
     /// Applies the damage at a start; without `notices` the store detects nothing.
-    fn find(&mut self, harm: &Harm, notices: bool) -> Harmed {
+    fn find(&mut self, disk_fault: &DiskFault, notices: bool) -> DiskFaultEffects {
         let now = self.durable.clone();
         let copy = |at: usize| self.copies.get(at).map_or_else(Durable::empty, |(_, old)| old.clone());
         let mut forgotten: Vec<Part> = Vec::new();
-        match harm {
-            Harm::Part(part, at) => {
+        match disk_fault {
+            DiskFault::Part(part, at) => {
                 put_back(&mut self.durable, &copy(*at), *part);
                 forgotten.push(*part);
             }
-            Harm::Entries(from, through) => {
+            DiskFault::Entries(from, through) => {
                 if notices {
                     self.durable.log = with_gap(&now.log, *from, *through);
                 } else {
@@ -333,38 +342,39 @@ impl Disk {
                     let length = self.durable.log.entries.length();
                     self.durable.log.committed = now.log.committed.min(length);
                 }
-                return Harmed { forgot: !notices, noticed: notices };
+                return DiskFaultEffects { forgot: !notices, noticed: notices };
             }
-            Harm::Snapshot => {
+            DiskFault::Snapshot => {
                 let log = &mut self.durable.log;
                 (log.snapshot, log.committed, log.proven) = (None, 0, !notices);
                 (log.entries, log.gaps) = (Entries::default(), Default::default());
-                return Harmed { forgot: true, noticed: notices };
+                return DiskFaultEffects { forgot: true, noticed: notices };
             }
-            Harm::File(at) => {
+            DiskFault::File(at) => {
                 self.durable = copy(*at);
                 forgotten.extend(Part::ALL);
             }
-            Harm::SetBack(at) => {
+            DiskFault::SetBack(at) => {
                 let (syncs, old) = self.copies.get(*at).cloned().unwrap_or_else(|| (0, Durable::empty()));
                 (self.durable, self.syncs) = (old, syncs);
                 self.unaware = Some(self.durable.recovery.life.incarnation);
                 self.copies.truncate(at + 1);
-                return Harmed { forgot: true, noticed: false };
+                return DiskFaultEffects { forgot: true, noticed: false };
             }
-            Harm::Wiped => {
+            DiskFault::Wiped => {
                 *self = Self::default();
-                return Harmed { forgot: true, noticed: false };
+                return DiskFaultEffects { forgot: true, noticed: false };
             }
         }
         if notices {
-            let damage = |part: &Part| Damage { table: part.to_string(), what: "rows".to_owned(), at: String::new() };
+            let damage =
+                |part: &Part| Corruption { table: part.to_string(), what: "rows".to_owned(), at: String::new() };
             self.durable.recovery.damages.extend(forgotten.iter().map(damage));
             self.durable.recovery.forgotten.extend(&forgotten);
             self.durable.log.proven &= !forgotten.contains(&Part::Log);
             self.durable.registered.forget(&forgotten.into_iter().collect());
         }
-        Harmed { forgot: true, noticed: notices }
+        DiskFaultEffects { forgot: true, noticed: notices }
     }
 
     /// The machine fails and restarts: this percentage of the unsynced records survives. Returns the surviving records.
@@ -388,7 +398,7 @@ impl Disk {
     }
 
     /// The incarnation and progress of another node, as stored on this disk.
-    pub(super) fn remembers(&self, node: NodeId) -> Option<(Life, u64)> {
+    pub(super) fn remembers(&self, node: NodeId) -> Option<(BootId, u64)> {
         self.durable.recovery.heard.get(&node).map(|heard| (heard.life, heard.progress))
     }
 }
@@ -406,7 +416,7 @@ fn put_back(durable: &mut Durable, old: &Durable, part: Part) {
 }
 
 /// Marks a range of a log's entries as damaged.
-fn with_gap(log: &Memory, from: u64, through: u64) -> Memory {
+fn with_gap(log: &DurableState, from: u64, through: u64) -> DurableState {
     let mut entries = log.entries.clone();
     let (Some(hash), true) = (entries.hash_at(through), from > entries.base()) else { return log.clone() };
     let rest = log.entries.page(through, usize::MAX, usize::MAX);
@@ -422,17 +432,17 @@ fn with_gap(log: &Memory, from: u64, through: u64) -> Memory {
                     .page(covered, usize::MAX, usize::MAX)
                     .into_iter()
                     .for_each(|entry| _ = entries.extend(entry));
-                Memory { entries, ..log.clone() }
+                DurableState { entries, ..log.clone() }
             }
             Some(behind) => {
                 let entries = Entries::after(covered, behind);
                 let committed = log.committed.min(covered);
-                Memory { entries, committed, gaps: [Gap { through, hash, rest }].into(), ..log.clone() }
+                DurableState { entries, committed, gaps: [Gap { through, hash, rest }].into(), ..log.clone() }
             }
             None => log.clone(),
         };
     }
-    Memory { entries, committed, gaps: [Gap { through, hash, rest }].into(), ..log.clone() }
+    DurableState { entries, committed, gaps: [Gap { through, hash, rest }].into(), ..log.clone() }
 }
 
 impl Frame {
@@ -453,7 +463,7 @@ mod tests {
 
     use super::*;
     use crate::protocol::log::entries::{Command, Entry};
-    use crate::protocol::log::memory::{Record as LogRecord, Snapshot};
+    use crate::protocol::log::state::{Record as LogRecord, Snapshot};
     use crate::protocol::service::sample::state;
     use crate::protocol::types::{Ballot, Instance};
 
@@ -525,10 +535,12 @@ mod tests {
 
     #[test]
     fn an_older_row_is_noticed_and_an_older_directory_is_not() {
-        for (harm, noticed) in [(Harm::Part(Part::Single, 0), true), (Harm::File(0), true), (Harm::SetBack(0), false)] {
+        for (disk_fault, noticed) in
+            [(DiskFault::Part(Part::Single, 0), true), (DiskFault::File(0), true), (DiskFault::SetBack(0), false)]
+        {
             let mut disk = disk();
             disk.sync();
-            disk.hurt(harm);
+            disk.corrupt(disk_fault);
             let harmed = disk.recover().harmed.unwrap();
             assert_eq!((harmed.noticed, harmed.forgot, promised(&disk)), (noticed, true, None));
             assert_eq!(disk.durable().recovery.forgotten.contains(&Part::Single), noticed);
@@ -546,8 +558,8 @@ mod tests {
         disk.write(&Record::Log(LogRecord::Sync { epoch, after: 0, entries: all.clone() }));
         disk.sync();
         let whole = disk.durable().log.clone();
-        disk.hurt(Harm::Entries(4, 5));
-        assert_eq!(disk.recover().harmed, Some(Harmed { forgot: false, noticed: true }));
+        disk.corrupt(DiskFault::Entries(4, 5));
+        assert_eq!(disk.recover().harmed, Some(DiskFaultEffects { forgot: false, noticed: true }));
         let log = &disk.durable().log;
         assert_eq!((log.length(), log.gaps.len(), log.end()), (3, 1, (9, all[8].hash)));
         let entries = all[3..5].to_vec();

@@ -30,7 +30,7 @@ const fn max_rate(fault: Fault) -> u32 {
 
 /// The rates and random streams of the faults in one seed.
 #[derive(Debug, Clone)]
-pub(super) struct Chances {
+pub(super) struct FaultRates {
     rates: [u32; Fault::COUNT],
     streams: [Pcg64Mcg; Fault::COUNT],
     /// How often each fault has struck, enabled or not.
@@ -40,9 +40,9 @@ pub(super) struct Chances {
 
 /// The random decisions about one strike.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Fortune(u64);
+pub(super) struct FaultRng(u64);
 
-impl Chances {
+impl FaultRates {
     /// Draws the rates; each fault is disabled in half of the seeds.
     pub(super) fn draw(rng: &mut Pcg64Mcg, filter: Filter) -> Self {
         // Faults that were added later use other streams, so that earlier seeds still give the same runs.
@@ -78,12 +78,12 @@ impl Chances {
     }
 
     /// Whether the fault strikes on this occasion.
-    pub(super) fn strikes(&mut self, fault: Fault) -> Option<Fortune> {
+    pub(super) fn strikes(&mut self, fault: Fault) -> Option<FaultRng> {
         self.strikes_at(fault, self.rates[fault.index()])
     }
 
     /// The same with an explicit rate.
-    pub(super) fn strikes_at(&mut self, fault: Fault, thousandths: u32) -> Option<Fortune> {
+    pub(super) fn strikes_at(&mut self, fault: Fault, thousandths: u32) -> Option<FaultRng> {
         if thousandths == 0 {
             return None;
         }
@@ -91,14 +91,14 @@ impl Chances {
         if !stream.random_ratio(thousandths.min(1000), 1000) {
             return None;
         }
-        let fortune = Fortune(stream.next_u64());
+        let fault_rng = FaultRng(stream.next_u64());
         let number = self.struck[fault.index()];
         self.struck[fault.index()] = number.saturating_add(1);
-        self.filter.lets(fault, number).then_some(fortune)
+        self.filter.lets(fault, number).then_some(fault_rng)
     }
 }
 
-impl Fortune {
+impl FaultRng {
     /// Draws a number from a range. Each call is independent.
     pub(super) fn within(&mut self, range: RangeInclusive<u64>) -> u64 {
         self.0 = self.0.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
@@ -140,9 +140,9 @@ mod tests {
     #[test]
     fn a_window_takes_strikes_away_and_moves_none() {
         let strikes = |filter: Filter| -> Vec<Option<u64>> {
-            let mut chances = Chances::draw(&mut Pcg64Mcg::seed_from_u64(3), filter);
-            let fortune = |mut fortune: Fortune| fortune.within(0..=1_000_000);
-            (0..300).map(|_| chances.strikes_at(Fault::Crash, 100).map(fortune)).collect()
+            let mut chances = FaultRates::draw(&mut Pcg64Mcg::seed_from_u64(3), filter);
+            let fault_rng = |mut fault_rng: FaultRng| fault_rng.within(0..=1_000_000);
+            (0..300).map(|_| chances.strikes_at(Fault::Crash, 100).map(fault_rng)).collect()
         };
         let all = strikes(Filter::default());
         let some = strikes("crash=2..5".parse().unwrap());

@@ -71,6 +71,7 @@ use synod_protocol::mutants;
 // END
 
 mod check;
+mod compat;
 pub mod disk;
 pub mod faults;
 pub mod manual;
@@ -142,7 +143,7 @@ fn unless_panic(run: impl FnOnce() -> check::Verdict) -> check::Verdict {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|&text| text.to_owned()));
-        Err(check::Broken { rule: "no protocol panics".to_owned(), what: text.unwrap_or_default() })
+        Err(check::BrokenInvariant { rule: "no protocol panics".to_owned(), what: text.unwrap_or_default() })
     })
 }
 

@@ -1,6 +1,6 @@
 //! The simulated network: a link in each direction between any two nodes, and the shapes of partitions.
 
-use super::faults::Fortune;
+use super::faults::FaultRng;
 
 /// The shape of a partition. Positions refer to a random order of the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,12 +68,12 @@ pub(super) struct Cut {
 }
 
 impl Cut {
-    pub(super) fn draw(size: usize, fortune: &mut Fortune) -> Self {
+    pub(super) fn draw(size: usize, fault_rng: &mut FaultRng) -> Self {
         // The cast is lossless: the value is below the number of shapes.
-        let shape = Shape::ALL[fortune.within(0..=Shape::ALL.len() as u64 - 1) as usize];
+        let shape = Shape::ALL[fault_rng.within(0..=Shape::ALL.len() as u64 - 1) as usize];
         let mut order: Vec<usize> = (0..size).collect();
         for at in (1..size).rev() {
-            order.swap(at, fortune.within(0..=at as u64) as usize);
+            order.swap(at, fault_rng.within(0..=at as u64) as usize);
         }
         Self { shape, order }
     }
@@ -136,7 +136,7 @@ impl Network {
         self.link(other, one).cuts += 1;
     }
 
-    pub(super) fn mend(&mut self, cut: &Cut) {
+    pub(super) fn heal(&mut self, cut: &Cut) {
         for (from, to) in cut.links() {
             let link = self.link(from, to);
             link.cuts = link.cuts.saturating_sub(1);
@@ -180,9 +180,9 @@ mod tests {
         let [deaf, isolated] = [Shape::Deaf, Shape::Isolated].map(|shape| Cut { shape, order: order.clone() });
         assert!(network.cut(&deaf) && network.cut(&isolated));
         assert!(network.is_cut(0, 4) && network.is_cut(4, 0) && !network.is_cut(0, 1));
-        network.mend(&isolated);
+        network.heal(&isolated);
         assert!(network.is_cut(0, 4) && !network.is_cut(4, 0));
-        network.mend(&deaf);
+        network.heal(&deaf);
         assert!(!network.is_cut(0, 4));
         let alone = Cut { shape: Shape::Isolated, order: vec![0] };
         assert!(!Network::new(1, || 0).cut(&alone));

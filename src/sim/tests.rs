@@ -5,6 +5,7 @@ use rayon::prelude::*;
 use super::*;
 
 mod elections;
+pub(crate) mod leaderless;
 mod log;
 #[cfg(feature = "testing")]
 mod mutants;
@@ -12,7 +13,6 @@ mod overlays;
 mod planted;
 mod record;
 mod traces;
-pub(crate) mod weak;
 
 /// Enough for CI; `synod sim --seeds 100000` runs more.
 const SEEDS: u64 = 2500;

@@ -8,8 +8,8 @@ pub use crate::lab::trace::{Event, Header, Kind, Trace, VERSION};
 use super::check::Call;
 use crate::lab::trace::Facts;
 
-use crate::protocol::about::About as Subject;
 use crate::protocol::ask::{Ask, Done};
+use crate::protocol::description::Description as Subject;
 use crate::protocol::overlay::Overlay;
 use crate::protocol::{Effect, Event as Notice, Message, Record};
 

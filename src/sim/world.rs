@@ -1,12 +1,12 @@
 //! Processes the events in virtual time; [`steps`] contains the nodes' part.
 
-mod life;
+mod disk_full;
+mod lifecycle;
 pub(super) mod manual;
 mod members;
 mod phases;
-mod room;
 mod steps;
-mod wires;
+mod transmission;
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
@@ -16,16 +16,17 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use super::check::{
-    Broken, Call, Subject, Subjects, Verdict, Who, bully, eventual, log, overlay, paxos, register, tpc,
+    BrokenInvariant, Call, NodeIdentity, Subject, Subjects, Verdict, bully, eventual, log, overlay, paxos, register,
+    tpc,
 };
 use super::disk::Disk;
-use super::faults::{Chances, Fault, Fortune};
+use super::faults::{Fault, FaultRates, FaultRng};
 use super::network::{Cut, Network};
 use super::queue::Queue;
 use super::report::{Report, Tally};
 use super::trace::{About, Header, Kind, Recorder, Trace, VERSION};
 use super::{MAX_NODES, Options, Protocol, Violation};
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::host::Host;
 use crate::protocol::quorum::Members;
 use crate::protocol::recovery::Identity;
@@ -56,7 +57,7 @@ enum Event {
     /// A node's disk has completed a batch, so its effects leave.
     Flush {
         at: usize,
-        life: u64,
+        starts: u64,
     },
     /// The transport of a node notices that another node's process has ended.
     Disconnect {
@@ -72,12 +73,12 @@ enum Event {
     /// A node's disk has room again.
     Room {
         at: usize,
-        life: u64,
+        starts: u64,
     },
     /// The state of a node's due snapshot has been written.
     StateWritten {
         at: usize,
-        life: u64,
+        starts: u64,
         due: Box<Due>,
     },
     Mend(Cut),
@@ -98,8 +99,8 @@ enum Input {
 
 /// The sender's identity in the step that produced a message; it may have lost its memory since.
 #[derive(Debug, Clone)]
-struct Speaker {
-    who: Who,
+struct SenderIdentity {
+    who: NodeIdentity,
     identity: Arc<Identity>,
 }
 
@@ -108,7 +109,7 @@ struct Speaker {
 enum Pending {
     Effect(Effect),
     /// The answer to a client's call.
-    Answer(Instance, Option<Remembered>),
+    Answer(Instance, Option<InstanceState>),
 }
 
 #[derive(Debug, Clone)]
@@ -120,9 +121,9 @@ struct Node {
     blocked: Option<Host>,
     disk: Disk,
     /// Counts the starts, so that events of an earlier life can be recognised.
-    life: u64,
+    starts: u64,
     /// The effects of a batch that wait for the disk, each with its sender's identity.
-    pending: Vec<(Speaker, Pending)>,
+    pending: Vec<(SenderIdentity, Pending)>,
     flushing: bool,
     /// Suspended: inputs wait here, and ticks are only counted.
     paused: bool,
@@ -151,7 +152,7 @@ pub(super) struct World {
     plan: Pcg64Mcg,
     clients: Pcg64Mcg,
     wires: Pcg64Mcg,
-    chances: Chances,
+    chances: FaultRates,
     /// The longest usual delay of a delayed message.
     delay: u64,
     /// Whether a node processes messages to itself at once, as in the driver; otherwise when they are saved.
@@ -207,7 +208,7 @@ impl World {
         let ids: Vec<NodeId> = (0..all).filter_map(|at| NodeId::new(FIRST_ID + at)).collect();
         let members = Members::new(ids.iter().copied().take(count as usize))
             .expect("there is at least one node, and none is the guest");
-        let chances = Chances::draw(&mut plan, options.faults);
+        let chances = FaultRates::draw(&mut plan, options.faults);
         let (delay, eager) = (plan.random_range(1..=60), plan.random_bool(0.5));
         let loss = chances.rate(Fault::Loss);
         let network = Network::new(ids.len(), || plan.random_range(0..=loss));
@@ -216,20 +217,20 @@ impl World {
         let subject: Box<dyn Subject> = match options.protocol {
             Protocol::Paxos => Box::new(paxos::Paxos::new(members.clone(), &mut plan)),
             Protocol::Log => {
-                let watch = log::Watch::new(members.clone(), &mut plan);
+                let watch = log::LogChecker::new(members.clone(), &mut plan);
                 Box::new(watch.changing(&ids, joining.take()))
             }
-            Protocol::Bully => Box::new(bully::Watch::new(members.clone(), &mut plan)),
+            Protocol::Bully => Box::new(bully::ElectionChecker::new(members.clone(), &mut plan)),
             Protocol::Eventual => {
                 let boards = eventual::Boards::new(&mut plan);
                 further = joining.take().map(|mut rng| -> Box<dyn Subject> {
-                    Box::new(log::Watch::new(members.clone(), &mut rng).changing(&ids, Some(rng)))
+                    Box::new(log::LogChecker::new(members.clone(), &mut rng).changing(&ids, Some(rng)))
                 });
                 Box::new(if further.is_some() { boards.with_members() } else { boards })
             }
             Protocol::Register => Box::new(register::Registers::new(&mut plan)),
             Protocol::Tpc => Box::new(tpc::Transfers::new(members.clone(), &mut plan)),
-            Protocol::Overlay => Box::new(overlay::Watch::new(members.clone(), &mut plan)),
+            Protocol::Overlay => Box::new(overlay::OverlayChecker::new(members.clone(), &mut plan)),
         };
         let subjects: Vec<Box<dyn Subject>> = [Some(subject), further].into_iter().flatten().collect();
         let replicated = subjects.iter().find_map(|subject| subject.strong()).map(|options| {
@@ -292,7 +293,7 @@ impl World {
         Report { seed: self.seed, steps: self.steps, ticks: self.now, trace_hash: self.hasher.finish(), tally }
     }
 
-    pub(super) fn violation(&self, Broken { rule, what }: Broken) -> Violation {
+    pub(super) fn violation(&self, BrokenInvariant { rule, what }: BrokenInvariant) -> Violation {
         Violation { seed: self.seed, step: self.steps, tick: self.now, rule, what }
     }
 
@@ -331,25 +332,25 @@ impl World {
                     identity.life.incarnation > disk.durable().recovery.life.incarnation && !disk.is_impaired();
                 self.input(to, Input::Message { from, generation, identity, message, id })
             }
-            Event::Flush { at, life } => {
+            Event::Flush { at, starts } => {
                 let node = &self.nodes[at];
                 // A suspended node writes when it continues.
-                if node.life == life && node.flushing && !node.paused { self.flush(at) } else { Ok(()) }
+                if node.starts == starts && node.flushing && !node.paused { self.flush(at) } else { Ok(()) }
             }
             Event::Disconnect { at, peer } => self.input(at, Input::Disconnected(self.ids[peer])),
             Event::Recover { at } => self.start(at),
             Event::Resume { at } => self.resume(at),
-            Event::Room { at, life } if self.nodes[at].life == life => {
-                self.set_short(at, false);
+            Event::Room { at, starts } if self.nodes[at].starts == starts => {
+                self.set_disk_low(at, false);
                 Ok(())
             }
             Event::Room { .. } => Ok(()),
-            Event::StateWritten { at, life, due } if self.nodes[at].life == life => {
+            Event::StateWritten { at, starts, due } if self.nodes[at].starts == starts => {
                 self.input(at, Input::Snapshot(due))
             }
             Event::StateWritten { .. } => Ok(()),
             Event::Mend(cut) => {
-                self.network.mend(&cut);
+                self.network.heal(&cut);
                 self.note(None, Kind::Mend, || About::text(format!("{:?} of {:?}", cut.shape, cut.order)));
                 Ok(())
             }
@@ -362,21 +363,21 @@ impl World {
         for at in 0..self.nodes.len() {
             self.pass_time(at)?;
         }
-        if let Some(mut fortune) = self.strikes(Fault::Cut, None) {
-            let cut = Cut::draw(self.nodes.len(), &mut fortune);
+        if let Some(mut fault_rng) = self.strikes(Fault::Cut, None) {
+            let cut = Cut::draw(self.nodes.len(), &mut fault_rng);
             if self.network.cut(&cut) {
                 self.tally.count(Fault::Cut);
                 self.note(None, Kind::Cut, || About::text(format!("{:?} of {:?}", cut.shape, cut.order)));
-                self.queue.push(self.now + fortune.within(1..=200), Event::Mend(cut));
+                self.queue.push(self.now + fault_rng.within(1..=200), Event::Mend(cut));
             }
         }
         if self.core.is_empty()
-            && let Some(mut fortune) = self.strikes(Fault::Restart, None)
+            && let Some(mut fault_rng) = self.strikes(Fault::Restart, None)
         {
             self.tally.count(Fault::Restart);
             // Like the shell: restarts the running nodes one after the other, and sometimes leaves some out.
             for at in 0..self.nodes.len() {
-                if !fortune.is_one_of(7) {
+                if !fault_rng.is_one_of(7) {
                     self.input(at, Input::Restart)?;
                 }
             }
@@ -390,7 +391,7 @@ impl World {
         for number in 0..self.subjects.len() {
             let subject = &mut self.subjects[number];
             let call = if core.is_empty() {
-                subject.wish(&self.ids, &mut self.clients)
+                subject.next_call(&self.ids, &mut self.clients)
             } else {
                 subject.urge(&core, &mut self.clients)
             };
@@ -413,13 +414,13 @@ impl World {
         } else if self.nodes[at].stalled > 0 {
             self.nodes[at].stalled -= 1;
             ticks = 0;
-        } else if let Some(mut fortune) = self.strikes(Fault::Clock, Some(at)) {
+        } else if let Some(mut fault_rng) = self.strikes(Fault::Clock, Some(at)) {
             self.tally.count(Fault::Clock);
-            if fortune.is_one_of(2) {
-                ticks = fortune.within(2..=100);
+            if fault_rng.is_one_of(2) {
+                ticks = fault_rng.within(2..=100);
                 self.note(Some(at), Kind::Clock, || About::text(format!("jumps ahead by {ticks} ticks")));
             } else {
-                let stalled = fortune.within(1..=150);
+                let stalled = fault_rng.within(1..=150);
                 self.note(Some(at), Kind::Clock, || About::text(format!("stands still for {stalled} ticks")));
                 (self.nodes[at].stalled, ticks) = (stalled, 0);
             }
@@ -427,22 +428,22 @@ impl World {
         for _ in 0..ticks {
             self.input(at, Input::Tick)?;
         }
-        if let Some(mut fortune) = self.strikes(Fault::Pause, Some(at))
+        if let Some(mut fault_rng) = self.strikes(Fault::Pause, Some(at))
             && !self.nodes[at].paused
         {
             self.tally.count(Fault::Pause);
             self.nodes[at].paused = true;
             self.note(Some(at), Kind::Pause, || About::text("stopped"));
-            self.queue.push(self.now + fortune.within(1..=150), Event::Resume { at });
+            self.queue.push(self.now + fault_rng.within(1..=150), Event::Resume { at });
         }
         match self.strikes(Fault::Crash, Some(at)) {
-            Some(fortune) => self.crash(at, fortune),
+            Some(fault_rng) => self.crash(at, fault_rng),
             None => Ok(()),
         }
     }
 
     /// Whether the fault strikes; never at healed nodes.
-    fn strikes(&mut self, fault: Fault, at: Option<usize>) -> Option<Fortune> {
+    fn strikes(&mut self, fault: Fault, at: Option<usize>) -> Option<FaultRng> {
         if at.is_some_and(|at| self.spared[at]) { None } else { self.chances.strikes(fault) }
     }
 
@@ -468,7 +469,7 @@ impl Node {
             host: None,
             blocked: None,
             disk: Disk::default(),
-            life: 0,
+            starts: 0,
             pending: Vec::new(),
             flushing: false,
             paused: false,

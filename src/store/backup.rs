@@ -1,7 +1,7 @@
 //! Backups: the services' state at one entry of the log, in one file, from which a new cluster can be made.
 //!
 //! A file begins with a [`Head`]. The state follows as it does in the files of snapshots, in pieces whose checksums
-//! cover all before them (`protocol::service::pieces`). The head says where they end, and has a checksum of its own. So
+//! cover all before them (`protocol::service::chunks`). The head says where they end, and has a checksum of its own. So
 //! a file that was cut off, or has any other byte, is refused.
 //!
 //! # A new cluster
@@ -28,11 +28,11 @@ use super::sqlite::Sqlite;
 use super::{Store, StoreError};
 use crate::protocol::Record;
 use crate::protocol::cluster::{Cluster, Stored};
-use crate::protocol::log::memory::{Record as LogRecord, Snapshot};
+use crate::protocol::log::state::{Record as LogRecord, Snapshot};
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::memory::Record as RecoveryRecord;
+use crate::protocol::recovery::state::Record as RecoveryRecord;
 use crate::protocol::service::Services;
-use crate::protocol::service::pieces::{self, Place};
+use crate::protocol::service::chunks::{self, FilePosition};
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::snapshot::Builder;
 use crate::protocol::types::{Ballot, NodeId};
@@ -55,7 +55,7 @@ pub struct Head {
     /// When the backup was begun, by the clock of the machine that wrote the file.
     pub time: Timestamp,
     /// Where the last piece of the state ends.
-    end: Place,
+    end: FilePosition,
 }
 
 /// Why a backup cannot be written, read or restored.
@@ -112,7 +112,7 @@ impl Head {
             [generation, epoch, counter, time, end, hash, sum].map(u64::from_le_bytes);
         let time = Timestamp::from_second(time.cast_signed()).map_err(|_| DAMAGED)?;
         let is_whole = bytes.get(..HEAD_BYTES - 8).map(xxh3_64) == Some(sum);
-        let head = Self { generation, at: Position { epoch, counter }, time, end: Place { end, hash } };
+        let head = Self { generation, at: Position { epoch, counter }, time, end: FilePosition { end, hash } };
         is_whole.then_some(head).ok_or(DAMAGED)
     }
 }
@@ -123,7 +123,7 @@ pub struct Writer {
     path: PathBuf,
     file: NamedTempFile,
     time: Timestamp,
-    end: Place,
+    end: FilePosition,
 }
 
 impl Writer {
@@ -142,7 +142,7 @@ impl Writer {
         let now = Timestamp::now();
         // In whole seconds, as the head has it.
         let time = Timestamp::from_second(now.as_second()).unwrap_or(now);
-        let end = Place { end: HEAD_BYTES as u64, hash: 0 };
+        let end = FilePosition { end: HEAD_BYTES as u64, hash: 0 };
         Ok(Self { path: path.to_owned(), file: create().map_err(io_error(path))?, time, end })
     }
 
@@ -151,7 +151,7 @@ impl Writer {
     /// # Errors
     /// They cannot be written.
     pub fn add(&mut self, rows: &[u8]) -> Result<(), BackupError> {
-        self.end = pieces::write(rows, self.end, &mut self.file).map_err(io_error(&self.path))?;
+        self.end = chunks::write(rows, self.end, &mut self.file).map_err(io_error(&self.path))?;
         Ok(())
     }
 
@@ -190,9 +190,9 @@ pub fn read(path: &Path) -> Result<(Head, Services), BackupError> {
     let (head, file) = open(path)?;
     let damaged = |what: String| BackupError::Damaged { file: path.to_owned(), what };
     let (mut builder, file) = (Builder::default(), BufReader::with_capacity(1 << 20, file));
-    let begin = Place { end: HEAD_BYTES as u64, hash: 0 };
+    let begin = FilePosition { end: HEAD_BYTES as u64, hash: 0 };
     let add = |rows: &[u8]| builder.add(rows).map_err(|error| io::Error::new(ErrorKind::InvalidData, error));
-    pieces::read(file, begin, head.end, add).map_err(|error| match error.kind() {
+    chunks::read(file, begin, head.end, add).map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof | ErrorKind::InvalidData => damaged(error.to_string()),
         _ => io_error(path)(error),
     })?;

@@ -10,7 +10,7 @@ use super::log_tables::{self, row_checksum};
 use super::schema::{self, Cell, FORMAT, Table, as_blob, as_flag, as_int, as_text, text};
 use super::{loading, recovery_tables};
 use crate::protocol::log::entries::decode;
-use crate::protocol::recovery::memory::Life;
+use crate::protocol::recovery::state::BootId;
 use crate::protocol::registry;
 
 /// The tables whose columns did not change between the formats.
@@ -43,7 +43,7 @@ pub(super) fn convert(old: &Connection, new: &Connection, found: i64) -> rusqlit
     let committed: Option<i64> = old.query_row("SELECT slot FROM log_committed", [], |row| row.get(0)).optional()?;
     log_tables::write_committed(new, committed.unwrap_or(0).cast_unsigned())?;
     if is_used || proven == Some(true) {
-        recovery_tables::write_life(&mut writer, Life::default(), true)?;
+        recovery_tables::write_life(&mut writer, BootId::default(), true)?;
     }
     let single: Option<i64> = match found {
         2 => None,

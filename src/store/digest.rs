@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::schema::{Cell, FORMAT, Table, as_bits, as_blob, as_flag, as_int, bits, checksum, feed};
 use crate::protocol::registry;
-use crate::protocol::registry::memory::Field;
+use crate::protocol::registry::state::Field;
 
 /// One digest per table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -155,7 +155,7 @@ impl<'a> Writer<'a> {
 }
 
 /// For the protocols in the registry.
-impl registry::memory::Writer for Writer<'_> {
+impl registry::state::Writer for Writer<'_> {
     type Error = rusqlite::Error;
 
     fn put(&mut self, table: &str, row: &[Field<'_>]) -> rusqlite::Result<()> {

@@ -1,6 +1,6 @@
 //! Keeps a node's state on disk.
 //!
-//! [`Store`] is the interface; [`sqlite::Sqlite`] is the durable implementation and [`memory::Memory`] the one for
+//! [`Store`] is the interface; [`sqlite::Sqlite`] is the durable implementation and [`memory::MemoryStore`] the one for
 //! tests. Both apply records exactly as [`Durable::apply`] does, and a test verifies that.
 //!
 //! # Damage
@@ -14,7 +14,7 @@
 //! log that is older than the last synced state, by the seal.
 //!
 //! **What it does then.** It loads intact data, and leaves them on disk. It leaves damaged data out of the memory, and
-//! lists them in [`Memory::damages`](crate::protocol::recovery::memory::Memory::damages) and in the table `damage`
+//! lists them in [`DurableState::damages`](crate::protocol::recovery::state::DurableState::damages) and in the table `damage`
 //! until they are repaired. It durably marks the parts of the memory that the damage may affect as forgotten: the node
 //! takes no part in their protocols until they are recovered. Damaged entries of the log become gaps between known
 //! hashes, which any other node can fill. If SQLite cannot use the database, the store builds a new one from all
@@ -41,6 +41,7 @@ pub mod backup;
 mod checkpointer;
 #[doc(hidden)]
 pub mod cluster_file;
+mod compat;
 mod conversion;
 pub mod decided_files;
 mod digest;

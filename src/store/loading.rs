@@ -24,8 +24,8 @@ use super::snapshot_files::Location;
 use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 use crate::protocol::log::members::Membership;
-use crate::protocol::log::memory::{Memory as Log, Snapshot};
-use crate::protocol::recovery::memory::{Damage, Part};
+use crate::protocol::log::state::{DurableState as Log, Snapshot};
+use crate::protocol::recovery::state::{Corruption, Part};
 use crate::protocol::registry;
 use crate::protocol::service::Services;
 use crate::protocol::types::{Ballot, Instance, NodeId, Value};
@@ -48,8 +48,8 @@ impl Finding {
         Self { table, what, needs_peer: false }
     }
 
-    pub(super) fn damage(&self, at: &str) -> Damage {
-        Damage { table: self.table.to_owned(), what: self.what.clone(), at: at.to_owned() }
+    pub(super) fn damage(&self, at: &str) -> Corruption {
+        Corruption { table: self.table.to_owned(), what: self.what.clone(), at: at.to_owned() }
     }
 }
 

@@ -11,7 +11,7 @@ use super::digest::{Writer, damaged};
 use super::schema::{self, Table, as_bits, as_flag, as_text, bits, int, text};
 use super::snapshot_files::Location;
 use crate::protocol::log::entries::{Entry, decode, encode};
-use crate::protocol::log::memory::{Record, Snapshot};
+use crate::protocol::log::state::{Record, Snapshot};
 use crate::protocol::types::Ballot;
 
 /// The row of `log_epoch`.

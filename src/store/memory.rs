@@ -1,24 +1,25 @@
 //! A store in memory, for tests that need no disk.
 
 use super::{Decision, Store, StoreError};
+pub use crate::compat::in_memory::*;
 use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 
 /// Keeps the state that results from all records, as long as the process runs.
 #[derive(Debug)]
-pub struct Memory {
+pub struct MemoryStore {
     durable: Durable,
     decisions: Vec<Decision>,
     progress: u64,
 }
 
-impl Default for Memory {
+impl Default for MemoryStore {
     fn default() -> Self {
         Self { durable: Durable::empty(), decisions: Vec::new(), progress: 0 }
     }
 }
 
-impl Store for Memory {
+impl Store for MemoryStore {
     fn load(&mut self) -> Result<Durable, StoreError> {
         Ok(self.durable.clone())
     }

@@ -12,7 +12,8 @@ use super::migration::IfCorrupt;
 use super::sqlite::Sqlite;
 use super::verify::{VerifyError, verify};
 use super::{Store, StoreError, seal, snapshot_files};
-use crate::protocol::recovery::resort::Resort;
+pub use crate::compat::in_recover::*;
+use crate::protocol::recovery::forced::ForcedRecovery;
 use crate::protocol::types::NodeId;
 
 /// Why the recovery failed.
@@ -34,7 +35,7 @@ pub enum RecoverError {
 
 /// What a recovery would give up.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Outlook {
+pub struct Preview {
     /// The node that owns the directory.
     pub id: NodeId,
     /// What would be lost or may be wrong afterwards, one sentence each; empty if there is nothing to give up.
@@ -45,12 +46,12 @@ pub struct Outlook {
 ///
 /// # Errors
 /// The directory belongs to no node, is in use, or cannot be read or copied.
-pub fn look(dir: &Path, seal_dir: Option<&Path>) -> Result<Outlook, RecoverError> {
+pub fn look(dir: &Path, seal_dir: Option<&Path>) -> Result<Preview, RecoverError> {
     let id = owner(dir, seal_dir)?;
     let copy = copy_of(dir, id, seal_dir)?;
     let seals = seal_dir.map(|_| copy.path().join(SEALS));
     let plan = Plan::open(copy.path(), id, seals.as_deref())?;
-    Ok(Outlook { id, losses: plan.losses().to_vec() })
+    Ok(Preview { id, losses: plan.losses().to_vec() })
 }
 
 /// The folder in the copy for a seal that is kept outside the node's directory.
@@ -86,7 +87,7 @@ fn owner(dir: &Path, seal_dir: Option<&Path>) -> Result<NodeId, RecoverError> {
 pub struct Plan {
     id: NodeId,
     store: Sqlite,
-    resort: Resort,
+    resort: ForcedRecovery,
     at: String,
 }
 

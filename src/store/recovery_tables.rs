@@ -6,7 +6,7 @@ use rusqlite::{Connection, params};
 
 use super::digest::Writer;
 use super::schema::{self, Table, as_flag, as_int, as_text, int, text};
-use crate::protocol::recovery::memory::{Damage, Heard, Life, Memory, Part, Record};
+use crate::protocol::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record};
 use crate::protocol::types::NodeId;
 
 /// Writes one record, inside the transaction of its batch.
@@ -17,7 +17,7 @@ pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Resul
         // It has a file of its own.
         Record::Cluster(_) => Ok(()),
         Record::Found => write_life(writer, own.0, true),
-        Record::Renew { incarnation } => write_life(writer, Life { incarnation: *incarnation, ..own.0 }, own.1),
+        Record::Renew { incarnation } => write_life(writer, BootId { incarnation: *incarnation, ..own.0 }, own.1),
         Record::Forget { parts } => forget(writer, parts.iter().copied()),
         Record::Recover { part } => {
             writer.remove(Table::Forgotten, &[text(part.name())])?;
@@ -25,10 +25,10 @@ pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Resul
             write_life(writer, own.0, true)
         }
         Record::Mark { what, at } => {
-            let table = Damage::BY_HAND.to_owned();
-            note(writer.connection, &Damage { table, what: what.clone(), at: at.clone() })
+            let table = Corruption::BY_HAND.to_owned();
+            note(writer.connection, &Corruption { table, what: what.clone(), at: at.clone() })
         }
-        Record::Hear { node, heard: Heard { life, progress } } => {
+        Record::Hear { node, heard: PeerState { life, progress } } => {
             let (life, progress) = (life.to_string(), progress.to_string());
             writer.put(Table::Heard, &[int(i64::from(node.number())), text(&life), text(&progress)])
         }
@@ -64,21 +64,21 @@ fn drop_notes(connection: &Connection, part: Part) -> rusqlite::Result<()> {
 /// The name under which damage of the whole file is noted.
 pub(super) const DATABASE: &str = "node.db";
 
-fn read_own(writer: &Writer<'_>) -> rusqlite::Result<(Life, bool)> {
+fn read_own(writer: &Writer<'_>) -> rusqlite::Result<(BootId, bool)> {
     writer.only(Table::Life, parse_life).map(Option::unwrap_or_default)
 }
 
-pub(super) fn write_life(writer: &mut Writer<'_>, life: Life, is_founded: bool) -> rusqlite::Result<()> {
-    let Life { incarnation, start, nonce, progress } = life;
+pub(super) fn write_life(writer: &mut Writer<'_>, life: BootId, is_founded: bool) -> rusqlite::Result<()> {
+    let BootId { incarnation, start, nonce, progress } = life;
     let [incarnation, start, nonce, progress] = [incarnation, start, nonce, progress].map(|number| number.to_string());
     let founded = int(i64::from(is_founded));
     writer.put(Table::Life, &[int(1), text(&incarnation), text(&start), text(&nonce), text(&progress), founded])
 }
 
-fn parse_life(row: &[ValueRef<'_>]) -> Option<(Life, bool)> {
+fn parse_life(row: &[ValueRef<'_>]) -> Option<(BootId, bool)> {
     let &[_, incarnation, start, nonce, progress, founded] = row else { return None };
     let number = |field| as_text(field)?.parse().ok();
-    let life = Life {
+    let life = BootId {
         incarnation: number(incarnation)?,
         start: number(start)?,
         nonce: number(nonce)?,
@@ -88,29 +88,29 @@ fn parse_life(row: &[ValueRef<'_>]) -> Option<(Life, bool)> {
 }
 
 /// Loads the row of the node's own incarnation; `None` if it is not valid.
-pub(super) fn read_life(row: &[ValueRef<'_>], memory: &mut Memory) -> Option<()> {
+pub(super) fn read_life(row: &[ValueRef<'_>], memory: &mut DurableState) -> Option<()> {
     (memory.life, memory.is_founded) = parse_life(row)?;
     Some(())
 }
 
 /// Loads a row of a forgotten part; `None` if it is not valid.
-pub(super) fn read_forgotten(row: &[ValueRef<'_>], memory: &mut Memory) -> Option<()> {
+pub(super) fn read_forgotten(row: &[ValueRef<'_>], memory: &mut DurableState) -> Option<()> {
     memory.forgotten.insert(as_text(*row.first()?)?.parse().ok()?);
     Some(())
 }
 
 /// Loads a row of another node's incarnation; `None` if it is not valid.
-pub(super) fn read_heard(row: &[ValueRef<'_>], memory: &mut Memory) -> Option<()> {
+pub(super) fn read_heard(row: &[ValueRef<'_>], memory: &mut DurableState) -> Option<()> {
     let &[node, life, progress] = row else { return None };
     let node = NodeId::new(u32::try_from(as_int(node)?).ok()?)?;
-    let heard = Heard { life: as_text(life)?.parse().ok()?, progress: as_text(progress)?.parse().ok()? };
+    let heard = PeerState { life: as_text(life)?.parse().ok()?, progress: as_text(progress)?.parse().ok()? };
     memory.heard.insert(node, heard);
     Some(())
 }
 
 /// Notes damage, unless the same note exists.
-pub(super) fn note(connection: &Connection, damage: &Damage) -> rusqlite::Result<()> {
-    let Damage { table, what, at } = damage;
+pub(super) fn note(connection: &Connection, damage: &Corruption) -> rusqlite::Result<()> {
+    let Corruption { table, what, at } = damage;
     let known: i64 =
         connection
             .query_row("SELECT count(*) FROM damage WHERE tbl = ?1 AND what = ?2", [table, what], |row| row.get(0))?;
@@ -123,7 +123,7 @@ pub(super) fn note(connection: &Connection, damage: &Damage) -> rusqlite::Result
 }
 
 /// The damage noted earlier, and the keys of notes that are damaged themselves.
-pub(super) fn read_notes(connection: &Connection) -> rusqlite::Result<(Vec<Damage>, Vec<i64>)> {
+pub(super) fn read_notes(connection: &Connection) -> rusqlite::Result<(Vec<Corruption>, Vec<i64>)> {
     let (mut damages, mut bad) = (Vec::new(), Vec::new());
     let mut statement = connection.prepare("SELECT seq, tbl, what, at, crc FROM damage ORDER BY seq")?;
     let mut rows = statement.query([])?;
@@ -132,7 +132,7 @@ pub(super) fn read_notes(connection: &Connection) -> rusqlite::Result<(Vec<Damag
         let is_whole = as_int(row.get_ref(4)?) == Some(i64::from(schema::checksum("damage", &fields)));
         let words = || {
             let word = |at: usize| as_text(fields[at]).map(str::to_owned);
-            Some(Damage { table: word(1)?, what: word(2)?, at: word(3)? })
+            Some(Corruption { table: word(1)?, what: word(2)?, at: word(3)? })
         };
         match words().filter(|_| is_whole) {
             Some(damage) => damages.push(damage),

@@ -4,7 +4,7 @@
 //! and the row of the snapshot only says where it ends there, with a hash of all bytes before. Any thread writes the file
 //! ahead of that row; if the row comes first, the store writes the state itself.
 //!
-//! A file only grows, by what has changed since the last state (`protocol::service::pieces`). So the state that the row
+//! A file only grows, by what has changed since the last state (`protocol::service::chunks`). So the state that the row
 //! names stays whole while the next one is written, and after a crash the row names the old state or the new one. What
 //! follows the named state is cut off later.
 //!
@@ -22,7 +22,7 @@ use super::StoreError;
 use super::files::sync_directory;
 use super::reserve::is_out_of_space;
 use crate::protocol::service::Services;
-use crate::protocol::service::pieces::Place;
+use crate::protocol::service::chunks::FilePosition;
 
 /// The length below which no new file is begun.
 const MIN_ROTATION_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
@@ -38,12 +38,12 @@ pub(super) struct Location {
     number: u64,
     /// The end of the first whole state in this file; 0 if there is none yet.
     first_end: u64,
-    place: Place,
+    place: FilePosition,
 }
 
 impl Location {
     pub(super) fn encode(self) -> Vec<u8> {
-        let Self { number, first_end, place: Place { end, hash } } = self;
+        let Self { number, first_end, place: FilePosition { end, hash } } = self;
         let numbers = [number, first_end, end, hash].map(u64::to_le_bytes).concat();
         [&MAGIC[..], &numbers].concat()
     }
@@ -52,7 +52,7 @@ impl Location {
         let (numbers, rest) = bytes.strip_prefix(&MAGIC)?.as_chunks();
         let &[number, first_end, end, hash] = numbers else { return None };
         let [number, first_end, end, hash] = [number, first_end, end, hash].map(u64::from_le_bytes);
-        rest.is_empty().then_some(Self { number, first_end, place: Place { end, hash } })
+        rest.is_empty().then_some(Self { number, first_end, place: FilePosition { end, hash } })
     }
 
     /// Reads the state; `None` if it is damaged.

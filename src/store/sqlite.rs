@@ -50,8 +50,8 @@ use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, 
 use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 use crate::protocol::log;
-use crate::protocol::log::memory::Record::{Append, Commit, Compact};
-use crate::protocol::recovery::memory::{self as recovery, Part};
+use crate::protocol::log::state::Record::{Append, Commit, Compact};
+use crate::protocol::recovery::state::{self as recovery, Part};
 use crate::protocol::registry;
 use crate::protocol::types::{NodeId, Value};
 
@@ -198,7 +198,7 @@ impl Sqlite {
         let forgotten = records.iter().rev().find_map(|record| match record {
             Record::Log(Compact { through, .. }) => Some(Some(*through)),
             // The rows are others now.
-            Record::Log(log::memory::Record::Install { .. } | log::memory::Record::Restore { .. })
+            Record::Log(log::state::Record::Install { .. } | log::state::Record::Restore { .. })
             | Record::Generation { .. } => Some(None),
             _ => None,
         });
@@ -667,7 +667,7 @@ fn follow(writer: &mut Writer<'_>, record: &recovery::Record, batch: u64) -> rus
 }
 
 const fn is_vote(record: &Record) -> bool {
-    use log::memory::Record::{Install, Promise, Sync};
+    use log::state::Record::{Install, Promise, Sync};
     matches!(
         record,
         Record::Promise { .. }
@@ -695,10 +695,10 @@ fn weight(record: &Record) -> usize {
     match record {
         Record::Log(
             Append { entries, .. }
-            | log::memory::Record::Sync { entries, .. }
-            | log::memory::Record::Fill { entries, .. }
-            | log::memory::Record::Install { entries, .. }
-            | log::memory::Record::Restore { entries, .. },
+            | log::state::Record::Sync { entries, .. }
+            | log::state::Record::Fill { entries, .. }
+            | log::state::Record::Install { entries, .. }
+            | log::state::Record::Restore { entries, .. },
         ) => 1 + entries.iter().map(|entry| entry.command.weight()).sum::<usize>() / 4096,
         Record::Registered(record) => 1 + record.weight() / 4096,
         _ => 1,

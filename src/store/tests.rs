@@ -9,16 +9,16 @@ use proptest::prelude::*;
 use rusqlite::Connection;
 use tempfile::TempDir;
 
-use super::memory::Memory;
+use super::memory::MemoryStore;
 use super::sqlite::Sqlite;
 use super::*;
 use crate::protocol::log::entries::{Command, Entry};
 use crate::protocol::log::members::Membership;
-use crate::protocol::log::{self, memory::Snapshot};
-use crate::protocol::recovery::Beginning;
-use crate::protocol::recovery::memory::{Part, Record as Recovery};
+use crate::protocol::log::{self, state::Snapshot};
+use crate::protocol::recovery::StartContext;
+use crate::protocol::recovery::state::{Part, Record as Recovery};
 use crate::protocol::registry::Registered;
-use crate::protocol::registry::memory::Change;
+use crate::protocol::registry::state::Change;
 use crate::protocol::service::sample::state;
 use crate::protocol::tpc::Tpc;
 use crate::protocol::types::{Ballot, NodeId};
@@ -65,7 +65,7 @@ proptest! {
     #[test]
     fn sqlite_and_memory_agree(choices in prop::collection::vec(any::<(u8, u8)>(), 0..60), batch in 1..10_usize, sync: bool) {
         let dir = TempDir::new().unwrap();
-        let mut memory = Memory::default();
+        let mut memory = MemoryStore::default();
         let mut sqlite = Sqlite::open(dir.path(), id(8000)).unwrap();
         for records in history(&choices).chunks(batch) {
             memory.write(records, "2026-11-20 09:44:00", sync).unwrap();
@@ -81,7 +81,7 @@ proptest! {
 
 #[test]
 fn overlays_are_kept_and_damaged_copies_dropped() {
-    use crate::protocol::overlay::{Item, Key, Memory as Held, Record as Overlay, Shelf, Stamp, Version};
+    use crate::protocol::overlay::{DurableState as Held, Item, Key, Namespace, Record as Overlay, Stamp, Version};
     let dir = TempDir::new().unwrap();
     let item = |key: &str, counter: u64, value: Option<&str>| {
         let stamp = Stamp { counter, node: id(8003) };
@@ -89,19 +89,19 @@ fn overlays_are_kept_and_damaged_copies_dropped() {
     };
     let hold = |shelf, item| Record::from(Overlay::Hold { shelf, item });
     let records = [
-        hold(Shelf::Dht, item("a", 1, Some("<int>1</int>"))),
-        hold(Shelf::Dht, item("a", 2, Some("<int>2</int>"))),
-        hold(Shelf::Dht, item("b", Stamp::MAX_COUNTER, None)),
-        hold(Shelf::Dht, item("", 1, Some(""))),
-        hold(Shelf::Flood, item("a", 1, Some("<int>3</int>"))),
-        hold(Shelf::Index, item("c", 1, Some("<int>4</int>"))),
-        Overlay::Release { shelf: Shelf::Index, key: Key::new("c").unwrap() }.into(),
-        hold(Shelf::Directory, item("c", 7, None)),
+        hold(Namespace::Dht, item("a", 1, Some("<int>1</int>"))),
+        hold(Namespace::Dht, item("a", 2, Some("<int>2</int>"))),
+        hold(Namespace::Dht, item("b", Stamp::MAX_COUNTER, None)),
+        hold(Namespace::Dht, item("", 1, Some(""))),
+        hold(Namespace::Flood, item("a", 1, Some("<int>3</int>"))),
+        hold(Namespace::Index, item("c", 1, Some("<int>4</int>"))),
+        Overlay::Release { shelf: Namespace::Index, key: Key::new("c").unwrap() }.into(),
+        hold(Namespace::Directory, item("c", 7, None)),
         Overlay::Membership { joined: false }.into(),
-        Overlay::Reserve { shelf: Shelf::Dht, upto: 1000 }.into(),
-        Overlay::Reserve { shelf: Shelf::Dht, upto: Stamp::MAX_COUNTER }.into(),
+        Overlay::Reserve { shelf: Namespace::Dht, upto: 1000 }.into(),
+        Overlay::Reserve { shelf: Namespace::Dht, upto: Stamp::MAX_COUNTER }.into(),
     ];
-    let mut memory = Memory::default();
+    let mut memory = MemoryStore::default();
     let mut sqlite = Sqlite::open(dir.path(), id(8000)).unwrap();
     memory.write(&records, "now", true).unwrap();
     sqlite.write(&records, "now", true).unwrap();
@@ -149,8 +149,8 @@ fn another_nodes_directory_is_refused() {
 /// Records of the protocols without a leader: a post, its deletion, the version vector, and a register.
 fn weak_records() -> Vec<Record> {
     use crate::protocol::eventual::Eventual;
-    use crate::protocol::eventual::memory::{Operation, Record as Board, Stamp};
-    use crate::protocol::register::memory::{Held, Record as Write};
+    use crate::protocol::eventual::state::{Operation, Record as Board, Stamp};
+    use crate::protocol::register::state::{Record as Write, Timestamped};
     use crate::protocol::register::{Register, Timestamp};
 
     let stamp = |clock| Stamp { clock, server: id(8000) };
@@ -161,7 +161,7 @@ fn weak_records() -> Vec<Record> {
     let operation =
         |at, by, text: Option<&str>| Operation { id: stamp(at), stamp: stamp(by), text: text.map(Into::into) };
     let register = |counter, value| {
-        let held = Held { timestamp: Timestamp { counter, node: id(8001) }, value: Value::new(value) };
+        let held = Timestamped { timestamp: Timestamp { counter, node: id(8001) }, value: Value::new(value) };
         Register::to_save(Write { name: "a name\n".into(), held })
     };
     vec![
@@ -176,7 +176,7 @@ fn weak_records() -> Vec<Record> {
 #[test]
 fn the_board_and_the_registers_are_kept() {
     let dir = TempDir::new().unwrap();
-    let (mut memory, mut sqlite) = (Memory::default(), Sqlite::open(dir.path(), id(8000)).unwrap());
+    let (mut memory, mut sqlite) = (MemoryStore::default(), Sqlite::open(dir.path(), id(8000)).unwrap());
     for record in weak_records() {
         memory.write(std::slice::from_ref(&record), "now", true).unwrap();
         sqlite.write(&[record], "now", true).unwrap();
@@ -214,7 +214,7 @@ fn rows_of_registered_protocols_are_kept_and_damage_to_them_is_a_loss_of_memory(
         let durable = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap();
         assert_eq!(durable.recovery.forgotten, Part::ALL.into(), "{damage}");
         let mut begun = durable.clone();
-        durable.begin(Beginning { random: 7, ..Default::default() }).iter().for_each(|record| begun.apply(record));
+        durable.begin(StartContext { random: 7, ..Default::default() }).iter().for_each(|record| begun.apply(record));
         assert!(begun.recovery.life.count() > durable.recovery.life.count(), "{damage}");
     }
 }
@@ -232,10 +232,10 @@ fn changed_members() -> Vec<Record> {
     let (slot, hash) = (2, entries[1].hash);
     let snapshot = Snapshot { slot, hash, state: state("state"), members: Some(members(&[8000, 8001])) };
     let log = [
-        log::memory::Record::Promise { epoch },
-        log::memory::Record::Sync { epoch, after: 0, entries },
-        log::memory::Record::Commit { slot: 3 },
-        log::memory::Record::Compact { snapshot, through: 0 },
+        log::state::Record::Promise { epoch },
+        log::state::Record::Sync { epoch, after: 0, entries },
+        log::state::Record::Commit { slot: 3 },
+        log::state::Record::Compact { snapshot, through: 0 },
     ];
     log.into_iter().map(Record::Log).collect()
 }
@@ -243,7 +243,7 @@ fn changed_members() -> Vec<Record> {
 #[test]
 fn the_members_are_there_again() {
     let dir = TempDir::new().unwrap();
-    let (mut memory, mut sqlite) = (Memory::default(), Sqlite::open(dir.path(), id(8000)).unwrap());
+    let (mut memory, mut sqlite) = (MemoryStore::default(), Sqlite::open(dir.path(), id(8000)).unwrap());
     memory.write(&changed_members(), "", true).unwrap();
     sqlite.write(&changed_members(), "", true).unwrap();
     drop(sqlite);
@@ -290,7 +290,7 @@ fn end_of_frames(wal: &[u8]) -> usize {
 }
 
 fn log_promise(round: u64) -> Record {
-    Record::Log(log::memory::Record::Promise { epoch: Ballot { round, node: id(8000) } })
+    Record::Log(log::state::Record::Promise { epoch: Ballot { round, node: id(8000) } })
 }
 
 fn single_promise(round: u64) -> Record {
@@ -302,7 +302,7 @@ fn corruption_that_looks_like_the_end_of_the_wal_is_detected() {
     for is_cut in [false, true] {
         let dir = TempDir::new().unwrap();
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
-        store.write(&[log_promise(1), Record::Log(log::memory::Record::Prove)], "now", true).unwrap();
+        store.write(&[log_promise(1), Record::Log(log::state::Record::Prove)], "now", true).unwrap();
         store.write(&[log_promise(2)], "now", true).unwrap();
         let whole = killed(dir.path());
         let whole = Sqlite::open(whole.path(), id(8000)).unwrap().load().unwrap();
@@ -326,7 +326,7 @@ fn corruption_that_looks_like_the_end_of_the_wal_is_detected() {
         let mut store = Sqlite::open(harmed.path(), id(8000)).unwrap();
         assert!(!store.load().unwrap().log.proven);
         let recovered = Record::Recovery(Recovery::Recover { part: Part::Log });
-        store.write(&[log_promise(3), recovered, Record::Log(log::memory::Record::Prove)], "now", true).unwrap();
+        store.write(&[log_promise(3), recovered, Record::Log(log::state::Record::Prove)], "now", true).unwrap();
         drop(store);
         let repaired = Sqlite::open(harmed.path(), id(8000)).unwrap().load().unwrap();
         assert!(repaired.log.votes() && repaired.recovery.damages.is_empty(), "{repaired:?}");

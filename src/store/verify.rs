@@ -13,7 +13,7 @@ use super::opening::{Kind, examine, owner};
 use super::schema::{FORMAT, OLDEST_FORMAT, shown};
 use super::seal::{self, SealContent};
 use super::{StoreError, conversion};
-use crate::protocol::recovery::memory::Damage;
+use crate::protocol::recovery::state::Corruption;
 use crate::protocol::types::NodeId;
 
 /// The findings.
@@ -34,7 +34,7 @@ pub struct Report {
     /// New damage.
     pub damages: Vec<String>,
     /// Damage that was noted earlier and is not repaired yet.
-    pub noted: Vec<Damage>,
+    pub noted: Vec<Corruption>,
     /// The parts of the memory that still have to be recovered.
     pub forgotten: Vec<String>,
 }
@@ -70,7 +70,7 @@ impl Report {
     #[must_use]
     pub fn is_whole(&self) -> bool {
         // Data that a person gave up are known to be lost, and count as no damage.
-        let is_open = |damage: &Damage| damage.table != Damage::BY_HAND;
+        let is_open = |damage: &Corruption| damage.table != Corruption::BY_HAND;
         self.damages.is_empty() && !self.noted.iter().any(is_open) && self.forgotten.is_empty()
     }
 }
@@ -227,7 +227,7 @@ impl fmt::Display for Report {
         }
         writeln!(f, "  the seal: {}", self.seal)?;
         self.damages.iter().try_for_each(|damage| writeln!(f, "damaged: {damage}"))?;
-        for Damage { table, what, at } in &self.noted {
+        for Corruption { table, what, at } in &self.noted {
             writeln!(f, "not repaired since {at}: {table}: {what}")?;
         }
         if !self.forgotten.is_empty() {

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use serde_json::{Value as Json, json};
+use synod::protocol::acl::{Object, Rule, Space, Use};
 use synod::protocol::faults::FORBIDDEN;
-use synod::protocol::rules::{Object, Rule, Space, Use};
 use synod::rpc::access::basic;
 use synod::rpc::methods::METHODS;
 use synod::xmlrpc::{Value, to_json};

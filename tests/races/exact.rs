@@ -14,9 +14,9 @@ use synod::protocol::clock::Relation;
 use synod::protocol::types::{NodeId, Value};
 use synod::rpc::client::{CallError, Client};
 
-use crate::seeing;
 use crate::support::nodes::Nodes;
-use crate::support::shell::{Place, Shell};
+use crate::support::shell::{Sandbox, Shell};
+use crate::trace_commands;
 
 /// The four races as `tests/traces` has them.
 pub(super) const RECORDED: [Case; 4] = [Case::AWins, Case::BWins, Case::BBWins, Case::Livelock(Rounds::Count(3))];
@@ -103,7 +103,7 @@ fn fifty_times(case: Case) {
 fn a_race_is_found_in_the_traces_of_the_nodes_whatever_their_times() {
     let nodes = Nodes::lab(3);
     let found = |skew_us: i64| {
-        let part = |node: usize| Part { offset_us: skew_us * node as i64, ..seeing::all(&nodes, node) };
+        let part = |node: usize| Part { offset_us: skew_us * node as i64, ..trace_commands::all(&nodes, node) };
         let ids = nodes.ports.all().into_iter().map(u32::from).collect();
         trace_in(&merge(ids, nodes.all().map(part).collect())).as_ref().map(written)
     };
@@ -121,12 +121,12 @@ fn a_race_is_found_in_the_traces_of_the_nodes_whatever_their_times() {
 /// Times differ between runs, and must show in nothing that is made from a trace.
 #[test]
 fn the_shell_draws_and_explains_each_run_in_the_same_bytes() {
-    let place = Place::new();
-    let (owner, [p1, p2]) = (place.shell(), [3, 1].map(|node| place.port(node)));
+    let sandbox = Sandbox::new();
+    let (owner, [p1, p2]) = (sandbox.shell(), [3, 1].map(|node| sandbox.port(node)));
     let mut owner = owner.session();
     // A race keeps its trace all the same.
     owner.tell("trace off", "The nodes keep no more");
-    let picture = place.data.path().join("race.svg");
+    let picture = sandbox.data.path().join("race.svg");
     for case in RECORDED {
         let script =
             format!("restart\n{} {p1} {p2} x y\ndiagram\nexplain\ndiagram {}\n", case.name(), picture.display());
@@ -138,15 +138,15 @@ fn the_shell_draws_and_explains_each_run_in_the_same_bytes() {
 
 #[test]
 fn the_shell_saves_and_names_the_events_of_the_race_alone() {
-    let place = Place::new();
-    let ([p1, p2], file) = ([0, 1].map(|node| place.port(node)), place.data.path().join("race.jsonl"));
+    let sandbox = Sandbox::new();
+    let ([p1, p2], file) = ([0, 1].map(|node| sandbox.port(node)), sandbox.data.path().join("race.jsonl"));
     let (race, save) = (format!("put a 1\nB_wins {p1} {p2} red blue"), format!("trace save {}", file.display()));
     let saved = || Trace::read(&fs::read_to_string(&file).unwrap()).unwrap();
-    let ran = place.shell().run(&format!("{race}\n{save}\nhappened-before {p1}:1 {p2}:1\n"));
+    let ran = sandbox.shell().run(&format!("{race}\n{save}\nhappened-before {p1}:1 {p2}:1\n"));
     assert!(ran.good().iter().any(|line| line.contains("propose('red')")), "{}", ran.stdout);
     assert_eq!(written(&saved()), fs::read_to_string(file_of(Case::BWins)).unwrap());
     // What comes after a race is not hidden by it.
-    place.shell().run(&format!("restart\n{race}\nput a 2\n{save}\n")).good();
+    sandbox.shell().run(&format!("restart\n{race}\nput a 2\n{save}\n")).good();
     assert!(saved().events.iter().any(|event| event.is(Kind::Send, "log.accept")));
 }
 

@@ -14,7 +14,7 @@ use synod::protocol::{Effect, Message, Out, Record};
 use crate::support::files::decided_file;
 use crate::support::http::post;
 use crate::support::nodes::{Nodes, fault};
-use crate::support::shell::{Place, Shell};
+use crate::support::shell::{Sandbox, Shell};
 use crate::support::until_so;
 
 fn reset_lines<'a>(lines: &[&'a str]) -> Vec<&'a str> {
@@ -34,13 +34,13 @@ fn run(nodes: &Nodes, command: &str) -> Vec<String> {
 
 #[test]
 fn the_first_commands_run_as_typed() {
-    let place = Place::new();
-    let [p1, p2] = [place.port(0), place.port(4)];
+    let sandbox = Sandbox::new();
+    let [p1, p2] = [sandbox.port(0), sandbox.port(4)];
     let script = format!(
         "set value 5 on {p1}\nA_wins {p1} {p2} 123 456\nB_wins {p1} {p2} 456 123\nrestart\n\
          BB_wins {p1} {p2} 456 123\nlivelock {p1} {p2} 111 333\n"
     );
-    let ran = place.shell().run(&script);
+    let ran = sandbox.shell().run(&script);
     let lines = ran.good();
     assert_eq!(reset_lines(&lines), ["5", "123", "123"].map(|old| reset_line(&format!("'{old}' was decided"))));
     let chosen = lines.iter().filter(|line| line.starts_with("Checked: ")).filter_map(|line| line.split('\'').nth(1));

@@ -12,7 +12,7 @@ use synod::lab::trace::Trace;
 
 use super::exact::{file_of, with_usual_ports};
 use crate::support::nodes::Nodes;
-use crate::support::shell::{Place, Shell};
+use crate::support::shell::{Sandbox, Shell};
 
 fn recorded(case: Case) -> (Trace, Picture, Vec<Step>) {
     let trace = Trace::read(&fs::read_to_string(file_of(case)).unwrap()).unwrap();
@@ -56,14 +56,14 @@ fn walk(case: Case) -> String {
 
 #[test]
 fn the_readme_and_the_guide_print_what_the_shell_says() {
-    let place = Place::new();
-    let [p1, p2] = [0, 1].map(|node| place.port(node));
+    let sandbox = Sandbox::new();
+    let [p1, p2] = [0, 1].map(|node| sandbox.port(node));
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     // The command before each race, and the number of lines that it prints.
     let (decide, restart) = ((format!("set value 5 on {p1}"), 1), ("restart".to_owned(), 6));
     for (file, (before, lines), race) in [("README.md", decide, "BB_wins"), ("docs/races.md", restart, "B_wins")] {
         let command = format!("{race} {p1} {p2} red blue");
-        let ran = place.shell().commands([&before, &command]);
+        let ran = sandbox.shell().commands([&before, &command]);
         let said = with_usual_ports(&format!("synod> {command}\n{}\n```", ran.good()[lines..].join("\n")), p1);
         let text = fs::read_to_string(format!("{}/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
         assert!(words(&text).contains(&words(&said)), "{file} must have:\n{said}");

@@ -16,7 +16,7 @@ use synod::rpc::client::{CallError, Client};
 
 use super::cluster::{Cluster, THREE};
 use crate::histories::{did_not_return, is_valid};
-use crate::strong::load::Over;
+use crate::replicated_log::load::Over;
 use crate::support::{until, until_so};
 
 const CLIENTS: usize = 3;

@@ -142,12 +142,12 @@ impl Session {
 }
 
 /// Ports and a directory for a shell that starts nodes of its own.
-pub(crate) struct Place {
+pub(crate) struct Sandbox {
     pub(crate) ports: Ports,
     pub(crate) data: TempDir,
 }
 
-impl Place {
+impl Sandbox {
     /// For five nodes.
     pub(crate) fn new() -> Self {
         Self { ports: Ports::take(5), data: TempDir::new().unwrap() }

@@ -5,8 +5,8 @@ use std::fmt;
 
 use serde::Serialize;
 use synod::api::StrongStatus;
-use synod::node::Room;
-use synod::protocol::recovery::memory::Part;
+use synod::node::FreeSpace;
+use synod::protocol::recovery::state::Part;
 
 use super::probe::{Clock, Metrics, Node, NodeReport, Observation};
 use crate::tls::expiry;
@@ -401,7 +401,7 @@ fn lag(observation: &Observation) -> Vec<String> {
 
 fn disk_low(metrics: &Metrics) -> Option<String> {
     let (free, size) = (metrics.of("synod_disk_free_bytes")?, metrics.of("synod_disk_size_bytes")?);
-    let room = Room { free: free as u64, size: size as u64 };
+    let room = FreeSpace { free: free as u64, size: size as u64 };
     room.alarm().map(|alarm| format!("has {alarm}"))
 }
 

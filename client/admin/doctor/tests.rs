@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod::api::{KvUsage, Status, StrongStatus};
-use synod::node::status::{GapRow, MemoryStatus};
+use synod::node::status::{GapRow, RecoveryStatus};
 use synod::protocol::types::{Ballot, NodeId};
 
 use super::probe::{Clock, Metrics, Node, NodeReport, Observation};
@@ -70,7 +70,7 @@ fn node(number: u32) -> Node {
         instances: Vec::new(),
         counters: BTreeMap::new(),
         log: Some(log),
-        memory: MemoryStatus { whole: true, ..MemoryStatus::default() },
+        memory: RecoveryStatus { whole: true, ..RecoveryStatus::default() },
         clock: Default::default(),
     };
     let (address, metrics) = (status.address.clone(), Metrics(METRICS.to_owned()));
@@ -149,7 +149,7 @@ const CASES: &[Case] = &[
         |observation| {
             let gaps = vec![GapRow { first: 3, last: 5 }];
             report(observation, 1).status.memory =
-                MemoryStatus { gaps, blank_until: vec![id(1)], ..MemoryStatus::default() };
+                RecoveryStatus { gaps, blank_until: vec![id(1)], ..RecoveryStatus::default() };
         },
         &["memory_damaged"],
         "3 damaged entries of the log); it waits for 1:",
@@ -157,7 +157,8 @@ const CASES: &[Case] = &[
     (
         |observation| {
             (0..2).for_each(|node| report(observation, node).status.generation = 4);
-            report(observation, 2).status.memory = MemoryStatus { blank_until: vec![id(1)], ..MemoryStatus::default() };
+            report(observation, 2).status.memory =
+                RecoveryStatus { blank_until: vec![id(1)], ..RecoveryStatus::default() };
         },
         &["left_behind", "memory_damaged"],
         "node 3 has an empty memory and is in generation 1, while others are in 4: the cluster was restored",
@@ -224,7 +225,7 @@ const CASES: &[Case] = &[
     (
         |observation| {
             (report(observation, 1).version, report(observation, 1).status.memory) =
-                ("0.1.0".to_owned(), MemoryStatus::default())
+                ("0.1.0".to_owned(), RecoveryStatus::default())
         },
         &["versions_differ", "older_release"],
         "(0.1.0 on 2; 1.0.0 on 1, 3)",
@@ -232,7 +233,7 @@ const CASES: &[Case] = &[
     (
         |observation| {
             (report(observation, 1).version, report(observation, 1).status.memory) =
-                ("0.1.0".to_owned(), MemoryStatus::default());
+                ("0.1.0".to_owned(), RecoveryStatus::default());
             log(observation, 1).votes = false;
         },
         &["memory_damaged", "versions_differ", "older_release"],

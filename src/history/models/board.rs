@@ -17,14 +17,14 @@ pub struct Board;
 /// The posts on a board.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Posts {
-    posts: Vec<Standing>,
+    posts: Vec<LivePost>,
     /// The ids that were certainly used.
     used: Arc<BTreeSet<String>>,
 }
 
 /// A post; its id is unknown if its call had no answer and no list has shown it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Standing {
+struct LivePost {
     id: Option<Arc<str>>,
     text: Arc<str>,
 }
@@ -44,7 +44,7 @@ impl Model for Board {
                     _ => None,
                 };
                 let mut after = state.clone();
-                after.posts.push(Standing { id: id.map(Arc::from), text: text.as_str().into() });
+                after.posts.push(LivePost { id: id.map(Arc::from), text: text.as_str().into() });
                 if let Some(id) = id {
                     after.uses(id)?;
                 }
@@ -53,16 +53,16 @@ impl Model for Board {
             (Op::List, Some(Answer::Listed { posts })) => state.listed(posts),
             (Op::List, _) => Some(state.clone()),
             (Op::Modify { id, .. } | Op::DeletePost { id }, Some(Answer::Absent)) => {
-                state.place(id).is_none().then(|| state.clone())
+                state.index_of(id).is_none().then(|| state.clone())
             }
             (Op::Modify { id, text }, _) => {
-                let at = state.place(id)?;
+                let at = state.index_of(id)?;
                 let mut after = state.clone();
                 after.posts.get_mut(at)?.text = text.as_str().into();
                 Some(after)
             }
             (Op::DeletePost { id }, _) => {
-                let at = state.place(id)?;
+                let at = state.index_of(id)?;
                 let mut after = state.clone();
                 after.posts.remove(at);
                 Some(after)
@@ -73,12 +73,12 @@ impl Model for Board {
 
     fn leads_to(&self, state: &Posts, look: &Call<'_>) -> bool {
         let Some(Answer::Listed { posts }) = look.answer() else { return true };
-        let is_like = |(standing, shown): (&Standing, &Post)| standing.is_like(shown);
+        let is_like = |(standing, shown): (&LivePost, &Post)| standing.is_like(shown);
         posts.len() >= state.posts.len() && state.posts.iter().zip(posts).all(is_like)
     }
 }
 
-impl Standing {
+impl LivePost {
     /// Whether this can be the post that a list shows.
     fn is_like(&self, shown: &Post) -> bool {
         *self.text == *shown.text && self.id.as_ref().is_none_or(|id| **id == *shown.id)
@@ -87,7 +87,7 @@ impl Standing {
 
 impl Posts {
     /// The index of the post with this id.
-    fn place(&self, id: &str) -> Option<usize> {
+    fn index_of(&self, id: &str) -> Option<usize> {
         self.posts.iter().position(|post| post.id.as_deref() == Some(id))
     }
 
@@ -116,12 +116,12 @@ impl Posts {
 impl fmt::Display for Posts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "it shows [")?;
-        for (at, Standing { id, text }) in self.posts.iter().enumerate() {
+        for (at, LivePost { id, text }) in self.posts.iter().enumerate() {
             let id = id.as_deref().unwrap_or("?");
             write!(f, "{}{id:?}: {text:?}", if at > 0 { ", " } else { "" })?;
         }
         write!(f, "]")?;
-        let gone: Vec<&String> = self.used.iter().filter(|id| self.place(id).is_none()).collect();
+        let gone: Vec<&String> = self.used.iter().filter(|id| self.index_of(id).is_none()).collect();
         if gone.is_empty() { Ok(()) } else { write!(f, ", and gone are {gone:?}") }
     }
 }

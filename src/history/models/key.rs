@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Call, Growing, Model};
+use super::{Call, Model, Monotonic};
 use crate::history::{Answer, Op};
 
 /// A key with versions.
@@ -18,7 +18,7 @@ pub struct Key;
 pub struct Entry {
     value: Option<String>,
     /// The version of the value, or the last version used if there is no value.
-    version: Growing,
+    version: Monotonic,
 }
 
 impl Model for Key {
@@ -35,7 +35,7 @@ impl Model for Key {
 
 impl Default for Entry {
     fn default() -> Self {
-        Self { value: None, version: Growing::Is(0) }
+        Self { value: None, version: Monotonic::Is(0) }
     }
 }
 
@@ -115,7 +115,7 @@ impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.value {
             Some(value) => write!(f, "it holds {value:?} at version {}", self.version),
-            None if self.version == Growing::Is(0) => write!(f, "it does not exist"),
+            None if self.version == Monotonic::Is(0) => write!(f, "it does not exist"),
             None => write!(f, "it does not exist any more"),
         }
     }

@@ -23,14 +23,14 @@ pub struct Entries {
     /// With which session a key ends.
     bound: BTreeMap<String, String>,
     /// The open ones.
-    sessions: BTreeMap<String, Life>,
+    sessions: BTreeMap<String, SessionLifetime>,
     /// It is at least this time, because a session's was over.
     time_ns: u64,
 }
 
 /// How long a session lives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Life {
+struct SessionLifetime {
     ttl_ms: u64,
     /// The earliest time at which it may end.
     until_ns: u64,
@@ -114,7 +114,7 @@ impl Entries {
             after.bound.insert(key.clone(), session.to_owned());
         }
         let until_ns = lasts_until_ns(call, ttl_ms).max(life.map_or(0, |life| life.until_ns));
-        after.sessions.insert(session.to_owned(), Life { ttl_ms, until_ns });
+        after.sessions.insert(session.to_owned(), SessionLifetime { ttl_ms, until_ns });
         Some(after)
     }
 
@@ -139,7 +139,7 @@ impl fmt::Display for Entries {
         for (at, (key, entry)) in self.keys.iter().enumerate() {
             write!(f, "{}{key:?}: {entry}", if at > 0 { ", " } else { "" })?;
         }
-        self.sessions.iter().try_for_each(|(session, Life { until_ns, .. })| {
+        self.sessions.iter().try_for_each(|(session, SessionLifetime { until_ns, .. })| {
             write!(f, ", and session {session} lives until {} ms at least", until_ns / 1_000_000)
         })
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Call, Growing, Model};
+use super::{Call, Model, Monotonic};
 use crate::history::{Answer, Op};
 
 /// A lock has one holder at a time, unless all holders share it or are no more than each of them allows; and every grant has a
@@ -24,17 +24,17 @@ pub(super) const TICK_NS: u64 = 10_000_000;
 
 /// The state of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Holding {
+pub struct LockState {
     /// The current grants, unless they have certainly ended, the oldest first.
     grants: Vec<Grant>,
     /// The token of the last grant.
-    token: Growing,
+    token: Monotonic,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Grant {
     owner: String,
-    token: Growing,
+    token: Monotonic,
     /// How many may hold the lock at the same time.
     most: u64,
     /// The earliest time at which it may expire.
@@ -42,13 +42,13 @@ struct Grant {
 }
 
 impl Model for Lock {
-    type State = Holding;
+    type State = LockState;
 
-    fn initial(&self) -> Holding {
-        Holding { grants: Vec::new(), token: Growing::Is(0) }
+    fn initial(&self) -> LockState {
+        LockState { grants: Vec::new(), token: Monotonic::Is(0) }
     }
 
-    fn step(&self, state: &Holding, call: &Call<'_>) -> Option<Holding> {
+    fn step(&self, state: &LockState, call: &Call<'_>) -> Option<LockState> {
         match (call.op(), call.answer()) {
             (Op::Acquire { .. }, Some(Answer::Busy)) => (!state.grants.is_empty()).then(|| state.clone()),
             (Op::Acquire { owner, ttl_ms, shared, holders, .. }, answer) => {
@@ -76,7 +76,7 @@ impl Model for Lock {
     }
 }
 
-impl Holding {
+impl LockState {
     fn acquire(
         &self,
         call: &Call<'_>,
@@ -112,9 +112,9 @@ impl Holding {
         let at = self.grants.iter().position(fits)?;
         let mut held = self.clone();
         if held.grants[at].token == held.token {
-            held.token = Growing::Is(token);
+            held.token = Monotonic::Is(token);
         }
-        held.grants[at].token = Growing::Is(token);
+        held.grants[at].token = Monotonic::Is(token);
         Some((at, held))
     }
 
@@ -145,7 +145,7 @@ pub(super) fn lasts_until_ns(call: &Call<'_>, ttl_ms: u64) -> u64 {
     call.invoked().time_ns.saturating_add(ttl_ms.saturating_mul(1_000_000))
 }
 
-impl fmt::Display for Holding {
+impl fmt::Display for LockState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.grants.is_empty() {
             return write!(f, "it is free, and the last token is {}", self.token);

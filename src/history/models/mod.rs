@@ -116,13 +116,13 @@ pub trait Model: Sync {
 
 /// A number that only grows, and may be known only by a lower bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Growing {
+enum Monotonic {
     Is(u64),
     /// An operation of unknown outcome set it to a value above this one.
     Above(u64),
 }
 
-impl Growing {
+impl Monotonic {
     /// The number, if it can have this value.
     const fn read(self, number: u64) -> Option<Self> {
         let fits = match self {
@@ -142,7 +142,7 @@ impl Growing {
     }
 }
 
-impl fmt::Display for Growing {
+impl fmt::Display for Monotonic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Is(number) => write!(f, "{number}"),

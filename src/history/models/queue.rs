@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::lock::{lasts_until_ns, may_be_over};
-use super::{Call, Growing, Model};
+use super::{Call, Model, Monotonic};
 use crate::history::{Answer, Op, Post};
 
 /// A queue delivers each item to one client at a time, the first one that no client has.
@@ -19,7 +19,7 @@ pub struct Queue;
 pub struct Items {
     items: Vec<Item>,
     /// The token of the last delivery.
-    token: Growing,
+    token: Monotonic,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -32,7 +32,7 @@ struct Item {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Taken {
-    token: Growing,
+    token: Monotonic,
     /// The earliest time at which the item may be delivered again.
     lasts_until_ns: u64,
 }
@@ -41,7 +41,7 @@ impl Model for Queue {
     type State = Items;
 
     fn initial(&self) -> Items {
-        Items { items: Vec::new(), token: Growing::Is(0) }
+        Items { items: Vec::new(), token: Monotonic::Is(0) }
     }
 
     fn step(&self, state: &Items, call: &Call<'_>) -> Option<Items> {
@@ -74,7 +74,7 @@ impl Model for Queue {
             }
             (Op::Acknowledge { token, .. }, answer) => {
                 // Who was told no token cannot acknowledge: that of an open call is no one's here.
-                let has = |item: &Item| item.taken.as_ref().is_some_and(|taken| taken.token == Growing::Is(*token));
+                let has = |item: &Item| item.taken.as_ref().is_some_and(|taken| taken.token == Monotonic::Is(*token));
                 let at = after.items.iter().position(has);
                 match (at, answer) {
                     (Some(at), Some(Answer::NotHeld)) => {

@@ -11,18 +11,18 @@ pub struct Register;
 
 /// Its value.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Held(Option<String>);
+pub struct RegisterState(Option<String>);
 
 impl Model for Register {
-    type State = Held;
+    type State = RegisterState;
 
-    fn initial(&self) -> Held {
-        Held(None)
+    fn initial(&self) -> RegisterState {
+        RegisterState(None)
     }
 
-    fn step(&self, state: &Held, call: &Call<'_>) -> Option<Held> {
+    fn step(&self, state: &RegisterState, call: &Call<'_>) -> Option<RegisterState> {
         if let Op::WriteRegister { value, .. } = call.op() {
-            return Some(Held(Some(value.clone())));
+            return Some(RegisterState(Some(value.clone())));
         }
         let fits = match call.answer() {
             Some(Answer::Found { value, .. }) => state.0.as_ref() == Some(value),
@@ -33,7 +33,7 @@ impl Model for Register {
     }
 }
 
-impl fmt::Display for Held {
+impl fmt::Display for RegisterState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Some(value) => write!(f, "it holds {value:?}"),

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::super::models::{Board, Call, Decision, Key, Keys, Lock, Model, Queue, Register, TextFile};
 use super::super::objects::with_ends;
-use super::super::search::{Budget, Found, search};
+use super::super::search::{Budget, SearchResult, search};
 use super::*;
 
 /// One operation of a generated execution: what it does, how long before and after its effect it began and ended, and
@@ -122,9 +122,9 @@ pub(super) fn exhaustive<M: Model>(model: &M, operations: &[Operation]) -> bool 
 fn searched<M: Model>(model: &M, operations: &[Operation]) -> bool {
     let calls: Vec<Call<'_>> = operations.iter().map(Call::of).collect();
     match search(model, &calls, &mut Budget::new(1_000_000)) {
-        Found::Order => true,
-        Found::None => false,
-        Found::GaveUp => panic!("the budget is far too large for that"),
+        SearchResult::Order => true,
+        SearchResult::None => false,
+        SearchResult::GaveUp => panic!("the budget is far too large for that"),
     }
 }
 

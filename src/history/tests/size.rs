@@ -59,7 +59,7 @@ fn appended(rounds: usize, clients: usize) -> Vec<Operation> {
     operations
 }
 
-fn only(report: &Report) -> &Trial {
+fn only(report: &Report) -> &ObjectReport {
     assert_eq!(report.trials.len(), 1);
     &report.trials[0]
 }

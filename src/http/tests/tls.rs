@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use tempfile::TempDir;
 
-use super::super::{Certified, TlsError};
+use super::super::{ServerCertificate, TlsError};
 use super::*;
 
 /// A directory with a certificate for `localhost`, its key, the authority behind it, and a client's certificate.
@@ -38,8 +38,8 @@ impl Files {
         self.directory.path().join(name)
     }
 
-    fn certified(&self) -> Certified {
-        Certified::read(&self.path("server.pem"), &self.path("server.key")).unwrap()
+    fn certified(&self) -> ServerCertificate {
+        ServerCertificate::read(&self.path("server.pem"), &self.path("server.key")).unwrap()
     }
 
     fn options(&self) -> Options {
@@ -172,8 +172,11 @@ fn a_handshake_ends_by_its_deadline() {
 #[test]
 fn clients_may_show_a_certificate() {
     let files = Files::make();
-    let certified =
-        Certified::read_for_clients_of(&files.path("server.pem"), &files.path("server.key"), &files.path("ca.pem"));
+    let certified = ServerCertificate::read_for_clients_of(
+        &files.path("server.pem"),
+        &files.path("server.key"),
+        &files.path("ca.pem"),
+    );
     let fixture = open(Options { tls: Some(certified.unwrap()), ..patient() });
     let addr = fixture.server.local_addr();
     let mut known = connect(addr, files.client(&rustls::version::TLS13, true));
@@ -201,11 +204,11 @@ fn what_is_wrong_with_a_file_is_said() {
         (&certificate, &client_key, &client_key, |e| matches!(e, TlsError::Mismatch { .. })),
     ];
     for (certificate, key, named, is_kind) in checks {
-        let error = Certified::read(certificate, key).unwrap_err();
+        let error = ServerCertificate::read(certificate, key).unwrap_err();
         assert!(is_kind(&error), "{error:?}");
         assert!(error.to_string().contains(named.to_str().unwrap()), "{error}");
     }
-    let authority = Certified::read_for_clients_of(&certificate, &key, &key).unwrap_err();
+    let authority = ServerCertificate::read_for_clients_of(&certificate, &key, &key).unwrap_err();
     assert!(authority.to_string().contains(key.to_str().unwrap()), "{authority}");
 }
 
@@ -213,7 +216,7 @@ fn what_is_wrong_with_a_file_is_said() {
 #[test]
 fn a_certificate_of_version_1_is_refused_with_what_to_do() {
     let made = |name: &str| synod_testkit::root().join("tests/certificates").join(name);
-    let node = Certified::read(&made("version-1.pem"), &made("ecdsa.key")).unwrap_err().to_string();
+    let node = ServerCertificate::read(&made("version-1.pem"), &made("ecdsa.key")).unwrap_err().to_string();
     assert!(node.contains("-extfile") && node.contains("subjectAltName"), "{node}");
 }
 

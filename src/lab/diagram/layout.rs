@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::label::{Description, describe};
-use super::{Arrow, Fate, Mark, Quorum, Row, Scope, Shape};
+use super::{Arrow, Delivery, Mark, Quorum, Row, Scope, Shape};
 use crate::lab::names::Names;
 use crate::lab::trace::{Event, Kind, Trace};
 
@@ -74,7 +74,7 @@ struct Layout<'a> {
     /// A proposer saves its own promise just before it reports the ballot; the record waits here for that row.
     own_promises: BTreeMap<usize, usize>,
     /// For each link: the rows of the messages that it has not delivered since it last delivered one.
-    undelivered: BTreeMap<(usize, usize), BTreeMap<(String, Fate), usize>>,
+    undelivered: BTreeMap<(usize, usize), BTreeMap<(String, Delivery), usize>>,
 }
 
 impl<'a> Layout<'a> {
@@ -95,12 +95,12 @@ impl<'a> Layout<'a> {
                 let Some(id) = event.message.as_deref() else { return };
                 self.sends.insert(id, at);
                 if !self.settled.contains(id) {
-                    self.arrow((event.node, event.peer), Fate::Open, (at, at), description);
+                    self.arrow((event.node, event.peer), Delivery::Open, (at, at), description);
                 }
                 None
             }
             Kind::Lose | Kind::Hold => {
-                let fate = if event.kind == Kind::Lose { Fate::Lost } else { Fate::Held };
+                let fate = if event.kind == Kind::Lose { Delivery::Lost } else { Delivery::Held };
                 // Whichever node recorded the loss, the arrow goes from the sender to the receiver.
                 if let Some(row) = self.arrow((events[ends.0].node, events[ends.0].peer), fate, ends, description) {
                     self.rows[row].events.push(at);
@@ -108,7 +108,7 @@ impl<'a> Layout<'a> {
                 return;
             }
             Kind::Receive => {
-                let row = self.arrow((event.peer, event.node), Fate::Arrives, ends, description);
+                let row = self.arrow((event.peer, event.node), Delivery::Arrives, ends, description);
                 self.received.extend(row.map(|_| (event.node, at)));
                 row
             }
@@ -144,7 +144,7 @@ impl<'a> Layout<'a> {
         let is_drawn =
             request.is_some_and(|it| (&it.instance, &it.ballot) == (&event.about.instance, &event.about.ballot));
         let drawn = match description.mark {
-            Some(_) if is_own => self.arrow((event.node, event.node), Fate::Arrives, (at, at), description),
+            Some(_) if is_own => self.arrow((event.node, event.node), Delivery::Arrives, (at, at), description),
             Some(_) if is_drawn => None,
             // The request came from outside the cluster, so no arrow shows it.
             mark => mark.map(|mark| self.mark(at, mark, description)),
@@ -209,7 +209,7 @@ impl<'a> Layout<'a> {
     fn arrow(
         &mut self,
         (from, to): (Option<u32>, Option<u32>),
-        fate: Fate,
+        fate: Delivery,
         ends: (usize, usize),
         description: &Description<'a>,
     ) -> Option<usize> {
@@ -233,10 +233,10 @@ impl<'a> Layout<'a> {
             arrows.push(arrow);
         }
         match fate {
-            Fate::Lost | Fate::Open => _ = self.undelivered.entry((from, to)).or_default().insert(attempt, row),
-            Fate::Arrives | Fate::Held => _ = self.undelivered.remove(&(from, to)),
+            Delivery::Lost | Delivery::Open => _ = self.undelivered.entry((from, to)).or_default().insert(attempt, row),
+            Delivery::Arrives | Delivery::Held => _ = self.undelivered.remove(&(from, to)),
         }
-        if fate == Fate::Arrives
+        if fate == Delivery::Arrives
             && from != to
             && let Some(quorum) = self.count(description, from)
         {
@@ -262,7 +262,7 @@ impl<'a> Layout<'a> {
             }
             // The held or lost part of the same broadcast has no effect that the arrow could depend on.
             let is_sibling =
-                |other: &Arrow| other.fate != Fate::Arrives && other.from == arrow.from && other.to != arrow.to;
+                |other: &Arrow| other.fate != Delivery::Arrives && other.from == arrow.from && other.to != arrow.to;
             let is_same_broadcast =
                 row.label == description.label && !row.arrows().is_empty() && row.arrows().iter().all(is_sibling);
             if !is_same_broadcast && must_precede(row, arrow) {

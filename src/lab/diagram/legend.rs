@@ -1,12 +1,12 @@
 //! The symbols that a picture uses, with their meanings.
 
-use super::{Fate, Mark, Picture, Row, Tone};
+use super::{Delivery, Mark, Picture, Row, Tone};
 
 /// A symbol, which each format draws in its own way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Symbol {
     Mark(Mark),
-    Message(Fate),
+    Message(Delivery),
     /// See [`Row::own`].
     Own,
     /// See [`Row::is_spare`].
@@ -20,10 +20,10 @@ pub(super) fn of(picture: &Picture) -> Vec<(Symbol, &'static str)> {
     let all = [
         (Symbol::Mark(Mark::Asked), "client asks"),
         (Symbol::Mark(Mark::Begins), if elects { "new election or ballot" } else { "new ballot" }),
-        (Symbol::Message(Fate::Arrives), "message"),
-        (Symbol::Message(Fate::Held), "held back"),
-        (Symbol::Message(Fate::Lost), "lost"),
-        (Symbol::Message(Fate::Open), "arrival not recorded"),
+        (Symbol::Message(Delivery::Arrives), "message"),
+        (Symbol::Message(Delivery::Held), "held back"),
+        (Symbol::Message(Delivery::Lost), "lost"),
+        (Symbol::Message(Delivery::Open), "arrival not recorded"),
         (Symbol::Own, "own vote"),
         (Symbol::Majority, "majority"),
         (Symbol::Spare, "spare vote"),

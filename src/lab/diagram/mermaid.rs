@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{Fate, Picture, Shape};
+use super::{Delivery, Picture, Shape};
 
 /// Renders a picture in Mermaid's syntax.
 #[must_use]
@@ -29,9 +29,9 @@ pub fn draw(picture: &Picture) -> String {
             Shape::Arrows(arrows) => {
                 for arrow in arrows {
                     let line = match arrow.fate {
-                        Fate::Arrives => "->>",
-                        Fate::Lost => "-x",
-                        Fate::Held | Fate::Open => "--)",
+                        Delivery::Arrives => "->>",
+                        Delivery::Lost => "-x",
+                        Delivery::Held | Delivery::Open => "--)",
                     };
                     let more = row.fate().map(|fate| format!(" ({fate})")).unwrap_or_default();
                     _ = writeln!(out, "    {}{line}{}: {label}{more}", name(arrow.from), name(arrow.to));

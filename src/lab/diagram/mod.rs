@@ -23,6 +23,7 @@ use serde::Serialize;
 
 use super::names::Names;
 use super::trace::Trace;
+pub use crate::compat::in_diagram::*;
 
 /// The part of a trace to draw.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -89,7 +90,7 @@ pub struct Arrow {
     /// The receiver's lane; the sender's own if a proposer's own acceptor accepts.
     pub to: usize,
     /// What becomes of the message.
-    pub fate: Fate,
+    pub fate: Delivery,
     /// How often it was sent; repeated attempts that do not arrive share one arrow.
     pub times: usize,
     /// The full description.
@@ -101,7 +102,7 @@ pub struct Arrow {
 /// What becomes of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Fate {
+pub enum Delivery {
     /// It arrives.
     Arrives,
     /// It is lost.
@@ -249,10 +250,10 @@ impl Row {
     fn fate(&self) -> Option<String> {
         let arrow = self.arrows().iter().max_by_key(|arrow| arrow.times)?;
         let word = match arrow.fate {
-            Fate::Arrives => return None,
-            Fate::Lost => "lost",
-            Fate::Held => "held",
-            Fate::Open => "sent",
+            Delivery::Arrives => return None,
+            Delivery::Lost => "lost",
+            Delivery::Held => "held",
+            Delivery::Open => "sent",
         };
         Some(if arrow.times > 1 { format!("{word} ×{}", arrow.times) } else { word.to_owned() })
     }

@@ -8,7 +8,7 @@
 //! ```
 
 use super::legend::{self, Symbol};
-use super::{Arrow, Fate, Mark, Picture, Row, Shape};
+use super::{Arrow, Delivery, Mark, Picture, Row, Shape};
 use crate::lab::explain::{join_wrapped, wrap};
 
 /// The width that every terminal has.
@@ -130,14 +130,14 @@ impl Grid {
     }
 }
 
-const fn shaft(fate: Fate) -> char {
-    if matches!(fate, Fate::Arrives | Fate::Lost) { '─' } else { '┄' }
+const fn shaft(fate: Delivery) -> char {
+    if matches!(fate, Delivery::Arrives | Delivery::Lost) { '─' } else { '┄' }
 }
 
-const fn head(fate: Fate, points_right: bool) -> char {
+const fn head(fate: Delivery, points_right: bool) -> char {
     match (fate, points_right) {
-        (Fate::Lost, _) => '✗',
-        (Fate::Held, _) => '▯',
+        (Delivery::Lost, _) => '✗',
+        (Delivery::Held, _) => '▯',
         (_, true) => '▶',
         (_, false) => '◀',
     }

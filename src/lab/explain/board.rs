@@ -17,7 +17,7 @@ struct Operation<'a> {
 }
 
 impl Operation<'_> {
-    /// The same rule as [`crate::protocol::eventual::memory::Operation::beats`].
+    /// The same rule as [`crate::protocol::eventual::state::Operation::beats`].
     fn beats(&self, other: &Self) -> bool {
         (self.deletes, self.stamp) > (other.deletes, other.stamp)
     }

@@ -10,7 +10,7 @@ use rand::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 
 use super::story::{Acceptor, Ballot, Number, Story};
-use crate::protocol::durable::{Durable, Remembered};
+use crate::protocol::durable::{Durable, InstanceState};
 use crate::protocol::paxos::{Options, Paxos, Proposal};
 use crate::protocol::quorum::Members;
 use crate::protocol::types::{self, Instance, NodeId, RequestId, Value};
@@ -113,7 +113,7 @@ impl Counterfactual {
                 promised = promised.max(Some((round.saturating_sub(1), proposer)));
             }
             let accepted = accepted.map(|(number, value)| (ballot(number), Value::new(&value)));
-            let state = Remembered { promised: promised.map(ballot), accepted, ..Remembered::default() };
+            let state = InstanceState { promised: promised.map(ballot), accepted, ..InstanceState::default() };
             let durable = Durable { instances: BTreeMap::from([(Instance::default(), state)]), ..Durable::default() };
             (id.number(), Paxos::new(id, members.clone(), Options::default(), durable, Pcg64Mcg::seed_from_u64(0)))
         };

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::diagram::{Arrow, Fate, Picture, Row, Shape, Tone};
+use super::diagram::{Arrow, Delivery, Picture, Row, Shape, Tone};
 use super::explain::story::{Acceptor, Ballot, Replay, Story};
 use super::names::Names;
 use super::trace::{Event, Kind, Trace};
@@ -63,7 +63,7 @@ pub struct Message {
     /// Its kind.
     pub tone: Tone,
     /// What becomes of it in its row.
-    pub fate: Fate,
+    pub fate: Delivery,
 }
 
 /// The state of a node, as far as the trace tells it.
@@ -218,7 +218,7 @@ impl<'a> StepBuilder<'a> {
         row.events.iter().for_each(|&at| self.replay.event(at));
         for arrow in row.arrows() {
             match arrow.fate {
-                Fate::Held => self.held.insert(arrow.ends.0, self.message(row, arrow)),
+                Delivery::Held => self.held.insert(arrow.ends.0, self.message(row, arrow)),
                 _ => self.held.remove(&arrow.ends.0),
             };
         }

@@ -1,7 +1,7 @@
 //! Says what happens in a row, and why.
 
 use super::Context;
-use crate::lab::diagram::{Fate, Tone};
+use crate::lab::diagram::{Delivery, Tone};
 use crate::lab::explain::quoted;
 use crate::lab::explain::single::describe_value;
 use crate::lab::explain::story::{Acceptor, Number, grouped, is_overruled};
@@ -23,7 +23,7 @@ impl Context<'_> {
     pub(super) fn sentences(&self) -> (String, String, Vec<u8>) {
         let (what, why) = match self.row.arrows().first() {
             None => self.local(),
-            Some(arrow) if arrow.fate == Fate::Arrives => self.arrival(),
+            Some(arrow) if arrow.fate == Delivery::Arrives => self.arrival(),
             Some(arrow) => (self.undelivered(arrow.fate), self.own_vote()),
         };
         let value =
@@ -142,12 +142,12 @@ impl Context<'_> {
             .unwrap_or_default()
     }
 
-    fn undelivered(&self, fate: Fate) -> String {
+    fn undelivered(&self, fate: Delivery) -> String {
         let end = match fate {
-            Fate::Held => "is held back",
-            Fate::Lost if self.row.arrows().iter().all(|arrow| arrow.times > 1) => "is lost, more than once",
-            Fate::Lost => "is lost",
-            Fate::Open | Fate::Arrives => "is sent",
+            Delivery::Held => "is held back",
+            Delivery::Lost if self.row.arrows().iter().all(|arrow| arrow.times > 1) => "is lost, more than once",
+            Delivery::Lost => "is lost",
+            Delivery::Open | Delivery::Arrives => "is sent",
         };
         format!("{} from {} to {} {end}.", self.message(), self.names.list(&self.from), self.names.list(&self.to))
     }

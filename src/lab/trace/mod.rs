@@ -18,8 +18,8 @@
 //! its clock's entries is higher. What happens to a message in transit (`lose`, `double`, `hold`, `release`) is no
 //! event of a node; it has the clock of the send.
 
-pub mod about;
-mod kept;
+mod buffer;
+pub mod description;
 pub mod merge;
 pub mod ring;
 
@@ -29,8 +29,9 @@ use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::protocol::about::Facts;
+pub use crate::compat::in_trace::*;
 use crate::protocol::clock::{Relation, Stamp};
+pub use crate::protocol::description::Facts;
 use crate::protocol::types::NodeId;
 
 /// Identifies a message by its sender and the sender's event count at the send.

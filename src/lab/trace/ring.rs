@@ -1,7 +1,7 @@
 //! Records a node's newest events.
 //!
 //! The driver records events, so this must take almost no time: the ring stores an event as a few bytes
-//! (`super::kept`), and formats text only when someone reads it. It omits frequent events that would displace the
+//! (`super::buffer`), and formats text only when someone reads it. It omits frequent events that would displace the
 //! others: heartbeats, log messages that repeat the previous one between the same two nodes, overlay maintenance, and
 //! anti-entropy requests of the eventual board that found nothing new. An Accept is one event, however many entries it
 //! carries.
@@ -14,11 +14,11 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 pub use super::MessageId; // public for compatibility: see `compat`
-use super::kept::{Entry, Kept};
+use super::buffer::{Entry, EventBuffer};
 use super::{Facts, Kind};
 use crate::protocol::Message;
-use crate::protocol::about::About;
 use crate::protocol::clock::Stamp;
+use crate::protocol::description::Description;
 use crate::protocol::log::trace::Repeated;
 use crate::protocol::types::NodeId;
 use crate::xmlrpc::flattened::flattened;
@@ -36,7 +36,7 @@ pub struct Ring {
 
 #[derive(Debug, Default)]
 struct Inner {
-    entries: Kept,
+    entries: EventBuffer,
     /// The number of the next event.
     next: u64,
     /// The last log message between this node and each other one, per direction.
@@ -110,7 +110,7 @@ impl Ring {
     }
 
     /// Records a local event of this node.
-    pub fn record(&self, kind: Kind, stamp: &Stamp, about: impl FnOnce() -> About) {
+    pub fn record(&self, kind: Kind, stamp: &Stamp, about: impl FnOnce() -> Description) {
         if self.is_on() {
             let entry = Entry {
                 us: self.now_us(),
@@ -232,7 +232,7 @@ mod tests {
         let ring = Ring::new(true);
         let mut clocks = Clocks::new(node(1));
         for _ in 0..CAPACITY + 10 {
-            ring.record(Kind::Save, &clocks.tick(), || About::text("x"));
+            ring.record(Kind::Save, &clocks.tick(), || Description::text("x"));
         }
         let page = ring.since(0, 3);
         assert_eq!((page.lost, page.next, page.rows[0].seq), (10, 13, 10));
@@ -243,7 +243,7 @@ mod tests {
         assert_eq!((ring.since(end, 9).rows.len(), ring.since(end, 9).next), (0, end));
         assert_eq!(ring.since(end + 1, 1).rows[0].seq, 10, "a number of another life");
         ring.clear();
-        ring.record(Kind::Save, &clocks.tick(), || About::text("y"));
+        ring.record(Kind::Save, &clocks.tick(), || Description::text("y"));
         assert_eq!(ring.since(0, 9).rows[0].seq, end);
         ring.switch(false);
         ring.record(Kind::Save, &clocks.tick(), || panic!("the ring is off"));

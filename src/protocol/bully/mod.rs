@@ -268,7 +268,7 @@ impl Bully {
     /// One tick (10 ms) has passed.
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
-        self.forget_callers(out);
+        self.expire_callers(out);
         match self.phase {
             Phase::Coordinating { epoch, .. } => self.watch_majority(epoch, out),
             Phase::Following { epoch } if self.options.preempt || mutant!(PreemptsUnasked) => self.preempt(epoch, out),
@@ -335,7 +335,7 @@ impl Bully {
         }
         self.enter(Phase::Coordinating { epoch, alone_since: None });
         self.known = Some(epoch);
-        self.tell_all(&Message::Coordinator(Announcement { epoch }), out);
+        self.broadcast(&Message::Coordinator(Announcement { epoch }), out);
         self.review(out);
     }
 
@@ -525,7 +525,7 @@ impl Bully {
 
     // Outgoing messages.
 
-    fn tell_all(&self, message: &Message, out: &mut Out) {
+    fn broadcast(&self, message: &Message, out: &mut Out) {
         self.addressed().for_each(|peer| out.send(peer, message.clone()));
     }
 
@@ -591,7 +591,7 @@ impl Bully {
     }
 
     fn resign(&mut self, epoch: Ballot, out: &mut Out) {
-        self.tell_all(&Message::Resign(Announcement { epoch }), out);
+        self.broadcast(&Message::Resign(Announcement { epoch }), out);
         self.look(false, 0, out);
     }
 
@@ -874,7 +874,7 @@ impl Bully {
             && !mutant!(RestartGoesUnsaid)
         {
             *not_before = now + self.options.coordinator_ticks;
-            self.tell_all(&Message::Resign(Announcement { epoch }), out);
+            self.broadcast(&Message::Resign(Announcement { epoch }), out);
         }
     }
 
@@ -919,7 +919,7 @@ impl Bully {
             return;
         }
         let beat = self.heartbeat(asks);
-        self.tell_all(&Message::Heartbeat(beat.clone()), out);
+        self.broadcast(&Message::Heartbeat(beat.clone()), out);
         self.last_beat = Some((self.now, beat));
         self.next_beat = self.now + self.options.heartbeat_ticks;
     }
@@ -985,7 +985,7 @@ impl Bully {
     }
 
     /// Removes silent callers.
-    fn forget_callers(&mut self, out: &mut Out) {
+    fn expire_callers(&mut self, out: &mut Out) {
         let (now, silence) = (self.now, self.options.silence_ticks);
         let heard = |node: &NodeId| self.peers.get(node).is_some_and(|peer| peer.is_heard(now, silence));
         let silent: Vec<NodeId> = self.callers.iter().copied().filter(|node| !heard(node)).collect();

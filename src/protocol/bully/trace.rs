@@ -3,17 +3,17 @@
 use std::borrow::Cow;
 
 use super::{Answer, Heartbeat, Message};
-use crate::protocol::about::About;
+use crate::protocol::description::Description;
 use crate::protocol::log::trace::shown;
 
 impl Message {
-    pub(crate) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> Description {
         match self {
-            Self::Election(election) => About {
+            Self::Election(election) => Description {
                 counter: Some(election.rank.counter),
                 accepted: election.rank.epoch,
                 note: election.forced.then_some(Cow::Borrowed("by hand")),
-                ..About::new(name, None)
+                ..Description::new(name, None)
             },
             Self::Answer(answer) => {
                 let note = match (answer.coordinator, answer.ok) {
@@ -21,12 +21,14 @@ impl Message {
                     (None, Some(node)) => format!("ok, {node} takes over").into(),
                     (None, None) => Cow::Borrowed("stands back"),
                 };
-                About::new(name, answer.coordinator).with_note(note)
+                Description::new(name, answer.coordinator).with_note(note)
             }
-            Self::Coordinator(announcement) | Self::Resign(announcement) => About::new(name, Some(announcement.epoch)),
+            Self::Coordinator(announcement) | Self::Resign(announcement) => {
+                Description::new(name, Some(announcement.epoch))
+            }
             Self::Heartbeat(beat) => {
                 let hears: Vec<String> = beat.hears.iter().map(ToString::to_string).collect();
-                About::new(name, beat.coordinator).with_note(format!("hears {}", hears.join(", ")))
+                Description::new(name, beat.coordinator).with_note(format!("hears {}", hears.join(", ")))
             }
         }
     }

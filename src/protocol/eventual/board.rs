@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh64::Xxh64;
 
-use super::memory::{Entry, Memory, Operation, Record, Stamp};
+use super::state::{DurableState, Entry, Operation, Record, Stamp};
+pub use crate::compat::in_eventual_board::*;
 use crate::protocol::clock::VectorClock;
 use crate::protocol::types::NodeId;
 
@@ -23,12 +24,12 @@ pub struct Change {
     /// The operation that did it.
     pub by: Stamp,
     /// The kind of change.
-    pub what: What,
+    pub what: ChangeKind,
 }
 
 /// The kind of a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
+pub enum ChangeKind {
     /// The entry has appeared, with this text.
     Posted(Arc<str>),
     /// The entry has this new text.
@@ -49,7 +50,7 @@ pub(super) struct Tombstone {
 /// The board of one node.
 #[derive(Debug, Clone, Default)]
 pub struct Board {
-    memory: Memory,
+    durable: DurableState,
     /// The tombstones, oldest first.
     tombstones: BTreeSet<Tombstone>,
     bytes: usize,
@@ -65,9 +66,9 @@ pub struct Board {
 }
 
 impl Board {
-    pub(super) fn new(memory: Memory) -> Self {
-        let mut board = Self { memory, ..Self::default() };
-        for (&id, entry) in &board.memory.entries {
+    pub(super) fn new(durable: DurableState) -> Self {
+        let mut board = Self { durable, ..Self::default() };
+        for (&id, entry) in &board.durable.entries {
             match &entry.text {
                 Some(text) => {
                     board.bytes += text.len();
@@ -84,7 +85,7 @@ impl Board {
     /// everything, a present operation also yields to one with the same stamp: the node has used that stamp twice.
     pub(super) fn put(&mut self, operation: &Operation, is_distrusted: bool) {
         let Operation { id, stamp, text } = operation;
-        match self.memory.entries.get(id) {
+        match self.durable.entries.get(id) {
             Some(entry) => {
                 let standing = Operation { id: *id, stamp: entry.stamp, text: entry.text.clone() };
                 let is_used_twice = is_distrusted && operation.stamp == standing.stamp && *operation != standing;
@@ -92,7 +93,7 @@ impl Board {
                     return;
                 }
             }
-            None if self.memory.versions.covers(*id) && !mutant!(CoveredComesBack) => return,
+            None if self.durable.versions.covers(*id) && !mutant!(CoveredComesBack) => return,
             None => {}
         }
         let before = self.unlink(*id);
@@ -106,12 +107,12 @@ impl Board {
         }
         let was_seen = before.is_some_and(|entry| entry.text.is_some());
         match (was_seen, text) {
-            (false, Some(text)) => self.tell(*id, *stamp, What::Posted(text.clone())),
-            (true, Some(text)) => self.tell(*id, *stamp, What::Modified(text.clone())),
-            (true, None) => self.tell(*id, *stamp, What::Deleted),
+            (false, Some(text)) => self.tell(*id, *stamp, ChangeKind::Posted(text.clone())),
+            (true, Some(text)) => self.tell(*id, *stamp, ChangeKind::Modified(text.clone())),
+            (true, None) => self.tell(*id, *stamp, ChangeKind::Deleted),
             (false, None) => {}
         }
-        self.memory.entries.insert(*id, entry);
+        self.durable.entries.insert(*id, entry);
         self.put.push(operation.clone());
         self.has_changed = true;
     }
@@ -120,9 +121,9 @@ impl Board {
     pub(super) fn drop_entry(&mut self, id: Stamp) {
         let Some(entry) = self.unlink(id) else { return };
         if entry.text.is_some() {
-            self.tell(id, entry.stamp, What::Deleted);
+            self.tell(id, entry.stamp, ChangeKind::Deleted);
         }
-        self.memory.entries.remove(&id);
+        self.durable.entries.remove(&id);
         self.gone.push(id);
         self.has_changed = true;
     }
@@ -131,32 +132,32 @@ impl Board {
     pub(super) fn forget(&mut self, tombstone: Tombstone) {
         self.drop_entry(tombstone.id);
         if !mutant!(ForgetsThatItForgot) {
-            self.memory.forgotten.raise_to(tombstone.stamp.server, tombstone.stamp.clock);
+            self.durable.forgotten.raise_to(tombstone.stamp.server, tombstone.stamp.clock);
         }
     }
 
     /// Notes that all operations of a server up to this clock are known.
     pub(super) fn cover(&mut self, server: NodeId, clock: u64) {
-        if self.memory.versions.of(server) < clock {
-            self.memory.versions.raise_to(server, clock);
+        if self.durable.versions.of(server) < clock {
+            self.durable.versions.raise_to(server, clock);
             self.has_changed = true;
         }
     }
 
     /// Takes over another node's version vector, and the deletes that it had forgotten.
     pub(super) fn reach(&mut self, versions: &VectorClock, forgotten: &VectorClock) {
-        let before = (self.memory.versions.clone(), self.memory.forgotten.clone());
-        self.memory.versions.join(versions);
+        let before = (self.durable.versions.clone(), self.durable.forgotten.clone());
+        self.durable.versions.join(versions);
         let mut forgotten = forgotten.clone();
-        forgotten.meet(&self.memory.versions);
-        self.memory.forgotten.join(&forgotten);
-        self.has_changed |= (&before.0, &before.1) != (&self.memory.versions, &self.memory.forgotten);
+        forgotten.meet(&self.durable.versions);
+        self.durable.forgotten.join(&forgotten);
+        self.has_changed |= (&before.0, &before.1) != (&self.durable.versions, &self.durable.forgotten);
     }
 
     /// Continues the numbering of changes from an earlier board.
     pub(super) fn number_on(&mut self, changes: u64) {
-        self.has_changed |= self.memory.changes != changes;
-        self.memory.changes = changes;
+        self.has_changed |= self.durable.changes != changes;
+        self.durable.changes = changes;
     }
 
     /// The record of the step's changes, if there are any.
@@ -164,15 +165,15 @@ impl Board {
         std::mem::take(&mut self.has_changed).then(|| Record {
             put: std::mem::take(&mut self.put),
             gone: std::mem::take(&mut self.gone),
-            versions: self.memory.versions.clone(),
-            forgotten: self.memory.forgotten.clone(),
-            changes: self.memory.changes,
+            versions: self.durable.versions.clone(),
+            forgotten: self.durable.forgotten.clone(),
+            changes: self.durable.changes,
         })
     }
 
     /// Removes an entry from the indexes.
     fn unlink(&mut self, id: Stamp) -> Option<Entry> {
-        let entry = self.memory.entries.get(&id)?.clone();
+        let entry = self.durable.entries.get(&id)?.clone();
         self.tombstones.remove(&Tombstone { stamp: entry.stamp, id });
         if let Some(text) = &entry.text {
             self.bytes -= text.len();
@@ -181,8 +182,8 @@ impl Board {
         Some(entry)
     }
 
-    fn tell(&mut self, id: Stamp, by: Stamp, what: What) {
-        self.memory.changes += 1;
+    fn tell(&mut self, id: Stamp, by: Stamp, what: ChangeKind) {
+        self.durable.changes += 1;
         self.journal_bytes += what.bytes();
         self.journal.push_back(Change { id, by, what });
         while self.journal.len() > MAX_JOURNAL || self.journal_bytes > MAX_JOURNAL_BYTES {
@@ -193,14 +194,14 @@ impl Board {
 
     /// The state.
     #[must_use]
-    pub const fn memory(&self) -> &Memory {
-        &self.memory
+    pub const fn memory(&self) -> &DurableState {
+        &self.durable
     }
 
     /// The text of an entry; `None` if it does not exist or was deleted.
     #[must_use]
     pub fn text(&self, id: Stamp) -> Option<&Arc<str>> {
-        self.memory.entries.get(&id)?.text.as_ref()
+        self.durable.entries.get(&id)?.text.as_ref()
     }
 
     /// The visible entries after this one, ordered by id.
@@ -211,17 +212,17 @@ impl Board {
     /// The changes after the one with this number, each with its number; `None` if some are no longer kept.
     #[must_use]
     pub fn changes_since(&self, since: u64) -> Option<impl Iterator<Item = (u64, &Change)>> {
-        let first = self.memory.changes + 1 - self.journal.len() as u64;
+        let first = self.durable.changes + 1 - self.journal.len() as u64;
         let skip = since.checked_add(1)?.checked_sub(first)?;
         let numbered = (first..).zip(&self.journal);
         // The cast is lossless: the value is at most the length.
-        (since <= self.memory.changes).then(|| numbered.skip(skip as usize))
+        (since <= self.durable.changes).then(|| numbered.skip(skip as usize))
     }
 
     /// All entries after this one, ordered by id.
     pub(super) fn entries(&self, after: Option<Stamp>) -> impl DoubleEndedIterator<Item = (Stamp, &Entry)> {
         use std::ops::Bound::{Excluded, Unbounded};
-        self.memory.entries.range((after.map_or(Unbounded, Excluded), Unbounded)).map(|(&id, entry)| (id, entry))
+        self.durable.entries.range((after.map_or(Unbounded, Excluded), Unbounded)).map(|(&id, entry)| (id, entry))
     }
 
     /// The tombstones, oldest first.
@@ -232,13 +233,13 @@ impl Board {
     /// The number of entries, tombstones included.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.memory.entries.len()
+        self.durable.entries.len()
     }
 
     /// Whether the board is empty, even of tombstones.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.memory.entries.is_empty()
+        self.durable.entries.is_empty()
     }
 
     /// The total size of all texts.
@@ -255,17 +256,17 @@ impl Board {
 
     /// Asserts the invariants that hold after every step.
     pub fn check_invariants(&self, clock: u64) {
-        let Memory { versions, forgotten, .. } = &self.memory;
+        let DurableState { versions, forgotten, .. } = &self.durable;
         assert!(versions.covers_all(forgotten), "deletes up to {forgotten} are forgotten, and {versions} is covered");
-        assert!(self.memory.clock() <= clock, "something is known from beyond the clock {clock}");
-        for (id, entry) in &self.memory.entries {
+        assert!(self.durable.clock() <= clock, "something is known from beyond the clock {clock}");
+        for (id, entry) in &self.durable.entries {
             assert!(*id <= entry.stamp, "{id} was changed by {} before it was posted", entry.stamp);
             assert_eq!(self.tombstones.contains(&Tombstone { stamp: entry.stamp, id: *id }), entry.text.is_none());
         }
     }
 }
 
-impl What {
+impl ChangeKind {
     fn bytes(&self) -> usize {
         match self {
             Self::Posted(text) | Self::Modified(text) => text.len(),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::memory::{Operation, Stamp};
+use super::state::{Operation, Stamp};
 use crate::protocol::clock::VectorClock;
 use crate::protocol::wire::alone;
 

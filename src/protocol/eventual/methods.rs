@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::board::{Board, Change, What};
-use super::memory::Stamp;
+use super::board::{Board, Change, ChangeKind};
+use super::state::Stamp;
 use super::{Eventual, Refusal};
 use crate::protocol::faults::{
     BAD_OPTION, FORGOTTEN, FULL, NO_MEMBER, NOT_FOUND, OTHER_HISTORY, TOO_LARGE, UNAVAILABLE,
 };
 use crate::protocol::host::Host;
 use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, method, methods, timeout};
+use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, Topic, method, methods, timeout};
 use crate::protocol::registry::methods::Callable;
+use crate::protocol::service::cursor::WatchCursor;
 use crate::protocol::service::limits::Limits;
-use crate::protocol::service::since::Since;
 use crate::protocol::types::NodeId;
 use crate::xmlrpc::flattened::flattened;
 use crate::xmlrpc::{Fault, any_u64};
@@ -25,7 +25,7 @@ const ROW_BYTES: usize = 64;
 
 methods! {
     /// The methods of the eventual board.
-    EventualMethods for Place: Post, Modify, Delete, List, Watch, Status
+    EventualMethods for NodeInfo: Post, Modify, Delete, List, Watch, Status
 }
 
 impl Callable for Eventual {
@@ -62,10 +62,10 @@ method! {
 }
 
 impl Method for Post {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
-        let me = place.id;
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
+        let me = node_info.id;
         Ok(Plan::act(me, move |host, out| {
             let stamp = board(host)?.post(&self.text, out).map_err(|refusal| refused(me, &refusal))?;
             Ok(EntryRow::of(stamp, stamp, Some(self.text)))
@@ -80,10 +80,10 @@ method! {
 }
 
 impl Method for Modify {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
-        let (me, id) = (place.id, entry_id(&self.id)?);
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
+        let (me, id) = (node_info.id, entry_id(&self.id)?);
         Ok(Plan::act(me, move |host, out| {
             let stamp = board(host)?.modify(id, &self.text, out).map_err(|refusal| refused(me, &refusal))?;
             Ok(EntryRow::of(id, stamp, Some(self.text)))
@@ -98,10 +98,10 @@ method! {
 }
 
 impl Method for Delete {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
-        let (me, id) = (place.id, entry_id(&self.id)?);
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
+        let (me, id) = (node_info.id, entry_id(&self.id)?);
         Ok(Plan::act(me, move |host, out| {
             let stamp = board(host)?.delete(id, out).map_err(|refusal| refused(me, &refusal))?;
             Ok(EntryRow::of(id, stamp, None))
@@ -138,9 +138,9 @@ impl Options for ListOptions {
 }
 
 impl Method for List {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Vec<EntryRow>>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<EntryRow>>, Fault> {
         let ListOptions { after, limit, newest } = self.options;
         let after = after.as_deref().map(entry_id).transpose()?;
         let limit = limit.map_or(usize::MAX, |limit| limit as usize);
@@ -148,7 +148,7 @@ impl Method for List {
         if newest && after.is_some() {
             return Err(BAD_OPTION.fault("the options after and newest exclude each other"));
         }
-        let me = place.id;
+        let me = node_info.id;
         Ok(Plan::Look(Box::new(move |host| Ok(rows(known(me, host)?.board(), after, limit, newest)))))
     }
 }
@@ -175,7 +175,7 @@ method! {
     /// events, in the order in which they came to be known here, each a struct of what ('posted', 'modified', 'deleted'),
     /// id, author, clock, server, counter and perhaps text; and next, to go on from on this node; and position, if since is a
     /// text, a number or '': given as since it is refused with fault 132 by another node, or once this one was started anew.
-    reads(Board "eventual") "board.eventual.watch" as Watch(since: Since, timeout_ms: u32) -> Changes
+    reads(Board "eventual") "board.eventual.watch" as Watch(since: WatchCursor, timeout_ms: u32) -> Changes
 }
 
 /// The result of `board.eventual.watch`.
@@ -203,10 +203,10 @@ flattened! {
 }
 
 impl Method for Watch {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Changes>, Fault> {
-        let (me, since) = (place.id, self.since);
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Changes>, Fault> {
+        let (me, since) = (node_info.id, self.since);
         let look = move |host: &Host, last: bool| match known(me, host) {
             Ok(eventual) => {
                 changes(eventual.board(), since, host.recovery().memory().life.nonce, last).map(Plan::Answer)
@@ -218,7 +218,7 @@ impl Method for Watch {
     }
 }
 
-fn changes(board: &Board, since: Since, nonce: u64, last: bool) -> Option<Result<Changes, Fault>> {
+fn changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Option<Result<Changes, Fault>> {
     if !since.is_of(nonce) {
         return Some(Err(OTHER_HISTORY.fault(format!(
             "the position {since} was told by another node, or before this one was started; nothing is known of what happened \
@@ -239,9 +239,9 @@ fn changes(board: &Board, since: Since, nonce: u64, last: bool) -> Option<Result
     let mut events = Vec::new();
     for (counter, Change { id, by, what }) in changes.take(Limits::PAGE) {
         let (what, text) = match what {
-            What::Posted(text) => ("posted", Some(text.to_string())),
-            What::Modified(text) => ("modified", Some(text.to_string())),
-            What::Deleted => ("deleted", None),
+            ChangeKind::Posted(text) => ("posted", Some(text.to_string())),
+            ChangeKind::Modified(text) => ("modified", Some(text.to_string())),
+            ChangeKind::Deleted => ("deleted", None),
         };
         bytes += text.as_ref().map_or(0, String::len);
         if !events.is_empty() && bytes > Limits::PAGE_BYTES {
@@ -285,10 +285,10 @@ pub struct BoardStatus {
 }
 
 impl Method for Status {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<BoardStatus>, Fault> {
-        let me = place.id;
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BoardStatus>, Fault> {
+        let me = node_info.id;
         Ok(Plan::Look(Box::new(move |host| {
             let status = known(me, host)?.status();
             Ok(BoardStatus {

@@ -89,12 +89,12 @@
 //!   [`Options::merged`] times; a node accepts no more than that, and then ends a repair without covering the
 //!   operations that it could not take.
 
+mod anti_entropy;
 pub mod board;
-pub mod memory;
 pub mod message;
 pub mod methods;
 mod refusal;
-mod repair;
+pub mod state;
 mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,17 +105,18 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
 use super::Out;
-use super::about::About;
 use super::clock::VectorClock;
+use super::description::Description;
 use super::quorum::Members;
-use super::recovery::memory::Part;
-use super::registry::memory::Memory as _;
-use super::registry::{Losses, Protocol, Registered, Start, Steps};
+use super::recovery::state::Part;
+use super::registry::state::Persistent as _;
+use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
+pub use crate::compat::in_eventual::*;
+use anti_entropy::Repair;
 use board::{Board, Tombstone};
-use memory::{Memory, Operation, Stamp};
 use message::{Have, Spread};
-use repair::Repair;
+use state::{DurableState, Operation, Stamp};
 
 pub use message::Message;
 pub use refusal::Refusal;
@@ -280,15 +281,15 @@ impl Protocol for Eventual {
     type Message = Message;
     type Ask = Infallible;
     type Done = Infallible;
-    type Memory = Memory;
+    type Memory = DurableState;
 
-    fn new(start: Start<'_>, options: Options, memory: Memory, mut rng: Pcg64Mcg) -> Self {
+    fn new(start: Start<'_>, options: Options, durable: DurableState, mut rng: Pcg64Mcg) -> Self {
         let Start { id, founders, members, recovery } = start;
-        let clock = memory.clock();
+        let clock = durable.clock();
         let eventual = Self {
             id,
             options,
-            board: Board::new(memory),
+            board: Board::new(durable),
             clock,
             known: BTreeMap::new(),
             repairs: BTreeMap::new(),
@@ -307,7 +308,7 @@ impl Protocol for Eventual {
         // A board that may lack something is told it by others before it takes anything from clients. An empty disk may have
         // held one.
         if recovery.forgotten.contains(&Part::Board) || !recovery.is_founded {
-            eventual.forgetful(recovery.life.count())
+            eventual.recovering(recovery.life.count())
         } else if founders.contains(id) {
             eventual
         } else {
@@ -352,7 +353,7 @@ impl Protocol for Eventual {
         match ask {}
     }
 
-    fn without_room(ask: &Infallible) -> Infallible {
+    fn disk_full_result(ask: &Infallible) -> Infallible {
         match *ask {}
     }
 
@@ -373,7 +374,7 @@ impl Protocol for Eventual {
         }
     }
 
-    fn about(message: &Message, method: &'static str) -> About {
+    fn about(message: &Message, method: &'static str) -> Description {
         message.about(method)
     }
 
@@ -382,18 +383,18 @@ impl Protocol for Eventual {
     }
 }
 
-impl Losses for Eventual {
+impl Recoverable for Eventual {
     fn part(&self) -> Option<Part> {
         Some(Part::Board)
     }
 
     /// The entries on the board stay.
-    fn set_back(&mut self, losses: u64, _: &mut Out) {
-        let mut memory = self.board.memory().clone();
-        memory.forget();
-        self.board = Board::new(memory);
+    fn on_state_loss(&mut self, losses: u64, _: &mut Out) {
+        let mut durable = self.board.memory().clone();
+        durable.forget();
+        self.board = Board::new(durable);
         self.repairs.clear();
-        self.wait_to_be_told(losses);
+        self.await_full_state(losses);
     }
 
     fn founded(&mut self) {
@@ -465,7 +466,7 @@ impl Eventual {
             return Err(Refusal::Unknown { id });
         }
         if let Some(text) = text {
-            self.room(text.len(), id.is_none())?;
+            self.check_capacity(text.len(), id.is_none())?;
         }
         if self.lost.is_some() && !mutant!(NeverAstray) {
             return Err(Refusal::Forgetful);
@@ -498,7 +499,7 @@ impl Eventual {
         stamp
     }
 
-    fn room(&self, bytes: usize, is_new: bool) -> Result<(), Refusal> {
+    fn check_capacity(&self, bytes: usize, is_new: bool) -> Result<(), Refusal> {
         let Options { text_bytes, entries, bytes: all_bytes, .. } = self.options;
         if bytes > text_bytes {
             return Err(Refusal::TooLarge { bytes, most: text_bytes });
@@ -573,8 +574,8 @@ impl Eventual {
     }
 
     fn have(&self) -> Have {
-        let memory = self.board.memory();
-        let (versions, forgotten) = (memory.versions.clone(), memory.forgotten.clone());
+        let durable = self.board.memory();
+        let (versions, forgotten) = (durable.versions.clone(), durable.forgotten.clone());
         Have { clock: self.clock, versions, forgotten, digest: self.board.digest() >> 2 }
     }
 
@@ -681,13 +682,13 @@ impl Eventual {
 
     /// The node may have forgotten its state of the board: it accepts no operations from clients before enough other
     /// nodes have sent it theirs. See [`crate::protocol::recovery`].
-    fn forgetful(mut self, losses: u64) -> Self {
+    fn recovering(mut self, losses: u64) -> Self {
         // The store has also reset the version vector; what the node has received since stays.
-        self.wait_to_be_told(losses);
+        self.await_full_state(losses);
         self
     }
 
-    fn wait_to_be_told(&mut self, losses: u64) {
+    fn await_full_state(&mut self, losses: u64) {
         self.newcomer = (!mutant!(ForgottenVotes)).then(BTreeSet::new);
         self.leaps = losses.clamp(1, MOST_LEAPS);
     }
@@ -699,7 +700,7 @@ impl Eventual {
     }
 
     /// Another node has sent its whole state. After enough of them this node takes part again.
-    fn was_told(&mut self, from: NodeId) {
+    fn on_full_state(&mut self, from: NodeId) {
         let needed = crate::protocol::recovery::needed(&self.members);
         let Some(told) = &mut self.newcomer else { return };
         told.insert(from);
@@ -732,10 +733,10 @@ impl Eventual {
     /// accepted them before it knew of its loss; the others would never ask for them once they cover its next
     /// operation.
     fn repeat_own(&mut self, out: &mut Out) {
-        let memory = self.board.memory();
-        let covered = memory.versions.of(self.id);
+        let durable = self.board.memory();
+        let covered = durable.versions.of(self.id);
         let is_untold = |stamp: Stamp| stamp.server == self.id && stamp.clock > covered;
-        let untold = memory.entries.iter().filter(|(_, entry)| is_untold(entry.stamp));
+        let untold = durable.entries.iter().filter(|(_, entry)| is_untold(entry.stamp));
         for (id, text) in untold.map(|(id, entry)| (*id, entry.text.clone())).collect::<Vec<_>>() {
             self.issue(Some(id), text, out);
         }

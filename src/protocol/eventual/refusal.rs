@@ -1,6 +1,6 @@
 //! Why a node takes no operation of a client.
 
-use super::memory::Stamp;
+use super::state::Stamp;
 
 /// Why an operation was refused; nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

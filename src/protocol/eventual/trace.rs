@@ -1,20 +1,20 @@
 //! Describes the eventual board's messages and records for traces.
 
 use super::Message;
-use super::memory::{Operation, Record};
-use crate::protocol::about::About;
+use super::state::{Operation, Record};
+use crate::protocol::description::Description;
 
 /// How many characters of a text are shown.
 const MAX_TEXT_CHARS: usize = 60;
 
 impl Message {
-    pub(crate) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> Description {
         match self {
             Self::Spread(spread) => operation(name, &spread.operation),
-            Self::Have(have) => About::named(name, format!("covers {}", have.versions)),
+            Self::Have(have) => Description::named(name, format!("covers {}", have.versions)),
             Self::Ask(ask) => {
                 let what = if ask.whole { "everything" } else { "what is not covered" };
-                About::named(name, format!("asks for {what}, covers {}", ask.have.versions))
+                Description::named(name, format!("asks for {what}, covers {}", ask.have.versions))
             }
             Self::Tell(tell) => {
                 let operations = Some(tell.operations.len() as u64);
@@ -22,32 +22,32 @@ impl Message {
                     if tell.whole { "of everything" } else { "of what lacked" },
                     if tell.more { ", with more" } else { "" },
                 );
-                About { entries: operations, ..About::named(name, format!("tells {whole}{more}")) }
+                Description { entries: operations, ..Description::named(name, format!("tells {whole}{more}")) }
             }
         }
     }
 }
 
 impl Record {
-    pub(crate) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> Description {
         match self.put.as_slice() {
             [only] => operation("eventual.stands", only),
-            put => About {
+            put => Description {
                 entries: Some(put.len() as u64),
-                ..About::named("eventual.stands", format!("{} gone, covers {}", self.gone.len(), self.versions))
+                ..Description::named("eventual.stands", format!("{} gone, covers {}", self.gone.len(), self.versions))
             },
         }
     }
 }
 
-fn operation(name: &'static str, Operation { id, stamp, text }: &Operation) -> About {
+fn operation(name: &'static str, Operation { id, stamp, text }: &Operation) -> Description {
     let what = match text {
         None => format!("{stamp} deletes {id}"),
         Some(_) if id == stamp => format!("{id} is posted"),
         Some(_) => format!("{stamp} modifies {id}"),
     };
     let text = text.as_ref().map(|text| format!(": {}", shortened(text))).unwrap_or_default();
-    About { entry: Some(*id), stamp: Some(*stamp), ..About::named(name, what + &text) }
+    Description { entry: Some(*id), stamp: Some(*stamp), ..Description::named(name, what + &text) }
 }
 
 fn shortened(text: &str) -> String {

@@ -11,8 +11,8 @@ use crate::protocol::cluster::{Cluster, ClusterId, Stored};
 use crate::protocol::log::members::Membership;
 use crate::protocol::quorum::Configuration;
 use crate::protocol::recovery::Identity;
-use crate::protocol::recovery::memory::{Life, Part};
 use crate::protocol::recovery::message::Message as Recovery;
+use crate::protocol::recovery::state::{BootId, Part};
 use crate::protocol::strong::Strong;
 use crate::protocol::types::NodeId;
 
@@ -24,8 +24,8 @@ const RUNNING_TICKS: u64 = 30;
 
 /// A node with the cluster's ID that this one has heard.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Running {
-    life: Life,
+pub(super) struct KnownPeer {
+    life: BootId,
     heard_ticks: u64,
     /// When another node first used its id.
     claimed_ticks: Option<u64>,
@@ -136,12 +136,12 @@ impl Host {
             if self.recovery.counts(from, theirs) {
                 let known = self.running.get(&from).filter(|known| known.life == theirs.life);
                 let claimed_ticks = known.and_then(|known| known.claimed_ticks);
-                self.running.insert(from, Running { life: theirs.life, heard_ticks: now, claimed_ticks });
+                self.running.insert(from, KnownPeer { life: theirs.life, heard_ticks: now, claimed_ticks });
             }
             return false;
         }
         let patience = RUNNING_TICKS + 3 * self.latency_ticks;
-        let is_other = |known: &&mut Running| known.life != theirs.life && now < known.heard_ticks + patience;
+        let is_other = |known: &&mut KnownPeer| known.life != theirs.life && now < known.heard_ticks + patience;
         let Some(known) = self.running.get_mut(&from).filter(is_other) else { return false };
         if *known.claimed_ticks.get_or_insert(now) + patience < known.heard_ticks {
             self.foreign = Some((from, theirs.cluster.clone()));
@@ -220,9 +220,9 @@ impl Host {
         if let Some(id) = now.id.filter(|id| before.id != Some(*id)) {
             info!("the cluster's ID is {id}");
         }
-        self.founding = initial_members(&stored, &self.contacts);
+        self.initial_members = initial_members(&stored, &self.contacts);
         if stored.cluster.initial.is_some() {
-            stored.addresses = self.founding.addresses().clone();
+            stored.addresses = self.initial_members.addresses().clone();
             stored.addresses.retain(|_, address| !address.is_empty());
         }
         self.recovery.save_cluster(stored, out);
@@ -241,7 +241,7 @@ impl Host {
         let acceptors = self.acceptors().clone();
         self.recovery.copy(acceptors.previous.is_some() && acceptors.members.contains(self.id));
         for protocol in self.registered.each_mut() {
-            protocol.set_initial_members(self.founding.members());
+            protocol.set_initial_members(self.initial_members.members());
             protocol.set_acceptors(&acceptors, out);
         }
     }
@@ -261,9 +261,9 @@ impl Host {
             cluster.id.is_none().then_some(ClusterId { random: self.candidate_id, generation: self.generation });
         let is_known = cluster.initial.is_some();
         let Some(strong) = &mut self.strong else { return };
-        strong.identify(&self.founding, is_known, candidate);
+        strong.identify(&self.initial_members, is_known, candidate);
         let assigned = strong.services().acceptors();
-        let mut contacts = self.founding.addresses().clone();
+        let mut contacts = self.initial_members.addresses().clone();
         contacts.extend(self.referred.clone());
         for membership in [assigned.previous(), assigned.members(), Some(self.contacts.clone())].into_iter().flatten() {
             let known = membership

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use super::{Host, Message, Out};
 use crate::protocol::cluster::{Cluster, Stored};
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::log::members::{MAX_MEMBERS, Membership};
 use crate::protocol::quorum::{Configuration, Members};
-use crate::protocol::recovery::memory::Part;
-use crate::protocol::recovery::message::{Inquiry, Page, Referral, Told};
-use crate::protocol::recovery::{Hearing, Identity, Message as Memories, Status};
-use crate::protocol::registry::Losses;
+use crate::protocol::recovery::message::{Inquiry, InquiryResponse, Page, Referral};
+use crate::protocol::recovery::state::Part;
+use crate::protocol::recovery::{Disposition, Identity, Message as Memories, Status};
+use crate::protocol::registry::Recoverable;
 use crate::protocol::types::{Instance, NodeId};
 
 impl Host {
@@ -20,16 +20,16 @@ impl Host {
     pub(super) fn hear(&mut self, from: NodeId, identity: &Identity, out: &mut Out) -> bool {
         let mut renewed = Vec::new();
         let hearing = self.recovery.hear(from, identity, &mut renewed, out);
-        if hearing == Hearing::Counts || !mutant!(LossInIgnoredMessageUntold) {
+        if hearing == Disposition::Counts || !mutant!(LossInIgnoredMessageUntold) {
             renewed.into_iter().for_each(|node| self.renewed(node));
         }
         match hearing {
-            Hearing::Counts => true,
-            Hearing::Forgotten => {
+            Disposition::Counts => true,
+            Disposition::Forgotten => {
                 out.ignore(from, "the sender has forgotten a later life of its own, or this is from an earlier one");
                 false
             }
-            Hearing::Reminded => {
+            Disposition::Reminded => {
                 self.forgets(out);
                 out.ignore(from, "this node has forgotten a later life of its own");
                 false
@@ -49,24 +49,24 @@ impl Host {
     }
 
     /// Tells each protocol whether its part of the memory is forgotten.
-    pub(super) fn look_at_memory(&mut self) {
+    pub(super) fn update_recovering(&mut self) {
         let is_listening = |part: Part| self.listening_ticks > 0 && (part == Part::Log || part.is_founders());
         let forgotten = |part| self.recovery.is_forgotten(part) || is_listening(part);
-        self.paxos.set_forgetful(forgotten(Part::Single));
+        self.paxos.set_recovering(forgotten(Part::Single));
         if let Some(strong) = &mut self.strong {
-            strong.set_forgetful(forgotten(Part::Log));
+            strong.set_recovering(forgotten(Part::Log));
         }
         let losses = self.recovery.memory().life.count();
         for protocol in self.registered.each_mut() {
-            protocol.set_forgetful(protocol.part().is_some_and(forgotten), losses);
+            protocol.set_recovering(protocol.part().is_some_and(forgotten), losses);
         }
     }
 
     /// This node has just found out that it has forgotten everything.
     fn forgets(&mut self, out: &mut Out) {
-        self.look_at_memory();
+        self.update_recovering();
         let losses = self.recovery.memory().life.count();
-        self.registered.each_mut().for_each(|protocol| protocol.set_back(losses, out));
+        self.registered.each_mut().for_each(|protocol| protocol.on_state_loss(losses, out));
         if let Some(strong) = &mut self.strong {
             strong.forget_log(out);
         }
@@ -81,7 +81,8 @@ impl Host {
 
     /// The initial members that this node has, or with which it would bootstrap.
     fn proposed_members(&self) -> Option<Arc<Membership>> {
-        (self.cluster().initial.is_some() || self.members().contains(self.id)).then(|| Arc::new(self.founding.clone()))
+        (self.cluster().initial.is_some() || self.members().contains(self.id))
+            .then(|| Arc::new(self.initial_members.clone()))
     }
 
     /// Whether another node's initial members are this node's.
@@ -95,7 +96,7 @@ impl Host {
             Memories::Blank => {
                 // The node's memory is empty now, so its earlier promises no longer count.
                 self.renewed(from);
-                let blank = self.has_no_memory();
+                let blank = self.has_no_votes();
                 self.recovery.answer_blank(from, blank, self.proposed_members(), out);
             }
             Memories::Memory { life: Some(life), .. } if life != self.identity().life => {
@@ -114,16 +115,16 @@ impl Host {
             }
             Memories::Progress { batches } => self.recovery.on_progress(from, batches, out),
             Memories::Inquire(inquiry) => self.on_inquire(from, &inquiry, out),
-            Memories::Told(told) => self.on_told(from, told, out),
+            Memories::Told(told) => self.on_inquiry_response(from, told, out),
         }
-        self.look_at_memory();
+        self.update_recovering();
     }
 
     /// Whether this node has voted for nothing to which the asking node could have contributed.
     ///
     /// Only data that need a quorum count: then enough nodes belong to the cluster to tell the asking node the rest. A
     /// board's server gets its forgotten operations back from the board itself.
-    fn has_no_memory(&self) -> bool {
+    fn has_no_votes(&self) -> bool {
         let memory = self.recovery.memory();
         let has_log = self.strong.as_ref().is_some_and(|strong| strong.log().memory().accepted.is_some());
         // A node with damaged or forgotten data does not have an empty memory.
@@ -134,8 +135,8 @@ impl Host {
 
     /// Whether this node holds a single value or a register.
     fn has_accepted(&self) -> bool {
-        let accepted = |known: &Remembered| known.accepted.is_some() || known.decided.is_some();
-        self.paxos.instances().values().any(accepted) || self.registered.each().any(Losses::has_voted)
+        let accepted = |known: &InstanceState| known.accepted.is_some() || known.decided.is_some();
+        self.paxos.instances().values().any(accepted) || self.registered.each().any(Recoverable::has_voted)
     }
 
     /// Whether this node has never held client data, nor heard of any or of a membership change.
@@ -171,7 +172,7 @@ impl Host {
             let members = self.strong.as_ref().and_then(|strong| strong.log().memory().members_at(u64::MAX).cloned());
             Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
         });
-        let told = Told { part: *part, incarnation: *incarnation, after: after.clone(), page, referral };
+        let told = InquiryResponse { part: *part, incarnation: *incarnation, after: after.clone(), page, referral };
         out.send(from, Memories::Told(told));
     }
 
@@ -198,7 +199,7 @@ impl Host {
         }
     }
 
-    fn on_told(&mut self, from: NodeId, told: Told, out: &mut Out) {
+    fn on_inquiry_response(&mut self, from: NodeId, told: InquiryResponse, out: &mut Out) {
         if !self.recovery.expects(from, &told) {
             return;
         }
@@ -220,7 +221,7 @@ impl Host {
     }
 
     /// Notes the nodes that an answer names, and whether the cluster has been used.
-    fn follow_referral(&mut self, from: NodeId, told: &Told, out: &mut Out) {
+    fn follow_referral(&mut self, from: NodeId, told: &InquiryResponse, out: &mut Out) {
         let Referral { members, initial, is_unused } = told.referral.as_deref().cloned().unwrap_or_default();
         let of_log = if let Some(Page::Log(log)) = &told.page { [&log.previous, &log.members] } else { [&None, &None] };
         let named = of_log.into_iter().chain([&members]).flatten().flat_map(|members| members.addresses());
@@ -262,7 +263,7 @@ impl Host {
         if lost.remove(&Part::Log) && (is_bootstrap || self.is_covered(Part::Log)) {
             self.strong.iter_mut().for_each(|strong| strong.inherit(self.recovery.logs(), out));
             self.recovery.recovered(Part::Log, out);
-            self.look_at_memory();
+            self.update_recovering();
         }
         // The log says who holds the other parts.
         self.follow_log(out);
@@ -277,7 +278,7 @@ impl Host {
                 self.recovery.recovered(part, out);
             }
         }
-        self.look_at_memory();
+        self.update_recovering();
     }
 
     /// Whether the answers about a part intersect every quorum in which this node may have voted. The only member has no other
@@ -319,7 +320,7 @@ impl Host {
     pub(super) fn tick_recovery(&mut self, out: &mut Out) {
         if self.listening_ticks > 0 {
             self.listening_ticks -= 1;
-            self.look_at_memory();
+            self.update_recovering();
             // Lets the calls that have waited proceed.
             if self.listening_ticks == 0 && !self.recovery.is_forgotten(Part::Register) {
                 let losses = self.recovery.memory().life.count();
@@ -355,7 +356,7 @@ impl Host {
             strong.founded();
         }
         self.registered.each_mut().for_each(|protocol| protocol.founded());
-        self.look_at_memory();
+        self.update_recovering();
         self.adopt_contacts(out);
     }
 

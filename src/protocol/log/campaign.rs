@@ -7,7 +7,7 @@ use super::entries::Entry;
 use super::fetch::{Fetching, Purpose};
 use super::leader::{Follower, Leading};
 use super::members::Membership;
-use super::memory::Record;
+use super::state::Record;
 use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
 use crate::protocol::Out;
 use crate::protocol::quorum::{Configuration, Tally};
@@ -64,7 +64,7 @@ impl Log {
         if !matches!(self.role, Role::Follower) {
             return;
         }
-        let promised = self.memory.promised.map_or(0, |epoch| epoch.round);
+        let promised = self.durable.promised.map_or(0, |epoch| epoch.round);
         let more = u64::from(!mutant!(EpochUsedAgain));
         let may = self.votes() && self.members().contains(self.id);
         let Some(round) = promised.max(self.highest_round).max(1 - more).checked_add(more).filter(|_| may) else {
@@ -88,7 +88,7 @@ impl Log {
 
     /// This node's log, as its promises describe it.
     pub(super) fn promised_log(&self) -> Promised {
-        let (members, previous) = self.memberships_at(self.memory.length());
+        let (members, previous) = self.memberships_at(self.durable.length());
         Promised { holds: self.holding(), members, previous }
     }
 
@@ -140,7 +140,7 @@ impl Log {
             }
         });
         let Some((&best, Promised { holds, members, previous })) = best else { return };
-        let members = members.as_deref().unwrap_or(&self.founding).members();
+        let members = members.as_deref().unwrap_or(&self.initial_members).members();
         let members = if mutant!(CountsByOwnMembers) { self.membership.members() } else { members }.clone();
         let previous = previous.as_ref().filter(|_| !mutant!(ElectsWithoutOldMembers));
         let configuration = Configuration { members, previous: previous.map(|previous| previous.members().clone()) };
@@ -159,11 +159,11 @@ impl Log {
         }
         campaign.adopted = Some(holds);
         let epoch = campaign.epoch;
-        if best == self.id || (holds.accepted, holds.length) == self.memory.rank() {
+        if best == self.id || (holds.accepted, holds.length) == self.durable.rank() {
             return self.begin(None, out);
         }
         let agreed = self.holding().agrees_through(holds.accepted, holds.length);
-        let Some(hash) = self.memory.entries.hash_at(agreed) else { return self.step_down(None) };
+        let Some(hash) = self.durable.entries.hash_at(agreed) else { return self.step_down(None) };
         let fetching = Fetching::new(Some(epoch), best, Purpose::Adopt, agreed, hash, holds.length);
         if agreed >= holds.length {
             return self.begin(Some(fetching), out);
@@ -185,12 +185,12 @@ impl Log {
                 fetched.record(epoch, Some(first))
             }
             None => {
-                let first = Entry::after(self.memory.entries.last_hash(), epoch, command);
-                Record::Sync { epoch, after: self.memory.length(), entries: vec![first] }
+                let first = Entry::after(self.durable.entries.last_hash(), epoch, command);
+                Record::Sync { epoch, after: self.durable.length(), entries: vec![first] }
             }
         };
         self.save(record, out);
-        let start = self.memory.length();
+        let start = self.durable.length();
         let began = Beginning { accepted: adopted.accepted, length: adopted.length, start };
         self.note_correspondents();
         // The commit index of a promise says nothing about this log. A repair may have given its sender a snapshot of a later
@@ -213,7 +213,7 @@ impl Log {
     }
 
     pub(super) fn on_reject(&mut self, from: NodeId, epoch: Ballot, promised: Ballot, out: &mut Out) {
-        let known = self.memory.promised.map_or(0, |promised| promised.round).max(self.highest_round);
+        let known = self.durable.promised.map_or(0, |promised| promised.round).max(self.highest_round);
         let asked = match &self.role {
             Role::Follower => false,
             Role::Candidate(campaign) => campaign.asked.contains(&from),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::members::Membership;
+pub use crate::compat::in_log_entries::*;
 use crate::protocol::cluster::ClusterId;
 use crate::protocol::types::{Ballot, NodeId};
 
@@ -98,7 +99,7 @@ fn chained(previous: u64, epoch: Ballot, command: &Command) -> u64 {
 }
 
 /// Entries that a snapshot has replaced. There may be a million, and freeing them takes long: no client should wait for it.
-pub type Forgotten = VecDeque<Entry>;
+pub type Compacted = VecDeque<Entry>;
 
 /// A contiguous range of entries; a snapshot replaces those before it. Slots count from 1.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -190,10 +191,10 @@ impl Entries {
     }
 
     /// Removes all entries up to this slot, and returns them.
-    pub fn forget(&mut self, through: u64) -> Forgotten {
+    pub fn forget(&mut self, through: u64) -> Compacted {
         let count = usize::try_from(through.min(self.length()).saturating_sub(self.base)).unwrap_or_default();
         if count == 0 {
-            return Forgotten::default();
+            return Compacted::default();
         }
         // Few entries stay, and the log will soon be as long again.
         let mut rest = VecDeque::with_capacity(self.entries.len());

@@ -2,14 +2,14 @@
 //!
 //! The pieces of a snapshot are cut from the copy of the state that it is, so none of them, and no step, takes longer
 //! if the state is larger. A lost piece is asked for again. While a snapshot is fetched, its node takes no new one and
-//! keeps the entries after it ([`Log::is_lending`]): otherwise a fetch that takes long would never end under load. The disk
+//! keeps the entries after it ([`Log::is_sending_snapshot`]): otherwise a fetch that takes long would never end under load. The disk
 //! gets the rows while others arrive ([`Log::take_arrived`]), so taking the snapshot over is quick, too.
 
 use std::sync::Arc;
 
 use super::entries::{Entry, continues};
 use super::members::Membership;
-use super::memory::{Gap, Record, Snapshot};
+use super::state::{Gap, Record, Snapshot};
 use super::{Log, Message, Piece, Role};
 use crate::protocol::Out;
 use crate::protocol::service::Services;
@@ -79,12 +79,12 @@ struct Part {
     resends: u64,
     /// What to ask for next.
     next: Vec<u8>,
-    state: Arriving,
+    state: PartialState,
 }
 
 /// The part of a state that has arrived.
 #[derive(Debug, Clone, Hash)]
-enum Arriving {
+enum PartialState {
     Rows(Box<Builder>),
     /// From a node of an earlier version.
     Text(Vec<u8>),
@@ -92,7 +92,7 @@ enum Arriving {
 
 /// What a node sends of its snapshot.
 #[derive(Debug, Clone, Hash, Default)]
-pub(super) struct Lending {
+pub(super) struct SnapshotSender {
     /// The tick of the last request of a node that fetches the snapshot, or the entries after it.
     asked_ticks: Option<u64>,
     /// The text of the snapshot of this slot, while a node of an earlier version fetches it.
@@ -104,9 +104,9 @@ const LACKS_ENTRIES: &str = "the source lacks the entries that were asked for";
 /// A repair asks a silent node once more for so many bytes that have come of its snapshot: another node begins anew.
 const BYTES_FOR_A_RESEND: u64 = 1 << 20;
 /// After how many pieces of full size the disk gets what has arrived.
-const TAKEN_PIECES: usize = 32;
+const CHUNKS_PER_WRITE: usize = 32;
 /// A node that has fetched nothing for so many times the ticks after which it asks again has ended or given up.
-const LENDING_RESENDS: u64 = 10;
+const SNAPSHOT_IDLE_RESENDS: u64 = 10;
 
 impl Fetching {
     pub(super) const fn new(
@@ -178,7 +178,7 @@ impl Fetching {
     fn take_resend(&mut self) -> bool {
         let Some(part) = &mut self.part else { return false };
         part.resends += 1;
-        part.resends <= (part.length / BYTES_FOR_A_RESEND).min(LENDING_RESENDS)
+        part.resends <= (part.length / BYTES_FOR_A_RESEND).min(SNAPSHOT_IDLE_RESENDS)
     }
 
     /// Whether the fetch asks this node for the log of an epoch, as the node had it at that time.
@@ -286,7 +286,7 @@ impl Fetching {
             return Err("the snapshot stands for less than was there");
         }
         let part = self.part.take().filter(|part| part.slot == slot);
-        let state = Arriving::Rows(Box::default());
+        let state = PartialState::Rows(Box::default());
         let new = || Part { slot, hash, length: 0, taken: 0, resends: 0, next: Vec::new(), state };
         let part = self.part.insert(part.unwrap_or_else(new));
         if offset != part.length {
@@ -306,7 +306,7 @@ impl Fetching {
 
 impl Part {
     fn add_rows(&mut self, rows: &[u8], next: Option<Vec<u8>>) -> Result<bool, &'static str> {
-        let Arriving::Rows(builder) = &mut self.state else { return Err("rows follow a part of a text") };
+        let PartialState::Rows(builder) = &mut self.state else { return Err("rows follow a part of a text") };
         builder.add(rows).map_err(|_| "these are no rows of a snapshot")?;
         let is_last = next.is_none();
         self.next = next.unwrap_or_default();
@@ -315,15 +315,15 @@ impl Part {
 
     fn add_text(&mut self, bytes: Vec<u8>, total: u64) -> Result<bool, &'static str> {
         if self.length == bytes.len() as u64 {
-            self.state = Arriving::Text(Vec::new());
+            self.state = PartialState::Text(Vec::new());
         }
-        let Arriving::Text(text) = &mut self.state else { return Err("a part of a text follows rows") };
+        let PartialState::Text(text) = &mut self.state else { return Err("a part of a text follows rows") };
         text.extend(bytes);
         Ok(self.length >= total)
     }
 }
 
-impl Arriving {
+impl PartialState {
     fn finish(&self) -> Option<Services> {
         match self {
             Self::Rows(builder) => builder.finish().ok(),
@@ -338,10 +338,10 @@ impl Log {
         self.suspend_fetch();
         let fits = |earlier: &Fetching| {
             earlier.agreed >= fetching.agreed
-                && self.memory.entries.hash_at(earlier.agreed) == Some(earlier.agreed_hash)
+                && self.durable.entries.hash_at(earlier.agreed) == Some(earlier.agreed_hash)
         };
         if let Some(earlier) = self.suspended.take().filter(fits) {
-            fetching.resume(earlier, self.memory.gaps.back());
+            fetching.resume(earlier, self.durable.gaps.back());
         }
         self.fetching = Some(fetching);
     }
@@ -366,9 +366,9 @@ impl Log {
     /// Another thread writes them while others arrive, so that little is left to write when the log takes the snapshot
     /// over.
     pub(crate) fn take_arrived(&mut self) -> Option<(u64, u64, Services)> {
-        let many = self.options.batch_bytes.saturating_mul(TAKEN_PIECES) as u64;
+        let many = self.options.batch_bytes.saturating_mul(CHUNKS_PER_WRITE) as u64;
         let part = self.fetching.as_mut()?.part.as_mut()?;
-        let Arriving::Rows(builder) = &part.state else { return None };
+        let PartialState::Rows(builder) = &part.state else { return None };
         if part.length - part.taken < many {
             return None;
         }
@@ -411,7 +411,7 @@ impl Log {
         out: &mut Out,
     ) {
         self.hear_newcomer(from);
-        match (epoch, self.memory.promised) {
+        match (epoch, self.durable.promised) {
             (None, _) => {}
             (Some(epoch), Some(promised)) if promised == epoch => {}
             (Some(epoch), Some(promised)) if promised > epoch => {
@@ -419,22 +419,22 @@ impl Log {
             }
             _ => return out.ignore(from, "the epoch was not promised here"),
         }
-        let piece = if after >= self.memory.entries.base() {
-            if self.is_lending() {
-                self.lending.asked_ticks = Some(self.now_ticks);
+        let piece = if after >= self.durable.entries.base() {
+            if self.is_sending_snapshot() {
+                self.snapshot_sender.asked_ticks = Some(self.now_ticks);
             }
             // A leader does not send entries that it has not handed to its own disk, because it discards them if it
             // steps down.
-            let behind = self.memory.end().0.max(self.handed_out());
-            let handed = if self.memory.gaps.is_empty() { self.handed_out() } else { behind };
+            let behind = self.durable.end().0.max(self.handed_out());
+            let handed = if self.durable.gaps.is_empty() { self.handed_out() } else { behind };
             let most = usize::try_from(handed.saturating_sub(after)).unwrap_or(usize::MAX);
-            let entries = self.memory.page(after, most.min(self.options.batch_entries), self.options.batch_bytes);
+            let entries = self.durable.page(after, most.min(self.options.batch_entries), self.options.batch_bytes);
             if let Role::Leader(leading) = &mut self.role {
                 leading.hand(after + entries.len() as u64);
             }
             Piece::Entries { after, entries }
         } else {
-            self.lending.asked_ticks = Some(self.now_ticks);
+            self.snapshot_sender.asked_ticks = Some(self.now_ticks);
             let piece = match rows {
                 Some(rows) => self.rows(offset, &rows),
                 None => self.text(offset),
@@ -446,15 +446,15 @@ impl Log {
     }
 
     /// Whether another node fetches the snapshot, or the entries after it.
-    pub(crate) fn is_lending(&self) -> bool {
-        let patience = LENDING_RESENDS * self.options.resend_ticks;
-        self.lending.asked_ticks.is_some_and(|asked| asked + patience > self.now_ticks)
+    pub(crate) fn is_sending_snapshot(&self) -> bool {
+        let patience = SNAPSHOT_IDLE_RESENDS * self.options.resend_ticks;
+        self.snapshot_sender.asked_ticks.is_some_and(|asked| asked + patience > self.now_ticks)
     }
 
     /// The next rows of the snapshot. What the other node asks for begins with the slot of its snapshot; if that is
     /// another one, it gets the first rows of this one.
     fn rows(&self, offset: u64, from: &[u8]) -> Option<Piece> {
-        let Snapshot { slot, hash, state, members } = self.memory.snapshot.as_ref()?;
+        let Snapshot { slot, hash, state, members } = self.durable.snapshot.as_ref()?;
         let tag = slot.to_le_bytes();
         let (offset, from) = from.strip_prefix(&tag).map_or((0, &[][..]), |from| (offset, from));
         let page = state.page(from, self.options.batch_bytes)?;
@@ -464,26 +464,26 @@ impl Log {
 
     /// A part of the snapshot's text for a node of an earlier version. The text exists until the last part is sent.
     fn text(&mut self, offset: u64) -> Option<Piece> {
-        let Snapshot { slot, hash, state, members } = self.memory.snapshot.as_ref()?;
-        let text = self.lending.text.take().filter(|(of, _)| of == slot);
+        let Snapshot { slot, hash, state, members } = self.durable.snapshot.as_ref()?;
+        let text = self.snapshot_sender.text.take().filter(|(of, _)| of == slot);
         let text = text.map_or_else(|| state.snapshot(), |(_, text)| text);
         let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(text.len());
         let end = begin.saturating_add(self.options.batch_bytes).min(text.len());
         let (offset, total, bytes) = (begin as u64, text.len() as u64, text[begin..end].to_vec());
         if end < text.len() {
-            self.lending.text = Some((*slot, text));
+            self.snapshot_sender.text = Some((*slot, text));
         }
         Some(Piece::Snapshot { slot: *slot, hash: *hash, offset, total, bytes, members: members.clone() })
     }
 
     pub(super) fn on_fetched(&mut self, from: NodeId, epoch: Option<Ballot>, piece: Piece, out: &mut Out) {
         let Some(fetching) = &mut self.fetching else { return };
-        let is_over = epoch.is_some() && self.memory.promised != epoch;
+        let is_over = epoch.is_some() && self.durable.promised != epoch;
         if fetching.from != from || fetching.epoch != epoch || is_over {
             return;
         }
         if !matches!(piece, Piece::Entries { .. }) {
-            fetching.cover(self.memory.gaps.back());
+            fetching.cover(self.durable.gaps.back());
         }
         let added = match piece {
             Piece::Entries { after, entries } => fetching.add_entries(after, entries),
@@ -549,12 +549,12 @@ impl Log {
         let Some(fetching) = self.fetching.take() else { return };
         match fetching.purpose {
             Purpose::Adopt => self.begin(Some(fetching), out),
-            Purpose::Fill { .. } | Purpose::Cover { .. } | Purpose::Restore { .. } => self.mend(fetching, out),
+            Purpose::Fill { .. } | Purpose::Cover { .. } | Purpose::Restore { .. } => self.finish_repair(fetching, out),
             Purpose::Follow => {
                 let (from, Some(epoch)) = (fetching.from, fetching.epoch) else { return };
                 self.save(fetching.record(epoch, None), out);
                 self.prove(out);
-                out.send(from, Message::Accepted { epoch, length: Some(self.memory.length()) });
+                out.send(from, Message::Accepted { epoch, length: Some(self.durable.length()) });
             }
         }
     }

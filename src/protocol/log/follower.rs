@@ -3,7 +3,7 @@
 use super::campaign::Promised;
 use super::entries::{Entry, continues};
 use super::fetch::{Fetching, Purpose};
-use super::memory::Record;
+use super::state::Record;
 use super::{Beginning, Log, MAX_ROUND_LEAP, Message, Notice, Role};
 use crate::protocol::Out;
 use crate::protocol::types::{Ballot, NodeId};
@@ -26,11 +26,11 @@ impl Log {
         if !self.is_believable(from, epoch, out) {
             return false;
         }
-        if let Some(promised) = self.memory.promised.filter(|&promised| promised > epoch && !also_lower) {
+        if let Some(promised) = self.durable.promised.filter(|&promised| promised > epoch && !also_lower) {
             out.send(from, Message::Reject { epoch, promised });
             return false;
         }
-        if self.memory.promised != Some(epoch) {
+        if self.durable.promised != Some(epoch) {
             self.leave_for(epoch);
             self.save(Record::Promise { epoch }, out);
         }
@@ -39,7 +39,7 @@ impl Log {
 
     /// Whether the epoch belongs to its sender and skips no rounds: one message must not use up the rounds.
     fn is_believable(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) -> bool {
-        let known = self.memory.promised.map_or(0, |promised| promised.round).max(self.highest_round);
+        let known = self.durable.promised.map_or(0, |promised| promised.round).max(self.highest_round);
         if from != epoch.node {
             out.ignore(from, "the epoch is another node's");
         } else if epoch.round > known.saturating_add(MAX_ROUND_LEAP) {
@@ -69,14 +69,14 @@ impl Log {
             Role::Leader(leading) => {
                 // Entries that were handed neither to the disk nor to another node are discarded.
                 if !mutant!(UnflushedKept) {
-                    self.memory.entries.truncate(leading.flushed());
+                    self.durable.entries.truncate(leading.flushed());
                 }
-                self.notices.push(Notice::Discarded { epoch: leading.epoch, after: self.memory.length() });
+                self.notices.push(Notice::Discarded { epoch: leading.epoch, after: self.durable.length() });
                 self.notices.extend(leading.reads().map(|read| Notice::Unreadable { read }));
                 if leading.newcomer.is_some() {
                     self.notices.push(Notice::NotJoined { why: None });
                 }
-                self.look_at_members();
+                self.update_membership();
             }
         }
         self.note_correspondents();
@@ -105,7 +105,7 @@ impl Log {
         if entries.iter().any(|entry| entry.epoch > epoch) {
             return out.ignore(from, "the entries are of a later epoch than their leader's");
         }
-        if self.repair.forgetful && !mutant!(ForgottenVotes) {
+        if self.repair.recovering && !mutant!(ForgottenVotes) {
             return out.ignore(from, "this node may have forgotten what it accepted, and asks the others first");
         }
         if self.fills_gaps() {
@@ -113,7 +113,7 @@ impl Log {
             return out.send(from, Message::Accepted { epoch, length: None });
         }
         self.fetch_again(from, out);
-        let is_followed = self.memory.accepted == Some(epoch) && self.memory.votes();
+        let is_followed = self.durable.accepted == Some(epoch) && self.durable.votes();
         let length = if is_followed {
             self.stream(from, epoch, began, (after, hash), entries, out)
         } else {
@@ -135,7 +135,7 @@ impl Log {
         entries: Vec<Entry>,
         out: &mut Out,
     ) -> Option<u64> {
-        let length = self.memory.length();
+        let length = self.durable.length();
         if after > length {
             // A message was lost, and the answer tells the leader our length. If the message says how the epoch began,
             // the leader has already discarded what we lack, and we fetch it.
@@ -145,14 +145,14 @@ impl Log {
                     from,
                     Purpose::Follow,
                     length,
-                    self.memory.entries.last_hash(),
+                    self.durable.entries.last_hash(),
                     after,
                 ));
                 self.ask_for_more(out);
             }
             return Some(length);
         }
-        let other = self.memory.entries.hash_at(after).is_some_and(|ours| ours != hash);
+        let other = self.durable.entries.hash_at(after).is_some_and(|ours| ours != hash);
         if other && !mutant!(ChainUnchecked) {
             out.ignore(from, "the chain before these entries is another than ours");
             return None;
@@ -160,7 +160,7 @@ impl Log {
         let known = usize::try_from(length - after).unwrap_or(usize::MAX);
         let news: Vec<Entry> = entries.into_iter().skip(known).collect();
         if !news.is_empty() {
-            if !news[0].follows(self.memory.entries.last_hash()) {
+            if !news[0].follows(self.durable.entries.last_hash()) {
                 out.ignore(from, "the chain of these entries does not continue ours");
                 return None;
             }
@@ -168,7 +168,7 @@ impl Log {
             (self.fetching, self.suspended) = (None, None);
             self.save(Record::Append { after: length, entries: news }, out);
         }
-        Some(self.memory.length())
+        Some(self.durable.length())
     }
 
     /// Handles the initial log of an epoch: the follower takes it whole, or fetches it if the message contains only a
@@ -185,19 +185,19 @@ impl Log {
         out: &mut Out,
     ) -> Option<u64> {
         let began = began?;
-        let length = self.memory.length();
+        let length = self.durable.length();
         // An entry of this epoch comes from its leader, and so do all entries before it. A node with a damaged disk may
         // have them without knowing that it accepted the epoch.
-        let has_begun = self.memory.entries.get(length).is_some_and(|last| last.epoch == epoch);
+        let has_begun = self.durable.entries.get(length).is_some_and(|last| last.epoch == epoch);
         // This node may have replaced damaged entries by a snapshot of a later epoch. All of these are chosen, and a
         // leader that knows of as many chosen entries has the same ones.
-        let is_all_chosen = length > 0 && self.memory.entries.base() == length && committed >= length;
+        let is_all_chosen = length > 0 && self.durable.entries.base() == length && committed >= length;
         let agreed = if has_begun || is_all_chosen {
             length
         } else {
             self.holding().agrees_through(began.accepted, began.length)
         };
-        if agreed < self.memory.committed {
+        if agreed < self.durable.committed {
             self.alarm(from, epoch);
             out.ignore(from, "the epoch begins with less than was committed here");
             return None;
@@ -205,10 +205,10 @@ impl Log {
         // A node that lost its memory, or some entries, may have accepted more entries in this epoch than its initial log has.
         let start = began.start.max(self.forgotten_of(epoch));
         let comes_whole = after <= agreed && (after + entries.len() as u64 >= start || mutant!(SynchronisesInPart));
-        if comes_whole && self.memory.entries.hash_at(after).is_none_or(|ours| ours == hash) {
+        if comes_whole && self.durable.entries.hash_at(after).is_none_or(|ours| ours == hash) {
             let known = usize::try_from(agreed - after).unwrap_or(usize::MAX);
             let rest: Vec<Entry> = entries.into_iter().skip(known).collect();
-            let ours = self.memory.entries.hash_at(agreed)?;
+            let ours = self.durable.entries.hash_at(agreed)?;
             if rest.first().is_some_and(|first| !first.follows(ours)) {
                 out.ignore(from, "the chain of these entries does not continue ours");
                 return None;
@@ -216,10 +216,10 @@ impl Log {
             (self.fetching, self.suspended) = (None, None);
             self.save(Record::Sync { epoch, after: agreed, entries: rest }, out);
             self.prove(out);
-            return Some(self.memory.length());
+            return Some(self.durable.length());
         }
         if self.fetching.as_ref().is_none_or(|fetching| fetching.is_repair())
-            && let Some(ours) = self.memory.entries.hash_at(agreed)
+            && let Some(ours) = self.durable.entries.hash_at(agreed)
         {
             self.fetch(Fetching::new(Some(epoch), from, Purpose::Follow, agreed, ours, start));
             self.ask_for_more(out);
@@ -228,13 +228,13 @@ impl Log {
     }
 
     pub(super) fn learn_committed(&mut self, slot: u64) {
-        let slot = if mutant!(CommitsBeyondLength) { slot } else { slot.min(self.memory.length()) };
-        self.memory.committed = self.memory.committed.max(slot);
+        let slot = if mutant!(CommitsBeyondLength) { slot } else { slot.min(self.durable.length()) };
+        self.durable.committed = self.durable.committed.max(slot);
     }
 
     /// The leader asks for confirmation that it still leads.
     pub(super) fn on_confirm(&mut self, from: NodeId, epoch: Ballot, round: u64, out: &mut Out) {
-        match self.memory.promised {
+        match self.durable.promised {
             Some(promised) if (promised == epoch || mutant!(ConfirmsDeposed)) && epoch.node == from => {
                 if self.votes() {
                     out.send(from, Message::Confirmed { epoch, round });

@@ -19,8 +19,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::members::{Change, Membership, Unchanged};
-use super::memory::Record;
+use super::members::{Change, ChangeRefusal, Membership};
+use super::state::Record;
 use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
 use crate::protocol::Out;
 use crate::protocol::quorum::{Members, Tally};
@@ -57,7 +57,7 @@ pub enum Begun {
 
 /// A node that receives the log before it becomes a member or a learner.
 #[derive(Debug, Clone, Hash)]
-pub(super) struct Newcomer {
+pub(super) struct JoiningNode {
     pub(super) node: NodeId,
     pub(super) address: Arc<str>,
     /// The slot up to which it must have the log to become a member.
@@ -96,7 +96,7 @@ pub(super) struct Leading {
     /// The nodes that have promised: members, learners, a new node, and removed ones that do not know of their removal
     /// yet.
     pub(super) followers: BTreeMap<NodeId, Follower>,
-    pub(super) newcomer: Option<Newcomer>,
+    pub(super) newcomer: Option<JoiningNode>,
     pub(super) removed: Vec<Removed>,
     successor: Option<Successor>,
     /// The last slot that is durable on the leader's own disk.
@@ -257,8 +257,8 @@ impl Log {
     pub fn append(&mut self, command: Command) -> Option<(Ballot, u64)> {
         let Role::Leader(leading) = &self.role else { return None };
         let epoch = leading.epoch;
-        self.memory.entries.append(epoch, command);
-        Some((epoch, self.memory.length()))
+        self.durable.entries.append(epoch, command);
+        Some((epoch, self.durable.length()))
     }
 
     /// Begins a read from the state at the commit index; a [`Notice`] reports when the leader is confirmed and the read
@@ -277,7 +277,7 @@ impl Log {
         let holds_back = self.holds_back(out);
         let Role::Leader(leading) = &mut self.role else { return };
         // A batch grows until the previous one is committed, because the syncs on every node are the main cost.
-        let (entries, committed) = (&self.memory.entries, self.memory.committed);
+        let (entries, committed) = (&self.durable.entries, self.durable.committed);
         // The batch with a membership change is committed only by its repetition.
         let completes_change =
             entries.members(committed, leading.flushed).is_some() && entries.next_members(leading.flushed).is_some();
@@ -289,7 +289,7 @@ impl Log {
         if length > leading.flushed {
             // The leader writes to its own disk after the sends, so that the followers write at the same time.
             let most = usize::try_from(length - leading.flushed).unwrap_or(usize::MAX);
-            let entries = self.memory.entries.page(leading.flushed, most, usize::MAX);
+            let entries = self.durable.entries.page(leading.flushed, most, usize::MAX);
             out.save(crate::protocol::Record::Log(Record::Append { after: leading.flushed, entries }));
             leading.flushed = length;
             out.send(self.id, Message::Accepted { epoch, length: Some(length) });
@@ -306,15 +306,15 @@ impl Log {
         for (&to, follower) in followers {
             let mut accept = |after: u64, most: usize, began: Option<Beginning>| -> u64 {
                 let most = most.min(usize::try_from(length.saturating_sub(after)).unwrap_or(usize::MAX));
-                let entries = self.memory.entries.page(after, most, self.options.batch_bytes);
-                let hash = self.memory.entries.hash_at(after).unwrap_or(0);
-                let committed = self.memory.committed;
+                let entries = self.durable.entries.page(after, most, self.options.batch_bytes);
+                let hash = self.durable.entries.hash_at(after).unwrap_or(0);
+                let committed = self.durable.committed;
                 let through = after + entries.len() as u64;
                 *handed = (*handed).max(through);
                 out.send(to, Message::Accept { epoch: *epoch, began, after, hash, entries, committed });
                 through
             };
-            let entries = &self.memory.entries;
+            let entries = &self.durable.entries;
             match follower.matched {
                 None if follower.under_way == 0 && follower.sent_ticks < pace.0 => {
                     let agreed = follower.holding.agrees_through(began.accepted, began.length);
@@ -327,23 +327,23 @@ impl Log {
                     } else {
                         accept(length, 0, Some(*began))
                     };
-                    follower.note_sent(pace.0, self.memory.committed);
+                    follower.note_sent(pace.0, self.durable.committed);
                 }
                 None => {}
                 Some(_) if follower.sent < entries.base() && follower.under_way == 0 => {
                     let is_time = follower.sent_ticks + self.options.idle_ticks <= pace.0;
                     if is_time {
                         accept(length, 0, Some(*began));
-                        follower.note_sent(pace.0, self.memory.committed);
+                        follower.note_sent(pace.0, self.durable.committed);
                     }
                 }
                 Some(_) if !follower.is_due(pace.0, length, stays(to)) => {}
                 Some(_) => {
-                    let news = follower.awaited && follower.told_committed < self.memory.committed;
+                    let news = follower.awaited && follower.told_committed < self.durable.committed;
                     let mut go_on = follower.sent < length || news;
                     while follower.under_way < pace.1 && go_on {
                         follower.sent = accept(follower.sent, self.options.batch_entries, None);
-                        follower.note_sent(pace.0, self.memory.committed);
+                        follower.note_sent(pace.0, self.durable.committed);
                         go_on = follower.sent < length;
                     }
                 }
@@ -397,14 +397,14 @@ impl Log {
     fn advance_commit(&mut self) {
         let Role::Leader(leading) = &self.role else { return };
         let members = if mutant!(CommitsByOldMembers) { self.before_change().members() } else { self.members() };
-        let previous = self.joint_with(self.memory.length()).map(Membership::members);
+        let previous = self.joint_with(self.durable.length()).map(Membership::members);
         let counted = previous.filter(|_| !mutant!(CommitsWithoutOldMembers));
         let by_both = [members].into_iter().chain(counted).map(|members| self.accepted_by_majority(leading, members));
         let mut chosen = by_both.min().unwrap_or(0);
         if chosen < leading.began.start && !mutant!(CommitsByPromises) {
             return;
         }
-        let (entries, committed) = (&self.memory.entries, self.memory.committed);
+        let (entries, committed) = (&self.durable.entries, self.durable.committed);
         if let Some((first, (last, _))) =
             entries.next_members(committed).zip(entries.members(committed, entries.length()))
         {
@@ -440,7 +440,7 @@ impl Log {
     /// Starts a round of confirmations for the waiting reads, unless one is running or the epoch has committed nothing
     /// yet: before that, the leader may not know all committed entries.
     fn start_round(&mut self, out: &mut Out) {
-        let (me, now, slot, most) = (self.id, self.now_ticks, self.memory.committed, self.prompt_followers());
+        let (me, now, slot, most) = (self.id, self.now_ticks, self.durable.committed, self.prompt_followers());
         let Role::Leader(leading) = &mut self.role else { return };
         let early = slot < leading.began.start && !mutant!(ReadsBeforeEpochCommits);
         if leading.waiting_reads.is_empty() || !leading.round.reads.is_empty() || early {
@@ -510,13 +510,13 @@ impl Log {
     }
 
     pub(super) fn tick_leading(&mut self, out: &mut Out) {
-        let (now, options, committed) = (self.now_ticks, self.options, self.memory.committed);
+        let (now, options, committed) = (self.now_ticks, self.options, self.durable.committed);
         let most = self.prompt_followers();
         let Role::Leader(leading) = &mut self.role else { return };
         leading.appoint(self.membership.members(), now, most);
         let Leading { epoch, followers, removed, round, asked_ticks, waiting_reads, flushed: length, .. } =
             &mut **leading;
-        let (length, hash) = (*length, self.memory.entries.hash_at(*length).unwrap_or(0));
+        let (length, hash) = (*length, self.durable.entries.hash_at(*length).unwrap_or(0));
         for (&to, follower) in followers.iter_mut() {
             // Measured since the oldest message in flight, because under load the last one was always sent just now.
             if follower.under_way > 0 && follower.waiting_since + options.resend_ticks <= now {
@@ -557,9 +557,9 @@ impl Log {
     ///
     /// # Errors
     /// The change is invalid, or cannot begin now.
-    pub fn change(&mut self, change: &Change, out: &mut Out) -> Option<Result<Begun, Unchanged>> {
-        let (now, length) = (self.now_ticks, self.memory.length());
-        let (settled, early) = (!self.memory.is_changing(), self.is_early() && !mutant!(ChangesTooSoon));
+    pub fn change(&mut self, change: &Change, out: &mut Out) -> Option<Result<Begun, ChangeRefusal>> {
+        let (now, length) = (self.now_ticks, self.durable.length());
+        let (settled, early) = (!self.durable.is_changing(), self.is_early() && !mutant!(ChangesTooSoon));
         let Role::Leader(leading) = &mut self.role else { return None };
         let next = match self.membership.after(change) {
             Ok(next) => next,
@@ -567,7 +567,7 @@ impl Log {
         };
         // See rule 3 in [`super::members`].
         if (!settled && !mutant!(ChangesOverlap)) || leading.newcomer.is_some() || early {
-            return Some(Err(Unchanged::Busy));
+            return Some(Err(ChangeRefusal::Busy));
         }
         let epoch = leading.epoch;
         Some(Ok(match change {
@@ -578,7 +578,7 @@ impl Log {
                 leading.followers.remove(&node);
                 leading.removed.retain(|removed| removed.node != node);
                 let (goal, heard_ticks, is_ready) = (length, now, false);
-                leading.newcomer = Some(Newcomer { node, address, goal, heard_ticks, learns, is_ready });
+                leading.newcomer = Some(JoiningNode { node, address, goal, heard_ticks, learns, is_ready });
                 self.note_correspondents();
                 out.send(node, Message::Prepare { epoch });
                 Begun::Preparing
@@ -597,16 +597,16 @@ impl Log {
     /// Whether this node leads, but has committed no entry of its own epoch: until then it does not know which others are
     /// committed.
     pub(crate) fn is_early(&self) -> bool {
-        matches!(&self.role, Role::Leader(leading) if self.memory.committed < leading.start())
+        matches!(&self.role, Role::Leader(leading) if self.durable.committed < leading.start())
     }
 
     /// Appends a membership as an entry; it is in force at once.
     fn enter(&mut self, next: Membership) -> u64 {
         if let Role::Leader(leading) = &self.role {
-            self.memory.entries.append(leading.epoch, Command::Members(Arc::new(next)));
-            self.look_at_members();
+            self.durable.entries.append(leading.epoch, Command::Members(Arc::new(next)));
+            self.update_membership();
         }
-        self.memory.length()
+        self.durable.length()
     }
 
     /// The new node has sent a message.
@@ -623,7 +623,7 @@ impl Log {
     /// services makes it a learner.
     fn admit_newcomer(&mut self) {
         let Role::Leader(leading) = &mut self.role else { return };
-        let Some(Newcomer { node, goal, .. }) = leading.newcomer else { return };
+        let Some(JoiningNode { node, goal, .. }) = leading.newcomer else { return };
         if leading.matched(node).is_none_or(|length| length < goal) && !mutant!(AdmitsTooEarly) {
             return;
         }
@@ -678,7 +678,7 @@ impl Log {
 
     /// Stops waiting for a silent new node, and for removed nodes that know of their removal or do not answer.
     pub(super) fn tick_changing(&mut self, out: &mut Out) {
-        let (now, committed, patience) = (self.now_ticks, self.memory.committed, self.options.newcomer_ticks);
+        let (now, committed, patience) = (self.now_ticks, self.durable.committed, self.options.newcomer_ticks);
         let resend = now.is_multiple_of(self.options.resend_ticks);
         let Role::Leader(leading) = &mut self.role else { return };
         let epoch = leading.epoch;
@@ -686,7 +686,7 @@ impl Log {
             Some(newcomer) if newcomer.heard_ticks + patience <= now => {
                 leading.followers.remove(&newcomer.node);
                 leading.newcomer = None;
-                self.notices.push(Notice::NotJoined { why: Some(Unchanged::Silent) });
+                self.notices.push(Notice::NotJoined { why: Some(ChangeRefusal::Silent) });
                 return self.note_correspondents();
             }
             Some(newcomer) if resend && !leading.followers.contains_key(&newcomer.node) => {
@@ -750,7 +750,7 @@ impl Log {
     /// Whether the leader holds new entries back, because another member is about to lead. Tells that member when it has
     /// everything.
     fn holds_back(&mut self, out: &mut Out) -> bool {
-        let (now, committed) = (self.now_ticks, self.memory.committed);
+        let (now, committed) = (self.now_ticks, self.durable.committed);
         let Role::Leader(leading) = &mut self.role else { return false };
         let (epoch, flushed) = (leading.epoch, leading.flushed());
         let Some(Successor { node, until_ticks, is_told }) = leading.successor else { return false };
@@ -778,7 +778,7 @@ impl Log {
 
     /// The leader hands its place over to this node.
     pub(super) fn on_lead(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) {
-        let is_led = self.memory.promised == Some(epoch) && epoch.node == from && matches!(self.role, Role::Follower);
+        let is_led = self.durable.promised == Some(epoch) && epoch.node == from && matches!(self.role, Role::Follower);
         if !is_led && !mutant!(AnyoneHandsOver) {
             return out.ignore(from, "it does not lead this node");
         }

@@ -28,7 +28,7 @@
 //! # How a node is added
 //!
 //! The leader first sends the new node the log, without counting its acceptances. So a wrong address, or a node that is
-//! not running, only leads to an error ([`Unchanged::Silent`]). Then the leader appends the entry. The new node was
+//! not running, only leads to an error ([`ChangeRefusal::Silent`]). Then the leader appends the entry. The new node was
 //! started as a non-member, so it does not try to lead before its log contains its membership.
 //!
 //! It can vote even before that: it answers every Prepare, Accept and Election (see [`crate::protocol::bully`]), and
@@ -62,6 +62,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::compat::in_log_members::*;
 use crate::protocol::quorum::Members;
 use crate::protocol::types::NodeId;
 
@@ -142,7 +143,7 @@ impl From<Change> for Changed {
 
 /// Why a change was not begun. All reasons are definite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Unchanged {
+pub enum ChangeRefusal {
     /// The node is already a member.
     Member,
     /// Another member has this address.
@@ -184,26 +185,26 @@ impl Membership {
     ///
     /// # Errors
     /// The change is invalid for this membership.
-    pub fn after(&self, change: &Change) -> Result<Self, Unchanged> {
+    pub fn after(&self, change: &Change) -> Result<Self, ChangeRefusal> {
         let mut addresses = BTreeMap::clone(&self.addresses);
         match change {
             Change::Add { node, address } | Change::Learn { node, address } => {
                 if addresses.contains_key(node) {
-                    return Err(Unchanged::Member);
+                    return Err(ChangeRefusal::Member);
                 }
                 if !address.is_empty() && addresses.values().any(|taken| taken == address) {
-                    return Err(Unchanged::AddressTaken);
+                    return Err(ChangeRefusal::AddressTaken);
                 }
                 if addresses.len() >= MAX_MEMBERS {
-                    return Err(Unchanged::Full);
+                    return Err(ChangeRefusal::Full);
                 }
                 addresses.insert(*node, address.clone());
             }
-            Change::Remove { node } if !addresses.contains_key(node) => return Err(Unchanged::NoMember),
-            Change::Remove { .. } if addresses.len() == 1 => return Err(Unchanged::Last),
+            Change::Remove { node } if !addresses.contains_key(node) => return Err(ChangeRefusal::NoMember),
+            Change::Remove { .. } if addresses.len() == 1 => return Err(ChangeRefusal::Last),
             Change::Remove { node } => _ = addresses.remove(node),
         }
-        Self::new(addresses).ok_or(Unchanged::Full)
+        Self::new(addresses).ok_or(ChangeRefusal::Full)
     }
 
     /// Encodes the membership for disk and network. Each member, in ascending order and little-endian, has the node (4
@@ -286,14 +287,14 @@ mod tests {
     #[test]
     fn what_makes_no_sense_is_refused() {
         let two = membership(&[(1, "a:1"), (2, "b:2")]);
-        assert_eq!(two.after(&add(2, "c:3")), Err(Unchanged::Member));
-        assert_eq!(two.after(&add(3, "b:2")), Err(Unchanged::AddressTaken));
-        assert_eq!(two.after(&Change::Remove { node: node(3) }), Err(Unchanged::NoMember));
+        assert_eq!(two.after(&add(2, "c:3")), Err(ChangeRefusal::Member));
+        assert_eq!(two.after(&add(3, "b:2")), Err(ChangeRefusal::AddressTaken));
+        assert_eq!(two.after(&Change::Remove { node: node(3) }), Err(ChangeRefusal::NoMember));
         let one = two.after(&Change::Remove { node: node(2) }).unwrap();
-        assert_eq!(one.after(&Change::Remove { node: node(1) }), Err(Unchanged::Last));
+        assert_eq!(one.after(&Change::Remove { node: node(1) }), Err(ChangeRefusal::Last));
         let many: Vec<(u32, &str)> = (1..=MAX_MEMBERS as u32).map(|id| (id, "")).collect();
-        assert_eq!(membership(&many).after(&add(900, "x:1")), Err(Unchanged::Full));
-        assert_eq!(two.after(&add(3, &"x".repeat(MAX_ADDRESS + 1))), Err(Unchanged::Full));
+        assert_eq!(membership(&many).after(&add(900, "x:1")), Err(ChangeRefusal::Full));
+        assert_eq!(two.after(&add(3, &"x".repeat(MAX_ADDRESS + 1))), Err(ChangeRefusal::Full));
     }
 
     #[test]

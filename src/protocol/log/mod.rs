@@ -67,9 +67,9 @@ mod fetch;
 mod follower;
 mod leader;
 pub mod members;
-pub mod memory;
 pub(super) mod message;
 mod repair;
+pub mod state;
 #[doc(hidden)]
 pub mod trace;
 
@@ -80,13 +80,14 @@ use super::Out;
 use super::quorum::Members;
 use super::service::Services;
 use super::types::{Ballot, NodeId};
+pub use crate::compat::in_log::*;
 use campaign::{Campaign, Promised};
-use entries::{Command, Forgotten};
-use fetch::{Fetching, Lending};
+use entries::{Command, Compacted};
+use fetch::{Fetching, SnapshotSender};
 use leader::Leading;
-use members::{Membership, Unchanged};
-use memory::{Memory, Record, Snapshot};
+use members::{ChangeRefusal, Membership};
 use repair::Repair;
+use state::{DurableState, Record, Snapshot};
 
 pub use leader::Begun;
 pub use message::{Beginning, Holding, Message, Piece};
@@ -180,7 +181,7 @@ pub enum Notice {
     /// The new node did not become a member.
     NotJoined {
         /// The reason; `None` if this node no longer leads, so that another leader may still add the node.
-        why: Option<Unchanged>,
+        why: Option<ChangeRefusal>,
     },
     /// This node can no longer answer the read.
     Unreadable {
@@ -201,7 +202,7 @@ enum Role {
 pub struct Log {
     id: NodeId,
     /// The founding members, in force until the log contains a membership.
-    founding: Membership,
+    initial_members: Membership,
     /// The members in force: from the last such entry, or else the founding ones.
     membership: Membership,
     told_correspondents: BTreeMap<NodeId, Arc<str>>,
@@ -216,13 +217,13 @@ pub struct Log {
     first_entry: Command,
     /// Addresses of further nodes that this one must reach.
     contacts: BTreeMap<NodeId, Arc<str>>,
-    memory: Memory,
+    durable: DurableState,
     role: Role,
     /// The running fetch, if entries are missing.
     fetching: Option<Fetching>,
     /// An interrupted fetch, from which the next one resumes.
     suspended: Option<Fetching>,
-    lending: Lending,
+    snapshot_sender: SnapshotSender,
     now_ticks: u64,
     /// The highest round seen so far.
     highest_round: u64,
@@ -240,15 +241,15 @@ impl Log {
     /// Creates the state from the durable one. `founding` are the initial members; a node that does not know them yet passes
     /// its contacts, and does not vote.
     #[must_use]
-    pub fn new(id: NodeId, founding: impl Into<Membership>, options: Options, memory: Memory) -> Self {
-        let founding = founding.into();
-        let highest_round = memory.promised.map_or(0, |epoch| epoch.round);
-        let noted = memory.committed;
+    pub fn new(id: NodeId, initial_members: impl Into<Membership>, options: Options, durable: DurableState) -> Self {
+        let initial_members = initial_members.into();
+        let highest_round = durable.promised.map_or(0, |epoch| epoch.round);
+        let noted = durable.committed;
         let mut log = Self {
             id,
-            membership: founding.clone(),
-            told_correspondents: founding.addresses().clone(),
-            founding,
+            membership: initial_members.clone(),
+            told_correspondents: initial_members.addresses().clone(),
+            initial_members,
             correspondents_changed: false,
             was_changing: false,
             options,
@@ -256,11 +257,11 @@ impl Log {
             latency_ticks: 0,
             first_entry: Command::Noop,
             contacts: BTreeMap::new(),
-            memory,
+            durable,
             role: Role::Follower,
             fetching: None,
             suspended: None,
-            lending: Lending::default(),
+            snapshot_sender: SnapshotSender::default(),
             now_ticks: 0,
             highest_round,
             repair: Repair::default(),
@@ -269,7 +270,7 @@ impl Log {
             notices: Vec::new(),
             noted,
         };
-        log.look_at_members();
+        log.update_membership();
         log
     }
 
@@ -306,8 +307,8 @@ impl Log {
                 self.tick_changing(out);
             }
         }
-        if self.noted < self.memory.committed && self.now_ticks.is_multiple_of(NOTE_TICKS) {
-            self.noted = self.memory.committed;
+        if self.noted < self.durable.committed && self.now_ticks.is_multiple_of(NOTE_TICKS) {
+            self.noted = self.durable.committed;
             out.note(super::Record::Log(Record::Commit { slot: self.noted }));
         }
     }
@@ -349,8 +350,8 @@ impl Log {
 
     /// The durable state.
     #[must_use]
-    pub const fn memory(&self) -> &Memory {
-        &self.memory
+    pub const fn memory(&self) -> &DurableState {
+        &self.durable
     }
 
     /// The epoch that this node leads.
@@ -365,7 +366,7 @@ impl Log {
     /// Whether this node leads and a batch is not committed yet; new entries then join the next one.
     #[must_use]
     pub fn is_writing(&self) -> bool {
-        matches!(&self.role, Role::Leader(leading) if leading.is_writing(self.memory.committed))
+        matches!(&self.role, Role::Leader(leading) if leading.is_writing(self.durable.committed))
     }
 
     /// Whether this node leads and a round of confirmations is running; a new read then waits for the next one.
@@ -380,7 +381,7 @@ impl Log {
     pub fn follows(&self) -> Option<Ballot> {
         let since = self.followed_ticks?;
         let patience = FOLLOWED_IDLES * self.options.idle_ticks + 3 * self.latency_ticks;
-        self.memory.promised.filter(|_| since + patience > self.now_ticks)
+        self.durable.promised.filter(|_| since + patience > self.now_ticks)
     }
 
     /// The epoch for which this node is collecting promises.
@@ -400,16 +401,16 @@ impl Log {
 
     /// The services' state after a slot is on disk, where the chain has this hash; the entries before it may be
     /// discarded. The snapshot is ignored if there is a newer one, or if the log has been replaced meanwhile.
-    pub fn compact(&mut self, (slot, hash): (u64, u64), state: Services, out: &mut Out) -> Forgotten {
-        if self.memory.entries.hash_at(slot) != Some(hash) && !mutant!(SnapshotOfAnotherLog) {
-            return Forgotten::default();
+    pub fn compact(&mut self, (slot, hash): (u64, u64), state: Services, out: &mut Out) -> Compacted {
+        if self.durable.entries.hash_at(slot) != Some(hash) && !mutant!(SnapshotOfAnotherLog) {
+            return Compacted::default();
         }
-        if slot > self.memory.committed || self.memory.snapshot.as_ref().is_some_and(|old| old.slot >= slot) {
-            return Forgotten::default();
+        if slot > self.durable.committed || self.durable.snapshot.as_ref().is_some_and(|old| old.slot >= slot) {
+            return Compacted::default();
         }
-        let through = if mutant!(CompactsAll) { self.memory.length() } else { slot.saturating_sub(self.options.tail) };
-        let members = self.memory.members_at(slot).cloned().filter(|_| !mutant!(SnapshotForgetsMembers));
-        let forgotten = self.memory.entries.forget(through);
+        let through = if mutant!(CompactsAll) { self.durable.length() } else { slot.saturating_sub(self.options.tail) };
+        let members = self.durable.members_at(slot).cloned().filter(|_| !mutant!(SnapshotForgetsMembers));
+        let forgotten = self.durable.entries.forget(through);
         self.save(Record::Compact { snapshot: Snapshot { slot, hash, state, members }, through }, out);
         forgotten
     }
@@ -419,7 +420,7 @@ impl Log {
     fn handed_out(&self) -> u64 {
         match &self.role {
             Role::Leader(leading) => leading.flushed(),
-            Role::Follower | Role::Candidate(_) => self.memory.length(),
+            Role::Follower | Role::Candidate(_) => self.durable.length(),
         }
     }
 
@@ -432,14 +433,14 @@ impl Log {
     }
 
     fn holding(&self) -> Holding {
-        let Memory { accepted, committed, .. } = self.memory;
-        Holding { accepted, length: self.memory.length(), committed }
+        let DurableState { accepted, committed, .. } = self.durable;
+        Holding { accepted, length: self.durable.length(), committed }
     }
 
     /// Applies a record to the memory and emits it for the disk, so that both are always equal.
     fn save(&mut self, record: Record, out: &mut Out) {
-        self.memory.apply(&record);
-        self.look_at_members();
+        self.durable.apply(&record);
+        self.update_membership();
         out.save(super::Record::Log(record));
     }
 
@@ -451,9 +452,9 @@ impl Log {
     }
 
     /// After a change of the log: updates the membership in force.
-    fn look_at_members(&mut self) {
-        let found = self.memory.members_at(self.memory.length());
-        let in_force = found.map_or(&self.founding, |members| &**members);
+    fn update_membership(&mut self) {
+        let found = self.durable.members_at(self.durable.length());
+        let in_force = found.map_or(&self.initial_members, |members| &**members);
         if *in_force != self.membership && !(mutant!(MembersOutliveTheirEntry) && found.is_none()) {
             self.membership = in_force.clone();
             self.note_correspondents();
@@ -470,10 +471,10 @@ impl Log {
     /// The slot of the last change, and the members before it, unless it is known to be committed. Earlier changes are
     /// committed, even if this node's commit index is too old to show that.
     fn pending_change(&self) -> Option<(u64, &Membership)> {
-        let mut through = self.memory.length();
+        let mut through = self.durable.length();
         loop {
-            let (slot, members) = self.memory.entries.members(self.memory.committed, through)?;
-            let before = self.memory.members_at(slot - 1).map_or(&self.founding, |members| &**members);
+            let (slot, members) = self.durable.entries.members(self.durable.committed, through)?;
+            let before = self.durable.members_at(slot - 1).map_or(&self.initial_members, |members| &**members);
             if before.members() != members.members() {
                 return Some((slot, before));
             }
@@ -484,19 +485,19 @@ impl Log {
     /// The members before the last change up to a slot, if the configuration there is joint: the change is neither repeated
     /// nor known to be chosen.
     fn joint_with(&self, slot: u64) -> Option<&Membership> {
-        let (slot, last) = self.memory.entries.members(self.memory.committed, slot)?;
-        let before = self.memory.members_at(slot - 1).map_or(&self.founding, |members| &**members);
+        let (slot, last) = self.durable.entries.members(self.durable.committed, slot)?;
+        let before = self.durable.members_at(slot - 1).map_or(&self.initial_members, |members| &**members);
         (before.members() != last.members()).then_some(before)
     }
 
     /// The configuration up to a slot, for messages: the last membership, and the one before if it is joint.
     fn memberships_at(&self, slot: u64) -> (Option<Arc<Membership>>, Option<Arc<Membership>>) {
-        (self.memory.members_at(slot).cloned(), self.joint_with(slot).cloned().map(Arc::new))
+        (self.durable.members_at(slot).cloned(), self.joint_with(slot).cloned().map(Arc::new))
     }
 
     /// The committed membership.
     fn before_change(&self) -> &Membership {
-        self.memory.members_at(self.memory.committed).map_or(&self.founding, |members| &**members)
+        self.durable.members_at(self.durable.committed).map_or(&self.initial_members, |members| &**members)
     }
 
     /// The set of nodes that this one may send to may have changed.
@@ -505,14 +506,14 @@ impl Log {
     }
 
     /// The node has learned the initial members, or more of their addresses.
-    pub(crate) fn set_founding(&mut self, founding: &Membership) {
-        self.founding.clone_from(founding);
-        self.look_at_members();
+    pub(crate) fn set_initial_members(&mut self, initial_members: &Membership) {
+        self.initial_members.clone_from(initial_members);
+        self.update_membership();
     }
 
     /// The initial members.
-    pub(crate) const fn founding(&self) -> &Membership {
-        &self.founding
+    pub(crate) const fn initial_members(&self) -> &Membership {
+        &self.initial_members
     }
 
     /// Sets the further nodes that this one must reach.
@@ -524,7 +525,7 @@ impl Log {
     /// The nodes that this one may send to, with their addresses, if they have changed since the last call.
     pub fn take_correspondents(&mut self) -> Option<BTreeMap<NodeId, Arc<str>>> {
         // A commit may complete a removal.
-        let changing = self.memory.is_changing();
+        let changing = self.durable.is_changing();
         let settled = std::mem::replace(&mut self.was_changing, changing) && !changing;
         if !std::mem::take(&mut self.correspondents_changed) && !settled {
             return None;
@@ -546,7 +547,7 @@ impl Log {
             before.addresses().iter().for_each(|(node, address)| add(*node, address));
         }
         self.learners.iter().for_each(|(node, address)| add(*node, address));
-        self.contacts.iter().chain(self.memory.members_behind_gaps()).for_each(|(node, address)| add(*node, address));
+        self.contacts.iter().chain(self.durable.members_behind_gaps()).for_each(|(node, address)| add(*node, address));
         match &self.role {
             Role::Follower => {}
             Role::Candidate(campaign) => {
@@ -575,7 +576,7 @@ impl Log {
 
     /// Asserts the invariants that hold after every step, whatever the input.
     pub fn check_invariants(&self) {
-        let Memory { promised, accepted, entries, committed, snapshot, .. } = &self.memory;
+        let DurableState { promised, accepted, entries, committed, snapshot, .. } = &self.durable;
         assert!(accepted <= promised, "accepted {accepted:?} above promised {promised:?}");
         assert!(*committed <= entries.length(), "committed {committed}, but the log ends at {}", entries.length());
         let last = entries.get(entries.length()).map(|entry| entry.epoch);
@@ -586,11 +587,12 @@ impl Log {
             assert_eq!(Some(leading.epoch), *promised, "leads an epoch that it does not promise");
             assert_eq!(leading.epoch.node, self.id, "leads an epoch that is not its own");
         }
-        let in_force = self.memory.members_at(entries.length()).map_or(&self.founding, |members| &**members);
+        let in_force = self.durable.members_at(entries.length()).map_or(&self.initial_members, |members| &**members);
         assert_eq!(self.membership, *in_force, "the members are not those of the log");
         // The committed membership, and at most one change after it, as far as the leader can know.
         if matches!(&self.role, Role::Leader(leading) if *committed >= leading.start()) {
-            let settled = self.memory.members_at(*committed).map_or(&self.founding, |members| &**members).members();
+            let settled =
+                self.durable.members_at(*committed).map_or(&self.initial_members, |members| &**members).members();
             let both = settled.len() + self.members().iter().filter(|member| !settled.contains(*member)).count();
             let meet = settled.majority() + self.members().majority() > both;
             assert!(meet, "{settled:?} and {:?} have majorities apart", self.members());

@@ -20,7 +20,7 @@ use synod_base::{error, info, warn};
 
 use super::entries::{Command, Entry};
 use super::fetch::{Fetching, Purpose};
-use super::memory::{Memory, Record};
+use super::state::{DurableState, Record};
 use super::{Holding, Log, Role};
 use crate::protocol::Out;
 use crate::protocol::recovery::message;
@@ -33,7 +33,7 @@ const RETRY_TICKS: u64 = 300;
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Repair {
     /// Whether this node may have forgotten promises and acceptances.
-    pub(super) forgetful: bool,
+    pub(super) recovering: bool,
     /// The log to take over, with the slot and hash of its end, and the nodes that have it.
     goal: Option<Goal>,
     /// The nodes that do not have the missing entries.
@@ -45,7 +45,7 @@ pub(super) struct Repair {
     /// When all nodes had been asked without success.
     vain_ticks: Option<u64>,
     /// The slot for which this was logged; it is logged only once.
-    said_vain: Option<u64>,
+    logged_unrepairable: Option<u64>,
     /// The epoch whose leader lacks entries that are committed on this node.
     alarmed: Option<Ballot>,
 }
@@ -64,26 +64,26 @@ impl Log {
     /// Whether this node may vote.
     #[must_use]
     pub fn votes(&self) -> bool {
-        self.memory.votes() && !self.repair.forgetful
+        self.durable.votes() && !self.repair.recovering
     }
 
     /// Sets whether the node may have forgotten promises and acceptances.
-    pub(crate) const fn set_forgetful(&mut self, forgetful: bool) {
-        self.repair.forgetful = forgetful;
+    pub(crate) const fn set_recovering(&mut self, recovering: bool) {
+        self.repair.recovering = recovering;
     }
 
     /// The cluster is new, so an empty memory is complete.
     pub(crate) fn founded(&mut self) {
-        self.memory.proven = true;
-        self.repair.forgetful = false;
+        self.durable.proven = true;
+        self.repair.recovering = false;
     }
 
     /// The running node has found out that it has forgotten something.
     pub(crate) fn forget(&mut self) {
         (self.fetching, self.suspended) = (None, None);
         self.step_down(None);
-        self.memory.proven = false;
-        self.repair = Repair { forgetful: true, ..Repair::default() };
+        self.durable.proven = false;
+        self.repair = Repair { recovering: true, ..Repair::default() };
     }
 
     /// A node has lost its memory, so its earlier messages no longer count.
@@ -105,24 +105,24 @@ impl Log {
 
     /// Whether all nodes that held the log to take over have lost state since.
     pub(crate) fn has_lost_sources(&self) -> bool {
-        !self.memory.proven && self.repair.goal.as_ref().is_some_and(|goal| goal.holders.is_empty())
+        !self.durable.proven && self.repair.goal.as_ref().is_some_and(|goal| goal.holders.is_empty())
     }
 
     /// The answer to a node that has lost its log; `None` unless this node votes. A gap may hide its configuration.
     pub(crate) fn tell(&self) -> Option<message::Log> {
-        let Memory { promised, accepted, committed, .. } = self.memory;
+        let DurableState { promised, accepted, committed, .. } = self.durable;
         // A leader may discard entries that it has not handed to its disk, and the asking node would wait for them
         // forever.
         let length = self.handed_out();
-        let (hash, (members, previous)) = (self.memory.entries.hash_at(length)?, self.memberships_at(length));
+        let (hash, (members, previous)) = (self.durable.entries.hash_at(length)?, self.memberships_at(length));
         let holds = Holding { accepted, length, committed };
-        let answers = if mutant!(AnswersDespiteGaps) { self.memory.proven } else { self.memory.votes() };
+        let answers = if mutant!(AnswersDespiteGaps) { self.durable.proven } else { self.durable.votes() };
         answers.then_some(message::Log { promised, holds, hash, members, previous })
     }
 
     /// Whether no client has ever written to this log or changed its members.
     pub(crate) fn is_unused(&self) -> bool {
-        let Memory { entries, snapshot, gaps, .. } = &self.memory;
+        let DurableState { entries, snapshot, gaps, .. } = &self.durable;
         let is_empty =
             |slot| entries.get(slot).is_some_and(|entry| matches!(entry.command, Command::Noop | Command::Identify(_)));
         snapshot.is_none() && gaps.is_empty() && (1..=entries.length()).all(is_empty)
@@ -134,7 +134,7 @@ impl Log {
         let told: Vec<_> = told.collect();
         self.repair = Repair::default();
         let promised = told.iter().filter_map(|(_, log)| log.promised).max();
-        if promised > self.memory.promised
+        if promised > self.durable.promised
             && !mutant!(EpochUninherited)
             && let Some(epoch) = promised
         {
@@ -147,7 +147,7 @@ impl Log {
             self.accept_own(out);
             return self.prove(out);
         };
-        if self.memory.entries.hash_at(length) == Some(best.hash) {
+        if self.durable.entries.hash_at(length) == Some(best.hash) {
             // The node already has all of it.
             let (snapshot, after, entries) = (None, length, Vec::new());
             self.save(Record::Restore { accepted, snapshot, after, entries }, out);
@@ -160,9 +160,9 @@ impl Log {
     /// The others have accepted nothing, but this node has entries: so it had accepted their epoch. The record must say
     /// so, because the next start would take a log with a lower accepted epoch than its entries for damaged.
     fn accept_own(&mut self, out: &mut Out) {
-        let (snapshot, after, entries) = (None, self.memory.length(), Vec::new());
-        let last = self.memory.entries.get(after).map(|entry| entry.epoch);
-        if let Some(accepted) = last.filter(|epoch| Some(*epoch) > self.memory.accepted) {
+        let (snapshot, after, entries) = (None, self.durable.length(), Vec::new());
+        let last = self.durable.entries.get(after).map(|entry| entry.epoch);
+        if let Some(accepted) = last.filter(|epoch| Some(*epoch) > self.durable.accepted) {
             self.save(Record::Restore { accepted, snapshot, after, entries }, out);
         }
     }
@@ -170,13 +170,14 @@ impl Log {
     /// The last slot that this node may have accepted in an epoch, and has forgotten or has behind a gap.
     pub(super) fn forgotten_of(&self, epoch: Ballot) -> u64 {
         let goal = self.repair.goal.as_ref().filter(|goal| goal.accepted == epoch && !mutant!(ProvenByBeginning));
-        let has_gaps = self.memory.accepted == Some(epoch) && !self.memory.gaps.is_empty() && !mutant!(GapEndsOwnEpoch);
-        goal.map_or(0, |goal| goal.length).max(if has_gaps { self.memory.end().0 } else { 0 })
+        let has_gaps =
+            self.durable.accepted == Some(epoch) && !self.durable.gaps.is_empty() && !mutant!(GapEndsOwnEpoch);
+        goal.map_or(0, |goal| goal.length).max(if has_gaps { self.durable.end().0 } else { 0 })
     }
 
     /// The log is complete again: this node may vote from now on, unless it must still ask the others what it forgot.
     pub(super) fn prove(&mut self, out: &mut Out) {
-        if !self.memory.proven && !self.repair.forgetful {
+        if !self.durable.proven && !self.repair.recovering {
             (self.repair.goal, self.repair.vain_ticks) = (None, None);
             self.save(Record::Prove, out);
         }
@@ -186,8 +187,8 @@ impl Log {
     pub(super) fn fills_gaps(&self) -> bool {
         let Repair { vain_ticks, without, silent, .. } = &self.repair;
         let may_have = |node: &NodeId| !without.contains(node) && !silent.contains(node);
-        self.memory.proven
-            && !self.memory.gaps.is_empty()
+        self.durable.proven
+            && !self.durable.gaps.is_empty()
             && vain_ticks.is_none()
             && self.sources().iter().any(may_have)
     }
@@ -200,7 +201,7 @@ impl Log {
     /// Asks for the missing entries.
     pub(super) fn tick_repair(&mut self, out: &mut Out) {
         let now = self.now_ticks;
-        if self.repair.forgetful || self.fetching.is_some() || !matches!(self.role, Role::Follower) {
+        if self.repair.recovering || self.fetching.is_some() || !matches!(self.role, Role::Follower) {
             return;
         }
         if self.repair.vain_ticks.is_some_and(|since| since + RETRY_TICKS <= now) {
@@ -209,19 +210,19 @@ impl Log {
         if self.repair.vain_ticks.is_some() {
             return;
         }
-        if !self.memory.proven {
+        if !self.durable.proven {
             return self.seek_goal(out);
         }
-        let Some(gap) = self.memory.gaps.front() else { return };
+        let Some(gap) = self.durable.gaps.front() else { return };
         let purpose = Purpose::Fill { hash: gap.hash };
-        let (agreed, hash, goal) = (self.memory.length(), self.memory.entries.last_hash(), gap.through);
+        let (agreed, hash, goal) = (self.durable.length(), self.durable.entries.last_hash(), gap.through);
         match self.next_holder(self.sources()) {
             Some(from) => {
                 self.fetch(Fetching::new(None, from, purpose, agreed, hash, goal));
                 self.ask_for_more(out);
             }
             None => {
-                if self.repair.said_vain.replace(goal) != Some(goal) {
+                if self.repair.logged_unrepairable.replace(goal) != Some(goal) {
                     warn!(
                         "no node that is up has the entries {} to {goal}, which are damaged here: they are asked for again \
                          and again, and the leader's log is waited for",
@@ -255,11 +256,11 @@ impl Log {
 
     fn seek_goal(&mut self, out: &mut Out) {
         let Some(goal) = self.repair.goal.clone() else { return };
-        let mut agreed = if goal.from_committed { self.memory.committed } else { self.memory.length() };
+        let mut agreed = if goal.from_committed { self.durable.committed } else { self.durable.length() };
         if agreed >= goal.length {
-            agreed = self.memory.committed.min(goal.length);
+            agreed = self.durable.committed.min(goal.length);
         }
-        let Some(hash) = self.memory.entries.hash_at(agreed) else { return };
+        let Some(hash) = self.durable.entries.hash_at(agreed) else { return };
         let Some(from) = self.next_holder(goal.holders.into_iter().collect()) else {
             self.repair.vain_ticks = Some(self.now_ticks);
             return;
@@ -271,7 +272,7 @@ impl Log {
 
     /// Another node does not have the missing entries, or has different ones.
     pub(super) fn found_nothing(&mut self, from: NodeId) {
-        let again = self.repair.goal.as_mut().filter(|goal| !goal.from_committed && !self.memory.proven);
+        let again = self.repair.goal.as_mut().filter(|goal| !goal.from_committed && !self.durable.proven);
         match again {
             // The entries after the commit index on this node may belong to another log.
             Some(goal) => goal.from_committed = true,
@@ -280,13 +281,13 @@ impl Log {
     }
 
     /// The missing entries have arrived, and lead to the known hash.
-    pub(super) fn mend(&mut self, fetched: Fetching, out: &mut Out) {
+    pub(super) fn finish_repair(&mut self, fetched: Fetching, out: &mut Out) {
         match fetched.purpose {
             Purpose::Fill { .. } => {
                 let (after, entries) = fetched.into_entries();
                 info!("the entries {} to {} are repaired", after + 1, after + entries.len() as u64);
                 // Newer than what this node had accepted: `accept_own` had no entry to see that by.
-                let newer = entries.last().map(|last| last.epoch).filter(|epoch| Some(*epoch) > self.memory.accepted);
+                let newer = entries.last().map(|last| last.epoch).filter(|epoch| Some(*epoch) > self.durable.accepted);
                 let record = match newer {
                     Some(accepted) => Record::Restore { accepted, snapshot: None, after, entries },
                     None => Record::Fill { after, entries },
@@ -296,7 +297,7 @@ impl Log {
                 self.repair.silent.clear();
             }
             Purpose::Cover { .. } => {
-                let (accepted, last) = (self.memory.accepted, self.memory.gaps.back());
+                let (accepted, last) = (self.durable.accepted, self.durable.gaps.back());
                 let Some(record) = accepted.zip(last).and_then(|(accepted, last)| fetched.into_cover(accepted, last))
                 else {
                     return;
@@ -321,7 +322,7 @@ impl Log {
             error!(
                 "{from} leads epoch {epoch} with less than the {} entries that are committed here: one of the two nodes has \
                  lost acknowledged writes; 'synod verify' on both directories tells more",
-                self.memory.committed
+                self.durable.committed
             );
         }
     }
@@ -333,7 +334,7 @@ impl Log {
     }
 }
 
-impl Memory {
+impl DurableState {
     /// The nodes and addresses in the memberships after gaps.
     pub(super) fn members_behind_gaps(&self) -> impl Iterator<Item = (&NodeId, &Arc<str>)> {
         let memberships = self.gaps.iter().flat_map(|gap| &gap.rest).rev().filter_map(|entry| match &entry.command {

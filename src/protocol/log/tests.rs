@@ -6,7 +6,7 @@ pub(crate) mod recovering;
 pub(crate) mod replicas;
 mod simulation;
 mod snapshots;
-pub(crate) mod transfers;
+pub(crate) mod state_transfer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,8 +23,8 @@ use crate::protocol::{Effect, Message as AnyMessage};
 #[test]
 pub(crate) fn a_log_that_continues_another_chain_is_not_acknowledged() {
     let members = Members::new((1..=3).map(node)).unwrap();
-    let memory = Memory { proven: true, ..Memory::default() };
-    let mut log = Log::new(node(2), members, Options::default(), memory);
+    let durable = DurableState { proven: true, ..DurableState::default() };
+    let mut log = Log::new(node(2), members, Options::default(), durable);
     let epoch = Ballot { round: 1, node: node(1) };
     let first = Entry::after(0, epoch, Command::Noop);
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
@@ -46,7 +46,8 @@ pub(crate) fn a_log_that_continues_another_chain_is_not_acknowledged() {
 /// A follower in epoch 1 with its first entry.
 fn follower(entries: &[Entry]) -> Log {
     let members = Members::new((1..=3).map(node)).unwrap();
-    let mut log = Log::new(node(2), members, Options::default(), Memory { proven: true, ..Memory::default() });
+    let mut log =
+        Log::new(node(2), members, Options::default(), DurableState { proven: true, ..DurableState::default() });
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     hear(&mut log, began, 0, 0, &entries[..1]);
     log
@@ -101,9 +102,9 @@ pub(crate) fn a_snapshot_is_of_this_very_log_and_newer_than_the_last() {
 }
 
 /// A candidate among three nodes, and its epoch.
-fn candidate(memory: Memory) -> (Log, Ballot) {
+fn candidate(durable: DurableState) -> (Log, Ballot) {
     let members = Members::new((1..=3).map(node)).unwrap();
-    let mut log = Log::new(node(1), members, Options::default(), Memory { proven: true, ..memory });
+    let mut log = Log::new(node(1), members, Options::default(), DurableState { proven: true, ..durable });
     log.campaign(&mut Out::default());
     let epoch = log.campaigns().unwrap();
     (log, epoch)
@@ -124,7 +125,7 @@ fn accepted(log: &mut Log, from: u32, epoch: Ballot, length: u64) {
 
 /// A leader of three nodes whose epoch begins at slot 1; a majority has committed that slot.
 fn leader() -> (Log, Ballot) {
-    let (mut log, epoch) = candidate(Memory::default());
+    let (mut log, epoch) = candidate(DurableState::default());
     promise(&mut log, epoch, None, 0);
     accepted(&mut log, 1, epoch, 1);
     log.on_tick(&mut Out::default());
@@ -144,17 +145,17 @@ fn readable(log: &mut Log) -> Vec<u64> {
 #[test]
 pub(crate) fn the_log_of_the_highest_epoch_is_adopted() {
     let first = Ballot { round: 1, node: node(1) };
-    let mut memory = Memory::default();
+    let mut durable = DurableState::default();
     let entries = vec![Entry::after(0, first, Command::Noop)];
-    memory.apply(&Record::Sync { epoch: first, after: 0, entries });
-    let (mut log, epoch) = candidate(memory);
+    durable.apply(&Record::Sync { epoch: first, after: 0, entries });
+    let (mut log, epoch) = candidate(durable);
     promise(&mut log, epoch, None, 5);
     assert_eq!((log.leads(), log.memory().length()), (Some(epoch), 2));
 }
 
 #[test]
 pub(crate) fn what_belongs_to_another_epoch_is_not_counted() {
-    let (mut log, epoch) = candidate(Memory::default());
+    let (mut log, epoch) = candidate(DurableState::default());
     promise(&mut log, Ballot { round: epoch.round + 1, ..epoch }, None, 0);
     assert_eq!(log.campaigns(), Some(epoch), "a promise");
     let (mut log, epoch) = leader();

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use super::entries::{Command, Entry};
-use super::memory::Record;
+use super::state::Record;
 use super::{Message, Piece};
-use crate::protocol::about::About;
+use crate::protocol::description::Description;
 use crate::protocol::service::command::Command as ServiceCommand;
 use crate::protocol::types::Ballot;
 
@@ -45,36 +45,40 @@ impl Message {
         std::mem::replace(last, now) == now
     }
 
-    pub(crate) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> Description {
         match self {
             Self::Prepare { epoch }
             | Self::Confirm { epoch, .. }
             | Self::Confirmed { epoch, .. }
-            | Self::Lead { epoch } => About::new(name, Some(*epoch)),
-            Self::Promise { epoch, holds, votes, .. } => About {
+            | Self::Lead { epoch } => Description::new(name, Some(*epoch)),
+            Self::Promise { epoch, holds, votes, .. } => Description {
                 accepted: holds.accepted,
                 counter: Some(holds.length),
                 committed: Some(holds.committed),
                 note: (!votes).then_some(Cow::Borrowed("does not vote")),
-                ..About::new(name, Some(*epoch))
+                ..Description::new(name, Some(*epoch))
             },
-            Self::Reject { epoch, promised } => About { promised: Some(*promised), ..About::new(name, Some(*epoch)) },
-            Self::Accept { epoch, began, after, entries, committed, .. } => About {
+            Self::Reject { epoch, promised } => {
+                Description { promised: Some(*promised), ..Description::new(name, Some(*epoch)) }
+            }
+            Self::Accept { epoch, began, after, entries, committed, .. } => Description {
                 counter: Some(after + entries.len() as u64),
                 entries: Some(entries.len() as u64),
                 committed: Some(*committed),
                 note: began.is_some().then_some(Cow::Borrowed("begins the epoch")),
-                ..About::new(name, Some(*epoch))
+                ..Description::new(name, Some(*epoch))
             },
-            Self::Accepted { epoch, length } => About { counter: *length, ..About::new(name, Some(*epoch)) },
-            Self::Fetch { epoch, after, .. } => About { counter: Some(*after), ..About::new(name, *epoch) },
-            Self::Fetched { epoch, piece: Piece::Entries { after, entries } } => About {
+            Self::Accepted { epoch, length } => {
+                Description { counter: *length, ..Description::new(name, Some(*epoch)) }
+            }
+            Self::Fetch { epoch, after, .. } => Description { counter: Some(*after), ..Description::new(name, *epoch) },
+            Self::Fetched { epoch, piece: Piece::Entries { after, entries } } => Description {
                 counter: Some(after + entries.len() as u64),
                 entries: Some(entries.len() as u64),
-                ..About::new(name, *epoch)
+                ..Description::new(name, *epoch)
             },
             Self::Fetched { epoch, piece: Piece::Snapshot { slot, .. } | Piece::Rows { slot, .. } } => {
-                About { counter: Some(*slot), ..About::new(name, *epoch) }.with_note("a part of a snapshot")
+                Description { counter: Some(*slot), ..Description::new(name, *epoch) }.with_note("a part of a snapshot")
             }
         }
     }
@@ -125,21 +129,25 @@ impl Message {
 }
 
 impl Record {
-    pub(crate) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> Description {
         match self {
-            Self::Promise { epoch } => About::new("log.promise", Some(*epoch)),
-            Self::Append { after, entries } => About::entries("log.append", None, *after, entries.len()),
-            Self::Sync { epoch, after, entries } => About::entries("log.sync", Some(*epoch), *after, entries.len()),
+            Self::Promise { epoch } => Description::new("log.promise", Some(*epoch)),
+            Self::Append { after, entries } => Description::entries("log.append", None, *after, entries.len()),
+            Self::Sync { epoch, after, entries } => {
+                Description::entries("log.sync", Some(*epoch), *after, entries.len())
+            }
             Self::Install { epoch, snapshot, entries } => {
-                About::entries("log.install", Some(*epoch), snapshot.slot, entries.len())
+                Description::entries("log.install", Some(*epoch), snapshot.slot, entries.len())
             }
-            Self::Compact { through, .. } => About { counter: Some(*through), ..About::new("log.compact", None) },
-            Self::Commit { slot } => About { committed: Some(*slot), ..About::new("log.commit", None) },
-            Self::Fill { after, entries } => About::entries("log.fill", None, *after, entries.len()),
+            Self::Compact { through, .. } => {
+                Description { counter: Some(*through), ..Description::new("log.compact", None) }
+            }
+            Self::Commit { slot } => Description { committed: Some(*slot), ..Description::new("log.commit", None) },
+            Self::Fill { after, entries } => Description::entries("log.fill", None, *after, entries.len()),
             Self::Restore { accepted, after, entries, .. } => {
-                About::entries("log.restore", Some(*accepted), *after, entries.len())
+                Description::entries("log.restore", Some(*accepted), *after, entries.len())
             }
-            Self::Prove => About::named("log.prove", "may vote"),
+            Self::Prove => Description::named("log.prove", "may vote"),
         }
     }
 

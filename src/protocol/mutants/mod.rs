@@ -43,7 +43,7 @@ pub use list::{Finder, Mutant};
 
 use crate::protocol::config::TESTING;
 use crate::protocol::eventual::Eventual;
-use crate::protocol::log::memory::Record as log;
+use crate::protocol::log::state::Record as log;
 use crate::protocol::register::Register;
 use crate::protocol::registry::Registered;
 use crate::protocol::{Effect, Message, Record, paxos};

@@ -12,18 +12,18 @@ use crate::protocol::bully::tests::{non_members, properties as elections, script
 use crate::protocol::eventual::tests::scripts as weak;
 use crate::protocol::host::tests::{self as host, lifecycle, state_loss};
 use crate::protocol::log::tests as log;
-use crate::protocol::log::tests::{changes, recovering, replicas, transfers};
+use crate::protocol::log::tests::{changes, recovering, replicas, state_transfer};
 use crate::protocol::paxos::tests::{acceptor, learning, proposing, scripts};
 use crate::protocol::service::kv::history::tests as history;
 use crate::protocol::service::locks::tests as locks;
 use crate::protocol::service::sessions::tests as sessions;
 use crate::protocol::service::txn::tests as txn;
-use crate::protocol::strong::age::tests as age;
 use crate::protocol::strong::calls::tests as calls;
 use crate::protocol::strong::deadlines::tests as deadlines;
+use crate::protocol::strong::disk_full::tests as room;
 use crate::protocol::strong::forwarded::tests as forwarded;
-use crate::protocol::strong::room::tests as room;
-use crate::protocol::strong::transfer::tests as transfer;
+use crate::protocol::strong::leadership_transfer::tests as transfer;
+use crate::protocol::strong::staleness::tests as age;
 
 /// Tables that find what no script is about.
 const TABLES: &[(&str, fn())] = &[
@@ -61,8 +61,8 @@ const TABLES: &[(&str, fn())] = &[
     ("joint_commit", changes::a_joint_configuration_commits_with_both_majorities),
     ("joint_election", changes::a_joint_configuration_elects_with_both_majorities),
     ("last_of_two", changes::the_last_of_two_leads_alone_without_its_commit_index),
-    ("repair_and_elections", transfers::a_repair_goes_on_through_elections),
-    ("repair_resumes", transfers::a_repair_resumes_with_the_next_source),
+    ("repair_and_elections", state_transfer::a_repair_goes_on_through_elections),
+    ("repair_resumes", state_transfer::a_repair_resumes_with_the_next_source),
     ("a_new_member", replicas::a_node_has_the_log_before_it_becomes_a_member),
     ("a_learner", replicas::a_learner_gets_the_log_and_no_majority_counts_it),
     ("a_successor", replicas::a_leader_hands_over_when_its_successor_has_everything),

@@ -41,9 +41,9 @@ use rand::seq::SliceRandom;
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 
+use super::counter::DurableCounter;
 use super::items::Items;
-use super::numbers::Numbers;
-use super::{Answer, Call, Failure, Item, Key, MAX_HOPS, Memory, Record, Shelf, Stamp, Version, done};
+use super::{Answer, Call, DurableState, Failure, Item, Key, MAX_HOPS, Namespace, Record, Stamp, Version, done};
 use crate::protocol::Out;
 use crate::protocol::quorum::Members;
 use crate::protocol::types::{NodeId, RequestId, Value};
@@ -143,7 +143,7 @@ pub struct Flood {
     options: Options,
     items: Items,
     /// Provides the stamps of new versions.
-    numbers: Numbers,
+    numbers: DurableCounter,
     /// Each neighbour, with the tick of its last message.
     neighbours: BTreeMap<NodeId, u64>,
     seen: BTreeSet<(NodeId, u64)>,
@@ -175,20 +175,26 @@ enum State {
 
 impl Flood {
     /// The node's source of numbers.
-    pub(super) const fn numbers_mut(&mut self) -> &mut Numbers {
+    pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
         &mut self.numbers
     }
 
     /// Creates the state, takes the stored keys out of `memory`, and looks for neighbours among these members.
     #[must_use]
-    pub fn new(me: NodeId, contacts: Vec<NodeId>, options: Options, memory: &mut Memory, mut rng: Pcg64Mcg) -> Self {
+    pub fn new(
+        me: NodeId,
+        contacts: Vec<NodeId>,
+        options: Options,
+        durable: &mut DurableState,
+        mut rng: Pcg64Mcg,
+    ) -> Self {
         let next_id = u64::from(rng.random::<u32>()) << 24;
         Self {
             me,
             contacts,
             options,
-            items: std::mem::take(&mut memory.flood),
-            numbers: Numbers::new(Shelf::Flood, memory.reserved(Shelf::Flood)),
+            items: std::mem::take(&mut durable.flood),
+            numbers: DurableCounter::new(Namespace::Flood, durable.reserved(Namespace::Flood)),
             neighbours: BTreeMap::new(),
             seen: BTreeSet::new(),
             order: VecDeque::new(),
@@ -431,7 +437,7 @@ impl Flood {
             return Err(Failure::Full);
         }
         if !mutant!(FloodHoldsUnsaved) {
-            out.save(Record::Hold { shelf: Shelf::Flood, item: item.clone() }.into());
+            out.save(Record::Hold { shelf: Namespace::Flood, item: item.clone() }.into());
         }
         self.items.put(item);
         if let Some(upto) = newest {
@@ -443,7 +449,7 @@ impl Flood {
     fn forget(&mut self, key: Key, out: &mut Out) {
         if self.items.version(&key).is_some() {
             self.items.forget(&key);
-            out.save(Record::Release { shelf: Shelf::Flood, key }.into());
+            out.save(Record::Release { shelf: Namespace::Flood, key }.into());
         }
     }
 

@@ -47,9 +47,9 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 
+use super::counter::DurableCounter;
 use super::items::Items;
-use super::numbers::Numbers;
-use super::{Answer, Call, Failure, Item, Key, Memory, Record, Shelf, Stamp, Version, done};
+use super::{Answer, Call, DurableState, Failure, Item, Key, Namespace, Record, Stamp, Version, done};
 use crate::protocol::Out;
 use crate::protocol::types::{NodeId, RequestId, Value};
 
@@ -159,7 +159,7 @@ pub struct Index {
     items: Items,
     directory: Items,
     /// Provides the serial numbers that the index issues.
-    numbers: Numbers,
+    numbers: DurableCounter,
     /// The issued serial numbers that are not entered yet, with their node and key.
     tickets: BTreeMap<u64, (NodeId, Key)>,
     calls: BTreeMap<u64, Running>,
@@ -204,7 +204,7 @@ enum State {
 
 impl Index {
     /// The node's source of numbers.
-    pub(super) const fn numbers_mut(&mut self) -> &mut Numbers {
+    pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
         &mut self.numbers
     }
 
@@ -215,13 +215,13 @@ impl Index {
 
     /// Creates the state, and takes the stored keys out of `memory`.
     #[must_use]
-    pub fn new(me: NodeId, server: NodeId, memory: &mut Memory, mut rng: Pcg64Mcg) -> Self {
+    pub fn new(me: NodeId, server: NodeId, durable: &mut DurableState, mut rng: Pcg64Mcg) -> Self {
         Self {
             me,
             server,
-            items: std::mem::take(&mut memory.index),
-            directory: std::mem::take(&mut memory.directory),
-            numbers: Numbers::new(Shelf::Directory, memory.reserved(Shelf::Directory)),
+            items: std::mem::take(&mut durable.index),
+            directory: std::mem::take(&mut durable.directory),
+            numbers: DurableCounter::new(Namespace::Directory, durable.reserved(Namespace::Directory)),
             tickets: BTreeMap::new(),
             calls: BTreeMap::new(),
             now: 0,
@@ -287,7 +287,7 @@ impl Index {
                 let held = self.items.version(&key).map(|version| version.stamp.counter);
                 if held == Some(serial) || mutant!(IndexDropsAny) && held.is_some() {
                     self.items.forget(&key);
-                    out.save(Record::Release { shelf: Shelf::Index, key }.into());
+                    out.save(Record::Release { shelf: Namespace::Index, key }.into());
                 }
             }
             Message::Holder { id, entry, serial } => self.on_holder(id, entry, serial, out),
@@ -340,7 +340,7 @@ impl Index {
 
     fn enter(&mut self, item: Item, out: &mut Out) {
         if !mutant!(IndexEntryUnsaved) {
-            out.save(Record::Hold { shelf: Shelf::Directory, item: item.clone() }.into());
+            out.save(Record::Hold { shelf: Namespace::Directory, item: item.clone() }.into());
         }
         self.directory.put(item);
     }
@@ -350,7 +350,7 @@ impl Index {
         let done = before.is_none_or(|before| before == entry || mutant!(IndexStrikesAny));
         if let Some(before) = before.filter(|_| done) {
             if !mutant!(IndexStrikesNothing) {
-                out.save(Record::Release { shelf: Shelf::Directory, key: key.clone() }.into());
+                out.save(Record::Release { shelf: Namespace::Directory, key: key.clone() }.into());
                 self.directory.forget(&key);
             }
             out.send(before.node, Message::Drop { key, serial: before.counter });
@@ -408,7 +408,7 @@ impl Index {
                 }
                 (running.state, running.written) = (State::Entering { serial: counter }, true);
                 if !mutant!(IndexEntersUnsaved) {
-                    out.save(Record::Hold { shelf: Shelf::Index, item: item.clone() }.into());
+                    out.save(Record::Hold { shelf: Namespace::Index, item: item.clone() }.into());
                 }
                 for other in self.calls.values_mut().filter(|other| *other.call.key() == item.key) {
                     other.saved = other.saved.max(counter);

@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use super::chord::{Chord, Phase};
 use super::ring::Position;
-use super::{Answer, Ask, Call, Failure, Key, Overlay, Which};
+use super::{Answer, Ask, Call, Failure, Key, Overlay, OverlayKind};
 use crate::protocol::ask::Done;
 use crate::protocol::faults::{
     KEY_TOO_LONG, NO_KEY, NOT_CONFIRMED, NOT_FOUND, NOT_NOW, NOT_REACHED, OVERLAY_FULL, RESTARTED,
 };
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, deadline, method, methods};
+use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
 use crate::protocol::registry::methods::Callable;
 use crate::protocol::types::{NodeId, Value};
 use crate::protocol::values::check_size;
@@ -17,7 +17,7 @@ use crate::xmlrpc::Fault;
 
 methods! {
     /// The methods of the overlays.
-    OverlayMethods for Place:
+    OverlayMethods for NodeInfo:
         DhtSet, DhtGet, DhtRemove, Join, Leave, Ring, Fingers, FloodSet, FloodGet, FloodRemove, IndexSet, IndexGet, IndexRemove
 }
 
@@ -61,8 +61,8 @@ type Started = Result<Plan<KeyAnswer>, Fault>;
 
 /// Does something with a key, and answers how that went.
 fn with_key(
-    place: &Place,
-    which: Which,
+    node_info: &NodeInfo,
+    which: OverlayKind,
     text: &str,
     call: impl FnOnce(Key) -> Call,
     options: OverlayOptions,
@@ -74,7 +74,7 @@ fn with_key(
     let shown: String = text.chars().take(40).flat_map(char::escape_debug).collect();
     let call = call(key);
     let gets = matches!(call, Call::Get { .. });
-    ask(place, Ask::Key(which, call), options, format!("the key '{shown}'"), move |answer| KeyAnswer {
+    ask(node_info, Ask::Key(which, call), options, format!("the key '{shown}'"), move |answer| KeyAnswer {
         found: gets.then_some(answer.value.is_some()),
         value: answer.value,
         hops: answer.hops,
@@ -84,13 +84,13 @@ fn with_key(
 }
 
 fn ask(
-    place: &Place,
+    node_info: &NodeInfo,
     ask: Ask,
     options: OverlayOptions,
     about: String,
     answer: impl FnOnce(Answer) -> KeyAnswer + Send + 'static,
 ) -> Started {
-    let (me, deadline_ticks) = (place.id, deadline(options.deadline_ms)?);
+    let (me, deadline_ticks) = (node_info.id, deadline(options.deadline_ms)?);
     let then = move |done: Done| {
         let done = done.of::<Overlay>().unwrap_or(Err(Failure::Restarted));
         Plan::Answer(done.map(answer).map_err(|failure| failed(me, &failure, &about)))
@@ -102,28 +102,28 @@ fn ask(
 macro_rules! keys {
     ($($which:ident: $Set:ident, $Get:ident, $Remove:ident;)*) => {$(
         impl Method for $Set {
-            type Node = Place;
+            type Node = NodeInfo;
 
-            fn start(self, place: &Place, _: &Caller<'_>) -> Started {
+            fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
                 let Self { key, value, options } = self;
                 check_size(&value, "it was not written")?;
-                with_key(place, Which::$which, &key, |key| Call::Set { key, value }, options)
+                with_key(node_info, OverlayKind::$which, &key, |key| Call::Set { key, value }, options)
             }
         }
 
         impl Method for $Get {
-            type Node = Place;
+            type Node = NodeInfo;
 
-            fn start(self, place: &Place, _: &Caller<'_>) -> Started {
-                with_key(place, Which::$which, &self.key, |key| Call::Get { key }, self.options)
+            fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
+                with_key(node_info, OverlayKind::$which, &self.key, |key| Call::Get { key }, self.options)
             }
         }
 
         impl Method for $Remove {
-            type Node = Place;
+            type Node = NodeInfo;
 
-            fn start(self, place: &Place, _: &Caller<'_>) -> Started {
-                with_key(place, Which::$which, &self.key, |key| Call::Remove { key }, self.options)
+            fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
+                with_key(node_info, OverlayKind::$which, &self.key, |key| Call::Remove { key }, self.options)
             }
         }
     )*};
@@ -195,10 +195,10 @@ method! {
 }
 
 impl Method for Join {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Started {
-        membership(place, true, self.options)
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
+        membership(node_info, true, self.options)
     }
 }
 
@@ -209,15 +209,15 @@ method! {
 }
 
 impl Method for Leave {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Started {
-        membership(place, false, self.options)
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
+        membership(node_info, false, self.options)
     }
 }
 
-fn membership(place: &Place, joins: bool, options: OverlayOptions) -> Started {
-    ask(place, Ask::Ring { joins }, options, "the ring".to_owned(), |answer| KeyAnswer {
+fn membership(node_info: &NodeInfo, joins: bool, options: OverlayOptions) -> Started {
+    ask(node_info, Ask::Ring { joins }, options, "the ring".to_owned(), |answer| KeyAnswer {
         found: None,
         value: None,
         hops: answer.hops,
@@ -279,9 +279,9 @@ pub struct OwnRow {
 }
 
 impl Method for Ring {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, _: &Place, _: &Caller<'_>) -> Result<Plan<RingAnswer>, Fault> {
+    fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<RingAnswer>, Fault> {
         Ok(Plan::Look(Box::new(|host| chord(host.protocol()).map(ring))))
     }
 }
@@ -332,9 +332,9 @@ pub struct FingerRow {
 }
 
 impl Method for Fingers {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, _: &Place, _: &Caller<'_>) -> Result<Plan<Vec<FingerRow>>, Fault> {
+    fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<FingerRow>>, Fault> {
         Ok(Plan::Look(Box::new(|host| {
             let rows = chord(host.protocol())?.virtuals().iter().flat_map(|table| {
                 table.fingers.iter().map(|&(exponent, point)| FingerRow {

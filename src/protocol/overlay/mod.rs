@@ -24,18 +24,18 @@
 //! overlays exist for comparison with the log.
 
 pub mod chord;
+pub(crate) mod counter;
 pub mod flood;
 pub mod index;
 pub mod items;
-mod memory;
 pub mod methods;
 #[doc(hidden)]
 pub mod net;
-pub(crate) mod numbers;
 mod record;
 pub mod ring;
 #[cfg(test)]
 pub(crate) mod script;
+mod state;
 mod trace;
 
 use std::fmt;
@@ -48,18 +48,19 @@ use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
 
 use super::Out;
-use super::about::About;
+use super::description::Description;
 use super::quorum::Members;
-use super::recovery::memory::Part;
-use super::registry::{Losses, Protocol, Start, Steps};
+use super::recovery::state::Part;
+use super::registry::{Protocol, Recoverable, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
 use super::wire::alone;
+pub use crate::compat::in_overlay::*;
 use chord::Chord;
 use flood::Flood;
 use index::Index;
-pub use memory::Memory;
-pub use record::{Record, Shelf};
+pub use record::{Namespace, Record};
 use ring::Position;
+pub use state::DurableState;
 
 /// The most nodes in a route.
 pub const MAX_HOPS: usize = 64;
@@ -262,7 +263,7 @@ impl Message {
 /// The three overlays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "the modules say what they are")]
-pub enum Which {
+pub enum OverlayKind {
     Dht,
     Flood,
     Index,
@@ -304,7 +305,7 @@ impl Call {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Ask {
     /// To do something with a key.
-    Key(Which, Call),
+    Key(OverlayKind, Call),
     /// To be part of the hash table's ring, or no longer.
     Ring {
         /// Whether to join.
@@ -371,7 +372,7 @@ pub struct Overlay {
     flood: Flood,
     index: Index,
     /// Whether this node may have forgotten which numbers it used; then it uses none.
-    forgetful: bool,
+    recovering: bool,
 }
 
 impl Steps for Overlay {
@@ -409,18 +410,18 @@ impl Steps for Overlay {
     }
 }
 
-impl Losses for Overlay {
+impl Recoverable for Overlay {
     fn part(&self) -> Option<Part> {
         Some(Part::Overlay)
     }
 
-    /// Numbers wait for [`Losses::recovered`], and the copies are of use as they are.
-    fn set_back(&mut self, _: u64, _: &mut Out) {}
+    /// Numbers wait for [`Recoverable::recovered`], and the copies are of use as they are.
+    fn on_state_loss(&mut self, _: u64, _: &mut Out) {}
 
     /// While the node may have forgotten which numbers it used, it uses none.
-    fn set_forgetful(&mut self, is_forgetful: bool, _: u64) {
-        self.forgetful = is_forgetful;
-        self.chord.set_forgetful(is_forgetful);
+    fn set_recovering(&mut self, is_recovering: bool, _: u64) {
+        self.recovering = is_recovering;
+        self.chord.set_recovering(is_recovering);
     }
 
     /// Ensures that the node uses no earlier number again.
@@ -430,7 +431,7 @@ impl Losses for Overlay {
         self.chord.numbers_mut().renew(losses, dht, out);
         self.flood.numbers_mut().renew(losses, flood, out);
         self.index.numbers_mut().renew(losses, directory, out);
-        self.set_forgetful(false, losses);
+        self.set_recovering(false, losses);
         true
     }
 }
@@ -443,18 +444,18 @@ impl Protocol for Overlay {
     type Message = Message;
     type Ask = Ask;
     type Done = Result<Answer, Failure>;
-    type Memory = Memory;
+    type Memory = DurableState;
 
-    fn new(start: Start<'_>, options: Options, mut memory: Memory, mut rng: Pcg64Mcg) -> Self {
+    fn new(start: Start<'_>, options: Options, mut durable: DurableState, mut rng: Pcg64Mcg) -> Self {
         let Start { id, founders, .. } = start;
         let others: Vec<NodeId> = founders.others(id).collect();
         let mut seeded = || Pcg64Mcg::seed_from_u64(rng.random());
         Self {
-            chord: Chord::new(id, others.clone(), options.chord, &mut memory, seeded()),
-            flood: Flood::new(id, others, options.flood, &mut memory, seeded()),
+            chord: Chord::new(id, others.clone(), options.chord, &mut durable, seeded()),
+            flood: Flood::new(id, others, options.flood, &mut durable, seeded()),
             // Any member could have the index, as long as all nodes select the same one.
-            index: Index::new(id, founders.iter().next().unwrap_or(id), &mut memory, seeded()),
-            forgetful: false,
+            index: Index::new(id, founders.iter().next().unwrap_or(id), &mut durable, seeded()),
+            recovering: false,
         }
     }
 
@@ -462,7 +463,7 @@ impl Protocol for Overlay {
         match message {
             Message::Dht(message) => self.chord.on_message(from, message, out),
             Message::Flood(message) => self.flood.on_message(from, message, out),
-            Message::Index(index::Message::Ask { sets: true, .. }) if self.forgetful => {
+            Message::Index(index::Message::Ask { sets: true, .. }) if self.recovering => {
                 out.ignore(
                     from,
                     "this node may have forgotten which serial numbers it gave, and asks the others first",
@@ -484,7 +485,7 @@ impl Protocol for Overlay {
         }
     }
 
-    fn without_room(_: &Ask) -> Self::Done {
+    fn disk_full_result(_: &Ask) -> Self::Done {
         Err(Failure::Refused("its disk is full"))
     }
 
@@ -505,7 +506,7 @@ impl Protocol for Overlay {
         message.is_upkeep()
     }
 
-    fn about(message: &Message, _: &'static str) -> About {
+    fn about(message: &Message, _: &'static str) -> Description {
         message.about()
     }
 
@@ -522,15 +523,15 @@ impl Protocol for Overlay {
 
 impl Overlay {
     /// Handles a client's call.
-    fn call(&mut self, which: Which, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out) {
-        if self.forgetful && !matches!(call, Call::Get { .. }) {
+    fn call(&mut self, which: OverlayKind, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out) {
+        if self.recovering && !matches!(call, Call::Get { .. }) {
             let why = "this node may have forgotten which versions it made, and asks the others first";
             return done(request, Err(Failure::Refused(why)), out);
         }
         match which {
-            Which::Dht => self.chord.call(request, call, deadline_ticks, out),
-            Which::Flood => self.flood.call(request, call, deadline_ticks, out),
-            Which::Index => self.index.call(request, call, deadline_ticks, out),
+            OverlayKind::Dht => self.chord.call(request, call, deadline_ticks, out),
+            OverlayKind::Flood => self.flood.call(request, call, deadline_ticks, out),
+            OverlayKind::Index => self.index.call(request, call, deadline_ticks, out),
         }
     }
 

@@ -9,8 +9,8 @@ use rand_pcg::Pcg64Mcg;
 use crate::protocol::overlay::chord::Chord;
 use crate::protocol::overlay::flood::Flood;
 use crate::protocol::overlay::index::Index;
-use crate::protocol::overlay::{self, Answer, Call, Failure, Memory, Message, Options, Overlay};
-use crate::protocol::registry::memory::Memory as _;
+use crate::protocol::overlay::{self, Answer, Call, DurableState, Failure, Message, Options, Overlay};
+use crate::protocol::registry::state::Persistent as _;
 use crate::protocol::registry::{self, Registered};
 use crate::protocol::types::{NodeId, RequestId};
 use crate::protocol::{Effect, Event, Message as AnyMessage, Out};
@@ -26,7 +26,7 @@ pub struct Start {
     /// The node with the index.
     server: NodeId,
     options: Options,
-    memory: Memory,
+    memory: DurableState,
     rng: Pcg64Mcg,
 }
 
@@ -77,7 +77,7 @@ member!(Index, Index, |mut start| Self::new(start.id, start.server, &mut start.m
 
 /// A message in transit.
 #[derive(Clone)]
-struct Letter {
+struct Packet {
     from: NodeId,
     to: NodeId,
     message: Message,
@@ -85,11 +85,11 @@ struct Letter {
 
 /// A node, running or not.
 #[derive(Clone)]
-struct Place<P> {
+struct NodeSlot<P> {
     node: Option<P>,
     contacts: Vec<NodeId>,
     /// Its durable state, if it is kept.
-    memory: Memory,
+    memory: DurableState,
 }
 
 /// Describes a message between two nodes, or returns `None` to hide it.
@@ -101,11 +101,11 @@ pub type Outcome = Result<Answer, Failure>;
 /// The nodes and the network. Ids start at 1.
 #[derive(Clone)]
 pub struct Net<P> {
-    places: Vec<Place<P>>,
+    slots: Vec<NodeSlot<P>>,
     options: Options,
     server: NodeId,
     /// The messages in transit by remaining ticks.
-    mail: [Vec<Letter>; MAX_DELAY + 1],
+    mail: [Vec<Packet>; MAX_DELAY + 1],
     outcomes: BTreeMap<RequestId, Outcome>,
     cuts: BTreeSet<(NodeId, NodeId)>,
     rng: Pcg64Mcg,
@@ -133,7 +133,7 @@ impl<P: Member> Net<P> {
     #[must_use]
     pub fn new(options: Options, seed: u64) -> Self {
         Self {
-            places: Vec::new(),
+            slots: Vec::new(),
             options,
             server: id(1),
             mail: [const { Vec::new() }; MAX_DELAY + 1],
@@ -155,8 +155,8 @@ impl<P: Member> Net<P> {
 
     /// Adds a node that knows these contacts.
     pub fn add(&mut self, contacts: Vec<NodeId>) -> NodeId {
-        let id = id(u32::try_from(self.places.len() + 1).unwrap_or(u32::MAX));
-        self.places.push(Place { node: None, contacts, memory: Memory::default() });
+        let id = id(u32::try_from(self.slots.len() + 1).unwrap_or(u32::MAX));
+        self.slots.push(NodeSlot { node: None, contacts, memory: DurableState::default() });
         self.start(id);
         id
     }
@@ -165,14 +165,14 @@ impl<P: Member> Net<P> {
     pub fn start(&mut self, id: NodeId) {
         let rng = Pcg64Mcg::seed_from_u64(self.rng.random());
         let (server, options) = (self.server, self.options);
-        let place = &mut self.places[index(id)];
-        let memory = if self.durable { place.memory.clone() } else { Memory::default() };
-        place.node = Some(P::start(Start { id, contacts: place.contacts.clone(), server, options, memory, rng }));
+        let slot = &mut self.slots[index(id)];
+        let memory = if self.durable { slot.memory.clone() } else { DurableState::default() };
+        slot.node = Some(P::start(Start { id, contacts: slot.contacts.clone(), server, options, memory, rng }));
     }
 
     /// Stops a node without notice.
     pub fn crash(&mut self, id: NodeId) {
-        self.places[index(id)].node = None;
+        self.slots[index(id)].node = None;
     }
 
     /// Drops all further messages in this direction.
@@ -188,25 +188,25 @@ impl<P: Member> Net<P> {
     /// The node, if it is running.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&P> {
-        self.places.get(index(id)).and_then(|place| place.node.as_ref())
+        self.slots.get(index(id)).and_then(|slot| slot.node.as_ref())
     }
 
     /// The highest id, which is the number of nodes ever added.
     #[must_use]
     pub fn places(&self) -> u32 {
-        u32::try_from(self.places.len()).unwrap_or(u32::MAX)
+        u32::try_from(self.slots.len()).unwrap_or(u32::MAX)
     }
 
     /// All running nodes.
     pub fn running(&self) -> impl Iterator<Item = (NodeId, &P)> {
-        self.places.iter().enumerate().filter_map(|(at, place)| {
-            place.node.as_ref().map(|node| (id(u32::try_from(at + 1).unwrap_or(u32::MAX)), node))
+        self.slots.iter().enumerate().filter_map(|(at, slot)| {
+            slot.node.as_ref().map(|node| (id(u32::try_from(at + 1).unwrap_or(u32::MAX)), node))
         })
     }
 
     /// Runs an action on a node and carries out its effects.
     pub fn step(&mut self, id: NodeId, act: impl FnOnce(&mut P, &mut Out)) {
-        let Some(node) = self.places[index(id)].node.as_mut() else { return };
+        let Some(node) = self.slots[index(id)].node.as_mut() else { return };
         act(node, &mut self.out);
         self.carry_out(id);
     }
@@ -247,11 +247,11 @@ impl<P: Member> Net<P> {
         self.now += 1;
         let slot = usize::try_from(self.now).unwrap_or(0) % (MAX_DELAY + 1);
         let mut letters = std::mem::take(&mut self.mail[slot]);
-        for Letter { from, to, message } in letters.drain(..) {
+        for Packet { from, to, message } in letters.drain(..) {
             if !self.cuts.is_empty() && self.cuts.contains(&(from, to)) {
                 continue;
             }
-            let Some(node) = self.places[index(to)].node.as_mut() else { continue };
+            let Some(node) = self.slots[index(to)].node.as_mut() else { continue };
             self.delivered += 1;
             self.asked += u64::from(!message.is_upkeep());
             if let Message::Dht(overlay::chord::Message::Copies { items, .. }) = &message {
@@ -264,8 +264,8 @@ impl<P: Member> Net<P> {
         if self.mail[slot].is_empty() {
             self.mail[slot] = letters;
         }
-        for at in 0..self.places.len() {
-            let Some(node) = self.places[at].node.as_mut() else { continue };
+        for at in 0..self.slots.len() {
+            let Some(node) = self.slots[at].node.as_mut() else { continue };
             node.tick(&mut self.out);
             self.work += 1;
             if !self.out.is_empty() {
@@ -299,12 +299,12 @@ impl<P: Member> Net<P> {
                     }
                     let delay = if self.rng.random_bool(0.5) { 1 } else { MAX_DELAY as u64 };
                     let slot = usize::try_from(self.now + delay).unwrap_or(0) % (MAX_DELAY + 1);
-                    if index(to) < self.places.len() {
-                        self.mail[slot].push(Letter { from, to, message });
+                    if index(to) < self.slots.len() {
+                        self.mail[slot].push(Packet { from, to, message });
                     }
                 }
                 Effect::Save(record) | Effect::Note(record) if self.durable => {
-                    Overlay::saved(&record).into_iter().for_each(|it| self.places[index(from)].memory.apply(it));
+                    Overlay::saved(&record).into_iter().for_each(|it| self.slots[index(from)].memory.apply(it));
                 }
                 Effect::Notify(Event::Done { request, done }) => {
                     self.outcomes.extend(done.of::<Overlay>().map(|result| (request, result)));
@@ -317,7 +317,7 @@ impl<P: Member> Net<P> {
         }
         // A message from a node to itself is its next input.
         for message in own {
-            let Some(node) = self.places[index(from)].node.as_mut() else { return };
+            let Some(node) = self.slots[index(from)].node.as_mut() else { return };
             node.hear(from, message, &mut self.out);
             self.carry_out(from);
         }

@@ -5,7 +5,7 @@ use crate::protocol::registry::Registered;
 
 /// The separate stores of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Shelf {
+pub enum Namespace {
     /// Copies of the distributed hash table.
     Dht,
     /// Keys set on this node, for flooding.
@@ -16,7 +16,7 @@ pub enum Shelf {
     Directory,
 }
 
-impl Shelf {
+impl Namespace {
     /// All of them, with their names in the database.
     pub const ALL: [(Self, &'static str); 4] =
         [(Self::Dht, "dht"), (Self::Flood, "flood"), (Self::Index, "index"), (Self::Directory, "directory")];
@@ -34,14 +34,14 @@ pub enum Record {
     /// A new version of a key, which replaces the present one.
     Hold {
         /// The store.
-        shelf: Shelf,
+        shelf: Namespace,
         /// The key and its version.
         item: Item,
     },
     /// A key is deleted.
     Release {
         /// The store.
-        shelf: Shelf,
+        shelf: Namespace,
         /// The key.
         key: Key,
     },
@@ -53,7 +53,7 @@ pub enum Record {
     /// Numbers that may be used from now on, and must not be used again after a crash.
     Reserve {
         /// The store that they belong to.
-        shelf: Shelf,
+        shelf: Namespace,
         /// The last of them.
         upto: u64,
     },

@@ -3,32 +3,32 @@
 use std::borrow::Cow;
 
 use super::{Key, Message, Record, Stamp};
-use crate::protocol::about::{About, shortened};
+use crate::protocol::description::{Description, shortened};
 
 impl Message {
-    pub(crate) fn about(&self) -> About {
-        let about = About::new(self.name(), None);
+    pub(crate) fn about(&self) -> Description {
+        let about = Description::new(self.name(), None);
         let key = self.key().map(|key| about_key(key, None));
-        About { note: key.map(Cow::Owned), ..about }
+        Description { note: key.map(Cow::Owned), ..about }
     }
 }
 
 impl Record {
-    pub(crate) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> Description {
         match self {
             Self::Hold { shelf, item } => {
                 let note = about_key(&item.key, Some(item.version.stamp));
-                let about = About::named("overlay.hold", format!("{} of {}", note, shelf.name()));
-                About { value: item.version.value.as_ref().map(shortened), ..about }
+                let about = Description::named("overlay.hold", format!("{} of {}", note, shelf.name()));
+                Description { value: item.version.value.as_ref().map(shortened), ..about }
             }
             Self::Release { shelf, key } => {
-                About::named("overlay.release", format!("{} of {}", about_key(key, None), shelf.name()))
+                Description::named("overlay.release", format!("{} of {}", about_key(key, None), shelf.name()))
             }
-            Self::Membership { joined: true } => About::named("overlay.join", "wants to be part of the ring"),
+            Self::Membership { joined: true } => Description::named("overlay.join", "wants to be part of the ring"),
             Self::Reserve { shelf, upto } => {
-                About::named("overlay.reserve", format!("numbers up to {upto} of {}", shelf.name()))
+                Description::named("overlay.reserve", format!("numbers up to {upto} of {}", shelf.name()))
             }
-            Self::Membership { joined: false } => About::named("overlay.leave", "leaves the ring"),
+            Self::Membership { joined: false } => Description::named("overlay.leave", "leaves the ring"),
         }
     }
 }

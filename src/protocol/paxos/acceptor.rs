@@ -3,7 +3,7 @@
 //! Its state is the highest ballot that it has promised, and the highest ballot that it has accepted, with the value.
 //! It saves every change before it responds.
 
-use super::memory::Remembered;
+use super::state::InstanceState;
 use super::{MAX_ROUND_LEAP, Message, Paxos};
 use crate::protocol::types::{Ballot, Instance, NodeId, Value};
 use crate::protocol::{Out, Record};
@@ -52,8 +52,8 @@ impl Paxos {
         from: NodeId,
         ballot: Ballot,
         out: &mut Out,
-    ) -> Option<&mut Remembered> {
-        let reason = if self.forgetful {
+    ) -> Option<&mut InstanceState> {
+        let reason = if self.recovering {
             "this node may have forgotten what it promised, and asks the others first"
         } else if !may_use(from, ballot) {
             "the ballot is another node's"
@@ -69,7 +69,7 @@ impl Paxos {
     }
 
     /// Recovery, which is not in the paper: merges a peer's state of an instance into state that may be incomplete.
-    pub(crate) fn inherit(&mut self, instance: &Instance, peer: &Remembered, out: &mut Out) {
+    pub(crate) fn inherit(&mut self, instance: &Instance, peer: &InstanceState, out: &mut Out) {
         let acceptor = self.instances.entry(instance.clone()).or_default();
         if let Some(ballot) = peer.promised
             && acceptor.lacks_promise(ballot)
@@ -114,7 +114,7 @@ fn is_plausible(ballot: Ballot, promised_round: u64) -> bool {
     ballot.round <= promised_round.saturating_add(MAX_ROUND_LEAP) || mutant!(BallotsLeap)
 }
 
-impl Remembered {
+impl InstanceState {
     /// Whether a Prepare is a duplicate, so that its promise is already durable.
     fn has_promised(&self, ballot: Ballot) -> bool {
         self.promised == Some(ballot) && !mutant!(SavesPromiseAgain)

@@ -22,7 +22,7 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use synod_base::error;
 
-use super::memory::Remembered;
+use super::state::InstanceState;
 use super::{Message, Paxos};
 use crate::protocol::durable::Durable;
 use crate::protocol::quorum::Members;
@@ -102,7 +102,7 @@ impl Paxos {
 
     /// Returns the state of an instance for a client. A decision that is not durable yet is saved first, so that the
     /// node does not lose it later, even in a power failure.
-    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<Remembered> {
+    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
         let known = self.instances.get(instance).cloned();
         if let Some((ballot, value)) = known.as_ref().and_then(|known| known.decided.clone())
             && self.take_unsaved(instance)
@@ -177,7 +177,7 @@ impl Paxos {
         for instance in ask.open.iter().take(ASK_OPEN) {
             let decided = self.known_decision(instance);
             // The asking nodes count acceptances, and a value copied from another node is none of this one.
-            let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.forgetful);
+            let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.recovering);
             let accepted = own.and_then(|state| state.accepted.clone());
             let accepted = accepted.map(|(ballot, value)| Known { instance: instance.clone(), ballot, value });
             let known = decided.as_ref().or(accepted.as_ref());
@@ -226,7 +226,7 @@ impl Paxos {
         if !self.learner.open.contains_key(instance) || self.has_moved {
             return;
         }
-        let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.forgetful);
+        let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.recovering);
         let mine = own.and_then(|state| state.accepted.as_ref()).map(|(ballot, _)| *ballot);
         let by = self.learner.accepted_by.entry(instance.clone()).or_default();
         by.insert(from, ballot);
@@ -317,7 +317,7 @@ fn is_chosen(accepted_by: &BTreeMap<NodeId, Ballot>, ballot: Ballot, members: &M
 }
 
 /// A node learns each decision once.
-fn has_learned(state: &Remembered) -> bool {
+fn has_learned(state: &InstanceState) -> bool {
     state.decided.is_some() && !mutant!(DecidesAgain)
 }
 

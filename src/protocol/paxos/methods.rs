@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Outcome, Proposal};
 use crate::protocol::ask::{Ask, Done};
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::faults::{BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, UNAVAILABLE, UNKNOWN};
 use crate::protocol::method::{
-    AnswerOptions, Caller, Method, Options, Place, Plan, deadline, disk_full, method, methods, ticks,
+    AnswerOptions, Caller, Method, NodeInfo, Options, Plan, deadline, disk_full, method, methods, ticks,
 };
 use crate::protocol::types::{Ballot, Instance, NodeId, Value};
 use crate::protocol::values::{check_size, shown};
@@ -19,7 +19,7 @@ const MAX_IMPATIENT: u32 = 1000;
 
 methods! {
     /// The methods of single decisions.
-    DecisionMethods for Place: Propose, AskDecided
+    DecisionMethods for NodeInfo: Propose, AskDecided
 }
 
 method! {
@@ -83,17 +83,17 @@ pub enum Whose {
 }
 
 impl Method for Propose {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Proposed>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Proposed>, Fault> {
         let Self { value, instance, options: ProposeOptions { deadline_ms, impatient, ballot_ms, .. } } = self;
-        let (me, instance, impatient) = (place.id, instance.unwrap_or_default(), impatient.unwrap_or(0));
+        let (me, instance, impatient) = (node_info.id, instance.unwrap_or_default(), impatient.unwrap_or(0));
         check_size(&value, "it was not written")?;
         let deadline_ticks = deadline(deadline_ms)?;
         if impatient > MAX_IMPATIENT {
             return Err(BAD_OPTION.fault(format!("impatient is above {MAX_IMPATIENT}; the value was not written")));
         }
-        if (impatient > 0 || ballot_ms.is_some()) && !place.lab {
+        if (impatient > 0 || ballot_ms.is_some()) && !node_info.lab {
             return Err(NOT_A_LAB.fault("impatient and ballot_ms are for lab nodes; the value was not written"));
         }
         let ballot_ticks = ballot_ms.map(|ms| ticks(Duration::from_millis(ms.into())));
@@ -178,22 +178,22 @@ pub struct Decided {
 }
 
 impl Decided {
-    fn of(known: Option<Remembered>) -> Self {
+    fn of(known: Option<InstanceState>) -> Self {
         let (ballot, value) = known.and_then(|known| known.decided).unzip();
         Self { decided: value.is_some(), value, ballot }
     }
 }
 
 impl Method for AskDecided {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, _: &Place, _: &Caller<'_>) -> Result<Plan<Decided>, Fault> {
+    fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Decided>, Fault> {
         let instance = self.instance.unwrap_or_default();
         let asked = instance.clone();
         Ok(Plan::Act {
             act: Box::new(move |host, out| Ok(Decided::of(host.tell(&instance, out)))),
             // What is on the disk can be told all the same.
-            without_room: Box::new(Plan::Look(Box::new(move |host| {
+            disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
                 Ok(Decided::of(host.paxos().remembered(&asked).cloned()))
             }))),
         })

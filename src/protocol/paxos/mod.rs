@@ -58,11 +58,11 @@
 
 mod acceptor;
 pub mod learner;
-pub(super) mod memory;
 pub(super) mod message;
 pub mod methods;
 pub(super) mod proposal;
 mod proposer;
+pub(super) mod state;
 mod trace;
 #[doc(hidden)]
 pub mod wire;
@@ -72,7 +72,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand_pcg::Pcg64Mcg;
 
 use super::Out;
-use super::durable::{Durable, Remembered};
+use super::durable::{Durable, InstanceState};
 use super::quorum::{Configuration, Members};
 use super::types::{Ballot, Instance, NodeId, RequestId};
 use learner::Learner;
@@ -140,7 +140,7 @@ pub struct Paxos {
     /// Ticks since the start; never saved, because only differences matter.
     now_ticks: u64,
     /// The state of the acceptors and learners; equals the saved records.
-    instances: BTreeMap<Instance, Remembered>,
+    instances: BTreeMap<Instance, InstanceState>,
     /// The running proposers, at most one per instance; each exists while a client waits for it.
     proposers: BTreeMap<Instance, Proposer>,
     /// Decided instances whose record need not be durable yet; it is saved before the node tells the decision to a
@@ -150,9 +150,9 @@ pub struct Paxos {
     /// Members that answered a thrifty ballot late, and have sent nothing since.
     silent: BTreeSet<NodeId>,
     /// Whether the disk is nearly full; the node then refuses clients' values.
-    short: bool,
+    disk_low: bool,
     /// Whether this node may have forgotten promises and acceptances; it then neither votes nor proposes.
-    forgetful: bool,
+    recovering: bool,
 }
 
 impl Paxos {
@@ -175,8 +175,8 @@ impl Paxos {
             noted: BTreeSet::new(),
             learner,
             silent: BTreeSet::new(),
-            short: false,
-            forgetful: false,
+            disk_low: false,
+            recovering: false,
         }
     }
 
@@ -205,13 +205,13 @@ impl Paxos {
 
     /// The state of an instance.
     #[must_use]
-    pub fn remembered(&self, instance: &Instance) -> Option<&Remembered> {
+    pub fn remembered(&self, instance: &Instance) -> Option<&InstanceState> {
         self.instances.get(instance)
     }
 
     /// All instances that this node knows.
     #[must_use]
-    pub const fn instances(&self) -> &BTreeMap<Instance, Remembered> {
+    pub const fn instances(&self) -> &BTreeMap<Instance, InstanceState> {
         &self.instances
     }
 
@@ -238,9 +238,9 @@ impl Paxos {
         self.proposers.values().flat_map(Proposer::waiting)
     }
 
-    /// Sets whether the disk is nearly full: see [`super::strong::room`].
-    pub(super) const fn set_short(&mut self, short: bool) {
-        self.short = short;
+    /// Sets whether the disk is nearly full: see [`super::strong::disk_full`].
+    pub(super) const fn set_disk_low(&mut self, disk_low: bool) {
+        self.disk_low = disk_low;
     }
 
     /// The acceptors.
@@ -275,12 +275,12 @@ impl Paxos {
     // Recovery: see [`super::recovery`].
 
     /// Sets whether this node may have forgotten promises and acceptances.
-    pub(super) fn set_forgetful(&mut self, forgetful: bool) {
-        if forgetful && !self.forgetful {
+    pub(super) fn set_recovering(&mut self, recovering: bool) {
+        if recovering && !self.recovering {
             // An earlier life may have used the same ballots for other values.
             self.pause_all();
         }
-        self.forgetful = forgetful;
+        self.recovering = recovering;
     }
 
     /// A node has lost its memory, so its earlier messages no longer count.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand::RngExt;
 
-use super::memory::Remembered;
+use super::state::InstanceState;
 use super::{MAX_ROUND_LEAP, Message, Outcome, Paxos, Proposal};
 use crate::protocol::ask::Done;
 use crate::protocol::quorum::{Configuration, Members, Tally};
@@ -35,7 +35,7 @@ pub(super) struct Proposer {
     offered: BTreeMap<Value, Ballot>,
     /// The highest round named in a rejection.
     highest_round: u64,
-    trouble: Trouble,
+    trouble: BallotFailure,
 }
 
 #[derive(Debug, Clone, Hash)]
@@ -66,7 +66,7 @@ enum Phase {
 
 /// Why a ballot failed: members did not answer, or one had promised a higher ballot.
 #[derive(Debug, Clone)]
-enum Trouble {
+enum BallotFailure {
     Silence(Vec<NodeId>),
     Rejected(Ballot),
 }
@@ -74,7 +74,7 @@ enum Trouble {
 impl Paxos {
     /// Phase 1a. The proposer selects a new ballot, and sends Prepare to the acceptors.
     pub(super) fn start_ballot(&mut self, instance: &Instance, out: &mut Out) {
-        if self.forgetful || !self.members.contains(self.id) {
+        if self.recovering || !self.members.contains(self.id) {
             // This node's own acceptor cannot promise.
             return self.pause(instance);
         }
@@ -86,7 +86,7 @@ impl Paxos {
             && !is_unused(ballot, promised)
         {
             // The rounds are exhausted, which takes 2^44 hostile messages. The clients get a rejection.
-            proposer.trouble = Trouble::Rejected(promised);
+            proposer.trouble = BallotFailure::Rejected(promised);
             return self.pause(instance);
         }
 
@@ -213,7 +213,7 @@ fn is_unused(ballot: Ballot, promised: Ballot) -> bool {
 }
 
 /// The node's own promise reports its accepted proposal, like any other.
-fn own_acceptance(acceptor: &Remembered) -> Option<(Ballot, Value)> {
+fn own_acceptance(acceptor: &InstanceState) -> Option<(Ballot, Value)> {
     acceptor.accepted.clone().filter(|_| !mutant!(OwnAcceptanceForgotten))
 }
 
@@ -277,7 +277,7 @@ impl Paxos {
             out.done(request, Done::Chosen(outcome));
             return;
         }
-        if self.short {
+        if self.disk_low {
             out.done(request, Done::Chosen(Outcome::NoRoom));
             return;
         }
@@ -358,7 +358,7 @@ impl Paxos {
                 if matches!(proposer.phase, Phase::Pausing) {
                     self.start_ballot(&instance, out);
                 } else {
-                    proposer.trouble = Trouble::Silence(Vec::new());
+                    proposer.trouble = BallotFailure::Silence(Vec::new());
                     proposer.trouble = proposer.trouble_now(&self.members);
                     self.pause(&instance);
                 }
@@ -370,7 +370,7 @@ impl Paxos {
 
     /// The disk had no room for a save, and this node will be rebuilt from its disk: tells the waiting clients what is
     /// known.
-    pub(crate) fn lose_room(&mut self, out: &mut Out) {
+    pub(crate) fn on_disk_full(&mut self, out: &mut Out) {
         for proposer in std::mem::take(&mut self.proposers).into_values() {
             for Waiter { request, value, .. } in proposer.waiters {
                 let Some(request) = request else { continue };
@@ -429,7 +429,7 @@ impl Proposer {
             attempts: 0,
             offered: BTreeMap::new(),
             highest_round: 0,
-            trouble: Trouble::Silence(Vec::new()),
+            trouble: BallotFailure::Silence(Vec::new()),
         }
     }
 
@@ -451,7 +451,7 @@ impl Proposer {
         if !mutant!(RejectTeachesNothing) {
             self.highest_round = self.highest_round.max(higher.round);
         }
-        self.trouble = Trouble::Rejected(higher);
+        self.trouble = BallotFailure::Rejected(higher);
     }
 
     /// A node has lost its memory, so its earlier promises and acceptances no longer count.
@@ -484,15 +484,15 @@ impl Proposer {
 
     /// The reason for the present delay: why the last ballot failed, or which members have not answered the running
     /// one.
-    fn trouble_now(&self, members: &Members) -> Trouble {
+    fn trouble_now(&self, members: &Members) -> BallotFailure {
         let missing = match &self.phase {
             Phase::Preparing { promised, .. } => promised.missing(members),
             Phase::Accepting { accepted, .. } => accepted.missing(members),
             Phase::Pausing => return self.trouble.clone(),
         };
         match self.trouble {
-            Trouble::Rejected(ballot) => Trouble::Rejected(ballot),
-            Trouble::Silence(_) => Trouble::Silence(missing),
+            BallotFailure::Rejected(ballot) => BallotFailure::Rejected(ballot),
+            BallotFailure::Silence(_) => BallotFailure::Silence(missing),
         }
     }
 
@@ -505,10 +505,10 @@ impl Proposer {
                 return true;
             }
             let outcome = match (self.offered.get(&waiter.value).copied(), trouble.clone()) {
-                (Some(ballot), Trouble::Silence(silent)) => Outcome::Unknown { ballot, silent, attempts },
-                (Some(ballot), Trouble::Rejected(_)) => Outcome::Unknown { ballot, silent: Vec::new(), attempts },
-                (None, Trouble::Rejected(ballot)) => Outcome::Preempted { ballot, attempts },
-                (None, Trouble::Silence(silent)) => Outcome::Unavailable { silent, attempts },
+                (Some(ballot), BallotFailure::Silence(silent)) => Outcome::Unknown { ballot, silent, attempts },
+                (Some(ballot), BallotFailure::Rejected(_)) => Outcome::Unknown { ballot, silent: Vec::new(), attempts },
+                (None, BallotFailure::Rejected(ballot)) => Outcome::Preempted { ballot, attempts },
+                (None, BallotFailure::Silence(silent)) => Outcome::Unavailable { silent, attempts },
             };
             if let Some(request) = waiter.request {
                 out.done(request, Done::Chosen(outcome));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use super::memory::Life;
+use super::state::BootId;
 use crate::protocol::cluster::Cluster;
 use crate::protocol::types::{Malformed, NodeId, digits};
 
@@ -12,7 +12,7 @@ use crate::protocol::types::{Malformed, NodeId, digits};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Identity {
     /// The sender's life.
-    pub life: Life,
+    pub life: BootId,
     /// The known incarnations of nodes that have lost their memory at least once.
     pub incarnations: BTreeMap<NodeId, u64>,
     /// The restarts and resets of its lab in this generation, as in [`crate::protocol::Record::Restart`].

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::memory::{Life, Part};
+use super::state::{BootId, Part};
+pub use crate::compat::in_recovery_message::*;
 use crate::protocol::log::members::Membership;
 use crate::protocol::log::message::Holding;
-use crate::protocol::paxos::memory::Remembered;
-use crate::protocol::register::memory::Held;
+use crate::protocol::paxos::state::InstanceState;
+use crate::protocol::register::state::Timestamped;
 use crate::protocol::types::{Ballot, Instance};
 use crate::protocol::wire::encoded;
 
@@ -26,7 +27,7 @@ pub enum Message {
         blank: bool,
         /// The life of the node that asked; the answer counts only for this one. Earlier releases leave it out.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        life: Option<Life>,
+        life: Option<BootId>,
         /// The initial members with which the sender would bootstrap, or has.
         #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
         initial: Option<Arc<Membership>>,
@@ -36,7 +37,7 @@ pub enum Message {
     #[serde(rename = "recovery.remember")]
     Remember {
         /// The receiver's newest life known to the sender.
-        life: Life,
+        life: BootId,
         /// How many batches the receiver had reported as synced.
         #[serde(rename = "batches")]
         progress: u64,
@@ -52,7 +53,7 @@ pub enum Message {
     Inquire(Inquiry),
     /// One page of the answer.
     #[serde(rename = "recovery.told")]
-    Told(Told),
+    Told(InquiryResponse),
 }
 
 impl Message {
@@ -85,9 +86,9 @@ pub struct Inquiry {
 }
 
 /// One page of an answer.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Members", into = "Members")]
-pub struct Told {
+pub struct InquiryResponse {
     /// The part of the memory.
     pub part: Part,
     /// The incarnation of the asking node.
@@ -98,6 +99,20 @@ pub struct Told {
     pub page: Option<Page>,
     /// With an answer about the log, even one without content. Earlier releases leave it out.
     pub referral: Option<Box<Referral>>,
+}
+
+// Traces contain this output, so it keeps the name that releases printed.
+impl std::fmt::Debug for InquiryResponse {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { part, incarnation, after, page, referral } = self;
+        f.debug_struct("Told")
+            .field("part", part)
+            .field("incarnation", incarnation)
+            .field("after", after)
+            .field("page", page)
+            .field("referral", referral)
+            .finish()
+    }
 }
 
 /// What any node can report about its cluster, whether it votes or not.
@@ -117,14 +132,14 @@ pub enum Page {
     /// Instances ordered by name.
     Single {
         /// The instances.
-        rows: Vec<(Instance, Remembered)>,
+        rows: Vec<(Instance, InstanceState)>,
         /// Whether more follow.
         more: bool,
     },
     /// What the sender holds of each name, in order.
     Held {
         /// The names.
-        rows: Vec<(Arc<str>, Held)>,
+        rows: Vec<(Arc<str>, Timestamped)>,
         /// Whether more follow.
         more: bool,
     },
@@ -186,7 +201,7 @@ pub(crate) struct InstanceRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HeldRow {
     pub(crate) name: Arc<str>,
-    pub(crate) held: Held,
+    pub(crate) held: Timestamped,
 }
 
 // The encoding of pages.
@@ -229,8 +244,8 @@ struct Members {
     unused: Option<bool>,
 }
 
-impl From<Told> for Members {
-    fn from(Told { part, incarnation, after, page, referral }: Told) -> Self {
+impl From<InquiryResponse> for Members {
+    fn from(InquiryResponse { part, incarnation, after, page, referral }: InquiryResponse) -> Self {
         let mut told = Self { part: Some(part), incarnation: Some(incarnation), name: after, ..Self::default() };
         if let Some(referral) = referral {
             (told.peers, told.initial, told.unused) = (referral.members, referral.initial, Some(referral.is_unused));
@@ -239,7 +254,7 @@ impl From<Told> for Members {
             None => told,
             Some(Page::Single { rows, more }) => {
                 let row = |(instance, known)| {
-                    let Remembered { promised, accepted, decided, .. } = known;
+                    let InstanceState { promised, accepted, decided, .. } = known;
                     InstanceRow { instance, promised, accepted, decided }
                 };
                 Self { instances: Some(rows.into_iter().map(row).collect()), flag: Some(more), ..told }
@@ -258,7 +273,7 @@ impl From<Told> for Members {
     }
 }
 
-impl TryFrom<Members> for Told {
+impl TryFrom<Members> for InquiryResponse {
     type Error = &'static str;
 
     fn try_from(members: Members) -> Result<Self, &'static str> {
@@ -276,7 +291,7 @@ impl TryFrom<Members> for Told {
 fn page(members: Members, more: bool) -> Option<Page> {
     if let Some(rows) = members.instances {
         let row = |InstanceRow { instance, promised, accepted, decided }| {
-            (instance, Remembered { promised, accepted, decided, is_inherited: false })
+            (instance, InstanceState { promised, accepted, decided, is_inherited: false })
         };
         return Some(Page::Single { rows: rows.into_iter().map(row).collect(), more });
     }
@@ -293,14 +308,14 @@ impl Message {
     /// The approximate size of its rows, in bytes.
     pub(crate) fn weight(&self) -> usize {
         match self {
-            Self::Told(Told { page: Some(Page::Single { rows, .. }), .. }) => {
-                let values = |known: &Remembered| {
+            Self::Told(InquiryResponse { page: Some(Page::Single { rows, .. }), .. }) => {
+                let values = |known: &InstanceState| {
                     let values = [&known.accepted, &known.decided].into_iter().flatten();
                     values.map(|(_, value)| value.as_str().len()).sum::<usize>()
                 };
                 rows.iter().map(|(_, known)| values(known) + 128).sum()
             }
-            Self::Told(Told { page: Some(Page::Held { rows, .. }), .. }) => {
+            Self::Told(InquiryResponse { page: Some(Page::Held { rows, .. }), .. }) => {
                 rows.iter().map(|(name, held)| name.len() + held.value.as_str().len() + 128).sum()
             }
             _ => 0,

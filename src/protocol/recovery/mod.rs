@@ -8,7 +8,7 @@
 //!
 //! # How it works
 //!
-//! 1. Every message carries its sender's [`Life`]: the identity of its memory (the *incarnation*), the number of the
+//! 1. Every message carries its sender's [`BootId`]: the identity of its memory (the *incarnation*), the number of the
 //!    process's start, and how many batches it had synced at that start. Every node durably stores the newest life of
 //!    each other node.
 //! 2. A node that has **forgotten** a part of its memory takes a new incarnation, above all that any node knows. The
@@ -51,9 +51,9 @@
 //! | message | sender | receiver | when or what |
 //! |---|---|---|---|
 //! | `Blank` | a node with an empty memory | all others | until it knows whether the cluster is new |
-//! | `Memory` | the receiver of a `Blank` | its sender | whether it has no memory either |
+//! | `DurableState` | the receiver of a `Blank` | its sender | whether it has no memory either |
 //! | `Inquire` | a node that has forgotten a part | all others | until enough have answered completely |
-//! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has forgotten that itself |
+//! | `InquiryResponse` | the receiver of an `Inquire` | its sender | a page of its state, unless it has forgotten that itself |
 //! | `Remember` | a node that hears an earlier life | its sender | the newer life |
 //! | `Progress` | every node | one other, in turn | periodically: its number of synced batches |
 //!
@@ -81,10 +81,10 @@
 //! - A single node has no other node to ask.
 //! - A node of an earlier version sends no life, and the others trust it.
 
+pub mod forced;
 mod identity;
-pub mod memory;
 pub mod message;
-pub mod resort;
+pub mod state;
 mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,10 +99,11 @@ use super::log::members::Membership;
 use super::quorum::Members;
 use super::types::NodeId;
 use super::{Out, Record as AnyRecord};
+pub use crate::compat::in_recovery::*;
 pub use identity::Identity;
-use memory::{Heard, Life, Memory, Part, Record};
 pub use message::Message;
-use message::{Inquiry, Page, Told};
+use message::{Inquiry, InquiryResponse, Page};
+use state::{BootId, DurableState, Part, PeerState, Record};
 
 /// How often a node sends its questions, in ticks.
 const ASK_TICKS: u64 = 5;
@@ -115,7 +116,7 @@ const PROGRESS_TICKS: u64 = 100;
 
 /// The circumstances of a process's start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Beginning {
+pub struct StartContext {
     /// Whether an empty memory is correct, because the cluster is new.
     pub is_new: bool,
     /// Whether the node joins an existing cluster.
@@ -126,10 +127,10 @@ pub struct Beginning {
     pub random: u64,
 }
 
-impl Memory {
+impl DurableState {
     /// The records that a starting process saves before it sends any message; see [`super::durable::Durable::begin`].
-    pub(super) fn begin(&self, how: Beginning, has_forgotten_log: bool) -> Vec<AnyRecord> {
-        let Beginning { is_new, joins, progress, random } = how;
+    pub(super) fn begin(&self, how: StartContext, has_forgotten_log: bool) -> Vec<AnyRecord> {
+        let StartContext { is_new, joins, progress, random } = how;
         let life = self.life.next(random, progress);
         let mut records = vec![Record::Start { life }];
         let is_empty = self.is_empty();
@@ -145,7 +146,7 @@ impl Memory {
             records.push(Record::Forget { parts: [Part::Log].into() });
         }
         if !self.forgotten.is_empty() || has_forgotten_log || forgot_all {
-            records.push(Record::Renew { incarnation: Life::renewed(life.incarnation, random, forgot_all) });
+            records.push(Record::Renew { incarnation: BootId::renewed(life.incarnation, random, forgot_all) });
         }
         records.into_iter().map(AnyRecord::Recovery).collect()
     }
@@ -153,7 +154,7 @@ impl Memory {
 
 /// How a node must treat a message, by its sender's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hearing {
+pub enum Disposition {
     /// The message counts.
     Counts,
     /// The message is from an earlier life, or from one that has forgotten a later one, and must be ignored.
@@ -164,7 +165,7 @@ pub enum Hearing {
 
 /// The answers of the other members about a part.
 #[derive(Debug, Clone, Default)]
-struct Asking {
+struct PendingInquiry {
     /// The members that have answered completely.
     done: BTreeSet<NodeId>,
     /// The progress of the others: the last name received, and when they were last asked.
@@ -179,16 +180,16 @@ struct Asking {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Status {
     /// This node's life.
-    pub life: Life,
+    pub life: BootId,
     /// Whether it still waits to learn whether the cluster is new.
     pub is_blank: bool,
     /// The parts that it may have forgotten, and the missing answers.
-    pub waits: BTreeMap<Part, Lack>,
+    pub waits: BTreeMap<Part, MissingResponses>,
 }
 
 /// The answers that a node needs to recover a part.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Lack {
+pub struct MissingResponses {
     /// The members that have not answered yet.
     pub silent: Vec<NodeId>,
     /// How many other members must answer.
@@ -199,7 +200,7 @@ pub struct Lack {
 #[derive(Debug, Clone)]
 pub struct Recovery {
     id: NodeId,
-    memory: Memory,
+    durable: DurableState,
     identity: Arc<Identity>,
     rng: Pcg64Mcg,
     now_ticks: u64,
@@ -207,13 +208,13 @@ pub struct Recovery {
     blank: BTreeSet<NodeId>,
     /// The nodes that have reported, to this incarnation, that the cluster has never been used.
     unused: BTreeSet<NodeId>,
-    asking: BTreeMap<Part, Asking>,
+    asking: BTreeMap<Part, PendingInquiry>,
     /// The parts that this node copies from the previous acceptors.
     copying: BTreeSet<Part>,
     /// The measured latency, in ticks.
     latency_ticks: u64,
     /// Nodes whose life went backwards, with that life.
-    gone_back: BTreeMap<NodeId, Life>,
+    gone_back: BTreeMap<NodeId, BootId>,
     /// The number of synced batches, and the number last reported.
     progress: u64,
     told_progress: u64,
@@ -223,11 +224,11 @@ pub struct Recovery {
 impl Recovery {
     /// Creates the state from the durable one; `Durable::begin` returns the records that a start must save before.
     #[must_use]
-    pub fn new(id: NodeId, memory: Memory, rng: Pcg64Mcg) -> Self {
-        let progress = memory.life.progress;
+    pub fn new(id: NodeId, durable: DurableState, rng: Pcg64Mcg) -> Self {
+        let progress = durable.life.progress;
         let mut recovery = Self {
             id,
-            memory,
+            durable,
             identity: Arc::default(),
             rng,
             now_ticks: 0,
@@ -247,8 +248,8 @@ impl Recovery {
 
     /// The durable state.
     #[must_use]
-    pub const fn memory(&self) -> &Memory {
-        &self.memory
+    pub const fn memory(&self) -> &DurableState {
+        &self.durable
     }
 
     /// The identity for this node's messages.
@@ -260,13 +261,13 @@ impl Recovery {
     /// Whether this node does not know yet whether its cluster is new.
     #[must_use]
     pub fn is_blank(&self) -> bool {
-        self.memory.is_empty()
+        self.durable.is_empty()
     }
 
     /// Whether a part is forgotten, so that its protocol must not act.
     #[must_use]
     pub fn is_forgotten(&self, part: Part) -> bool {
-        (self.is_blank() || self.memory.forgotten.contains(&part)) && !mutant!(ForgottenVotes)
+        (self.is_blank() || self.durable.forgotten.contains(&part)) && !mutant!(ForgottenVotes)
     }
 
     /// Sets the number of synced batches.
@@ -275,9 +276,9 @@ impl Recovery {
     }
 
     fn identify(&mut self) {
-        let renewed = self.memory.heard.iter().filter(|(_, heard)| heard.life.incarnation > 0);
+        let renewed = self.durable.heard.iter().filter(|(_, heard)| heard.life.incarnation > 0);
         let incarnations = renewed.map(|(&node, heard)| (node, heard.life.incarnation)).collect();
-        let (life, cluster) = (self.memory.life, self.memory.cluster.cluster.clone());
+        let (life, cluster) = (self.durable.life, self.durable.cluster.cluster.clone());
         self.identity = Arc::new(Identity { life, incarnations, cluster, ..*self.identity });
     }
 
@@ -298,12 +299,12 @@ impl Recovery {
 
     /// A lab enters a generation; the record of the generation has the same effect on the disk.
     pub(super) fn enter(&mut self, generation: u64) {
-        self.memory.cluster.enter(generation);
+        self.durable.cluster.enter(generation);
         self.identify();
     }
 
     fn save(&mut self, record: Record, out: &mut Out) {
-        self.memory.apply(&record);
+        self.durable.apply(&record);
         self.identify();
         out.save(AnyRecord::Recovery(record));
     }
@@ -313,9 +314,9 @@ impl Recovery {
     /// Whether messages with this identity count, as far as known.
     #[must_use]
     pub fn counts(&self, from: NodeId, identity: &Identity) -> bool {
-        let Heard { life: newest, progress } = self.memory.heard.get(&from).copied().unwrap_or_default();
+        let PeerState { life: newest, progress } = self.durable.heard.get(&from).copied().unwrap_or_default();
         let life = identity.life;
-        let reminds = identity.incarnations.get(&self.id).is_some_and(|known| *known > self.memory.life.incarnation);
+        let reminds = identity.incarnations.get(&self.id).is_some_and(|known| *known > self.durable.life.incarnation);
         !reminds && (life == newest || is_newer(life, newest, progress))
     }
 
@@ -323,28 +324,28 @@ impl Recovery {
     ///
     /// `renewed` gets the nodes that have a newer incarnation than known before. Their earlier messages no longer count, also
     /// if this one does not: no later message will name them again.
-    pub fn hear(&mut self, from: NodeId, identity: &Identity, renewed: &mut Vec<NodeId>, out: &mut Out) -> Hearing {
+    pub fn hear(&mut self, from: NodeId, identity: &Identity, renewed: &mut Vec<NodeId>, out: &mut Out) -> Disposition {
         for (&node, &incarnation) in &identity.incarnations {
             if node == self.id {
-                if incarnation > self.memory.life.incarnation {
+                if incarnation > self.durable.life.incarnation {
                     self.forget_all(incarnation, from, out);
-                    return Hearing::Reminded;
+                    return Disposition::Reminded;
                 }
             } else if node != from && incarnation > self.incarnation(node) && !mutant!(IncarnationsUntold) {
                 // The node must still account for its last start, unless it has forgotten everything.
-                let known = self.memory.heard.get(&node).copied().unwrap_or_default();
-                let forgot_all = Life::has_lost_all_between(known.life.incarnation, incarnation);
-                let mut heard = if forgot_all { Heard::default() } else { known };
+                let known = self.durable.heard.get(&node).copied().unwrap_or_default();
+                let forgot_all = BootId::has_lost_all_between(known.life.incarnation, incarnation);
+                let mut heard = if forgot_all { PeerState::default() } else { known };
                 heard.life.incarnation = incarnation;
                 self.save(Record::Hear { node, heard }, out);
                 renewed.push(node);
             }
         }
         let life = identity.life;
-        let known = self.memory.heard.get(&from).copied();
-        let Heard { life: newest, progress } = known.unwrap_or_default();
+        let known = self.durable.heard.get(&from).copied();
+        let PeerState { life: newest, progress } = known.unwrap_or_default();
         if life == newest {
-            return Hearing::Counts;
+            return Disposition::Counts;
         }
         if !is_newer(life, newest, progress) && !mutant!(EarlierLifeHeard) {
             if life.incarnation == newest.incarnation && life.start >= newest.start {
@@ -354,13 +355,13 @@ impl Recovery {
                 }
             }
             out.send(from, Message::Remember { life: newest, progress });
-            return Hearing::Forgotten;
+            return Disposition::Forgotten;
         }
         if life.incarnation > newest.incarnation {
             renewed.push(from);
         }
-        self.save(Record::Hear { node: from, heard: Heard { life, progress: life.progress } }, out);
-        Hearing::Counts
+        self.save(Record::Hear { node: from, heard: PeerState { life, progress: life.progress } }, out);
+        Disposition::Counts
     }
 
     /// A node has lost its memory, and with it this node's incarnation. So its answers no longer count, and it is asked again.
@@ -369,7 +370,7 @@ impl Recovery {
             return;
         }
         self.unused.remove(&node);
-        for Asking { done, under_way, abstained, logs } in self.asking.values_mut() {
+        for PendingInquiry { done, under_way, abstained, logs } in self.asking.values_mut() {
             done.remove(&node);
             abstained.remove(&node);
             under_way.remove(&node);
@@ -378,7 +379,7 @@ impl Recovery {
     }
 
     fn incarnation(&self, node: NodeId) -> u64 {
-        self.memory.heard.get(&node).map_or(0, |heard| heard.life.incarnation)
+        self.durable.heard.get(&node).map_or(0, |heard| heard.life.incarnation)
     }
 
     /// Another node remembers a later state of this node than it does itself.
@@ -391,8 +392,8 @@ impl Recovery {
 
     /// Marks these parts as forgotten, and takes a new incarnation.
     fn renew(&mut self, parts: BTreeSet<Part>, highest: u64, out: &mut Out) {
-        let highest = highest.max(self.memory.life.incarnation);
-        let incarnation = Life::renewed(highest, self.rng.random(), parts.len() == Part::ALL.len());
+        let highest = highest.max(self.durable.life.incarnation);
+        let incarnation = BootId::renewed(highest, self.rng.random(), parts.len() == Part::ALL.len());
         self.save(Record::Forget { parts }, out);
         self.save(Record::Renew { incarnation }, out);
         self.asking.clear();
@@ -400,8 +401,8 @@ impl Recovery {
     }
 
     /// Handles a `Remember` message. Returns whether this node has therefore forgotten everything.
-    pub fn on_remember(&mut self, from: NodeId, life: Life, progress: u64, out: &mut Out) -> bool {
-        let mine = self.memory.life;
+    pub fn on_remember(&mut self, from: NodeId, life: BootId, progress: u64, out: &mut Out) -> bool {
+        let mine = self.durable.life;
         let has_lost_batches =
             life.incarnation == mine.incarnation && life.start < mine.start && progress > mine.progress;
         let is_behind = !mine.accounts_for(life) || has_lost_batches;
@@ -413,7 +414,7 @@ impl Recovery {
 
     /// Another node reports its progress.
     pub fn on_progress(&mut self, from: NodeId, batches: u64, out: &mut Out) {
-        let Some(heard) = self.memory.heard.get_mut(&from) else { return };
+        let Some(heard) = self.durable.heard.get_mut(&from) else { return };
         if batches > heard.progress {
             heard.progress = batches;
             // This need not be durable yet, because the node reports it again.
@@ -430,7 +431,7 @@ impl Recovery {
 
     /// The same, with the initial members that this node has or proposes.
     pub(super) fn answer_blank(&self, from: NodeId, blank: bool, initial: Option<Arc<Membership>>, out: &mut Out) {
-        let life = self.memory.heard.get(&from).map(|heard| heard.life);
+        let life = self.durable.heard.get(&from).map(|heard| heard.life);
         out.send(from, Message::Memory { blank, life, initial });
     }
 
@@ -502,12 +503,12 @@ impl Recovery {
 
     /// The parts that this node asks for.
     fn wanted(&self) -> impl Iterator<Item = Part> + '_ {
-        self.memory.forgotten.union(&self.copying).copied()
+        self.durable.forgotten.union(&self.copying).copied()
     }
 
     /// Asks a node for a part, if that is due.
     pub(super) fn inquire(&mut self, part: Part, to: NodeId, out: &mut Out) {
-        let (now, incarnation) = (self.now_ticks, self.memory.life.incarnation);
+        let (now, incarnation) = (self.now_ticks, self.durable.life.incarnation);
         let asking = self.asking.entry(part).or_default();
         // The log grows meanwhile, and its members change. So this node repeats the question even to members that have
         // answered.
@@ -531,10 +532,10 @@ impl Recovery {
     /// Ends the copying of each intact part for which the answers intersect every majority of the previous acceptors. Returns
     /// whether this node has all their state.
     pub(super) fn finish_copying(&mut self, previous: &Members) -> bool {
-        let Self { id, copying, asking, memory, .. } = self;
+        let Self { id, copying, asking, durable, .. } = self;
         copying.retain(|part| {
             let has = |node: &NodeId| node == id || asking.get(part).is_some_and(|asking| asking.done.contains(node));
-            memory.forgotten.contains(part) || previous.iter().filter(has).count() < previous.blocking()
+            durable.forgotten.contains(part) || previous.iter().filter(has).count() < previous.blocking()
         });
         self.wanted().all(|part| !part.is_founders())
     }
@@ -548,11 +549,11 @@ impl Recovery {
     /// known nodes report an unused cluster.
     pub(super) fn are_all_unused(&self, initial: &Members, contacts: &Members) -> bool {
         let has_responded = |node| {
-            let about = |asking: &Asking| asking.done.contains(&node) || asking.abstained.contains(&node);
-            self.memory.forgotten.iter().all(|part| self.asking.get(part).is_some_and(about))
+            let about = |asking: &PendingInquiry| asking.done.contains(&node) || asking.abstained.contains(&node);
+            self.durable.forgotten.iter().all(|part| self.asking.get(part).is_some_and(about))
         };
         let mut known =
-            initial.others(self.id).chain(contacts.others(self.id)).chain(self.memory.heard.keys().copied());
+            initial.others(self.id).chain(contacts.others(self.id)).chain(self.durable.heard.keys().copied());
         initial.others(self.id).next().is_some()
             && initial.others(self.id).all(has_responded)
             && known.all(|node| self.unused.contains(&node))
@@ -561,16 +562,16 @@ impl Recovery {
     /// Whether a page is the answer to a pending question. The caller takes over its content before
     /// [`Recovery::take_page`].
     #[must_use]
-    pub fn expects(&self, from: NodeId, told: &Told) -> bool {
+    pub fn expects(&self, from: NodeId, told: &InquiryResponse) -> bool {
         let asking = self.asking.get(&told.part).and_then(|asking| asking.under_way.get(&from));
         self.wanted().any(|part| part == told.part)
-            && told.incarnation == self.memory.life.incarnation
+            && told.incarnation == self.durable.life.incarnation
             && asking.is_some_and(|(after, _)| *after == told.after)
     }
 
     /// Notes a page, and asks for the next one.
-    pub fn take_page(&mut self, from: NodeId, told: Told, out: &mut Out) {
-        let Told { part, incarnation, page, .. } = told;
+    pub fn take_page(&mut self, from: NodeId, told: InquiryResponse, out: &mut Out) {
+        let InquiryResponse { part, incarnation, page, .. } = told;
         let (now, Some(asking)) = (self.now_ticks, self.asking.get_mut(&part)) else { return };
         let next = match page {
             // The node may be able to answer later.
@@ -598,7 +599,7 @@ impl Recovery {
     /// Whether enough members have answered completely.
     #[must_use]
     pub fn has_heard_enough(&self, part: Part, members: &Members) -> bool {
-        let Some(asking) = self.asking.get(&part).filter(|_| self.memory.forgotten.contains(&part)) else {
+        let Some(asking) = self.asking.get(&part).filter(|_| self.durable.forgotten.contains(&part)) else {
             return false;
         };
         let done = asking.done.iter().filter(|node| members.contains(**node) && **node != self.id).count();
@@ -642,12 +643,12 @@ impl Recovery {
             let members = members(*part);
             let done = self.asking.get(part).map(|asking| asking.done.clone()).unwrap_or_default();
             let silent = members.others(self.id).filter(|node| !done.contains(node)).collect();
-            (*part, Lack { silent, needed: needed(&members) })
+            (*part, MissingResponses { silent, needed: needed(&members) })
         };
         Status {
-            life: self.memory.life,
+            life: self.durable.life,
             is_blank: self.is_blank(),
-            waits: self.memory.forgotten.iter().map(waits).collect(),
+            waits: self.durable.forgotten.iter().map(waits).collect(),
         }
     }
 
@@ -658,7 +659,7 @@ impl Recovery {
 }
 
 /// Whether a life is newer than the newest known one of a node that had synced this many batches.
-const fn is_newer(life: Life, newest: Life, progress: u64) -> bool {
+const fn is_newer(life: BootId, newest: BootId, progress: u64) -> bool {
     life.accounts_for(newest)
         && (life.incarnation > newest.incarnation || (life.start > newest.start && life.progress >= progress))
 }

@@ -7,8 +7,8 @@ use super::*;
 /// Omits timing and randomness, for [`crate::testing::explore`].
 impl Hash for Recovery {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (&self.memory, &self.blank).hash(hasher);
-        for (part, Asking { done, under_way, .. }) in &self.asking {
+        (&self.durable, &self.blank).hash(hasher);
+        for (part, PendingInquiry { done, under_way, .. }) in &self.asking {
             (part, done).hash(hasher);
             under_way.iter().for_each(|(node, (after, _))| (node, after).hash(hasher));
         }
@@ -18,7 +18,7 @@ impl Hash for Recovery {
 #[test]
 fn identities_are_read_as_they_are_shown() {
     let node = |id| NodeId::new(id).unwrap();
-    let life = Life { incarnation: 1 << 32, start: 2, nonce: 3, progress: 4 };
+    let life = BootId { incarnation: 1 << 32, start: 2, nonce: 3, progress: 4 };
     for incarnations in [BTreeMap::new(), BTreeMap::from([(node(8001), 1 << 33), (node(8002), 5)])] {
         let identity = Identity { restarts: life.start % 3, life, incarnations, ..Identity::default() };
         assert_eq!(identity.to_string().parse(), Ok(identity));

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::Sizes;
-use super::memory::{Held, Timestamp};
+use super::QuorumSizes;
+use super::state::{Timestamp, Timestamped};
 use crate::protocol::types::{NodeId, RequestId, Value};
 
 /// What a client asks for: to read a register, or to write it if there is a value.
@@ -22,7 +22,7 @@ pub enum Done {
     /// A write quorum has the value, with this timestamp.
     Written(Timestamp),
     /// The value read; `None` if the register was never written.
-    Read(Option<Held>),
+    Read(Option<Timestamped>),
 }
 
 /// Why a call failed.
@@ -56,7 +56,7 @@ pub enum Failure {
 
 /// What a client wants.
 #[derive(Debug, Clone, Hash)]
-pub(super) enum Wish {
+pub(super) enum Operation {
     Read,
     Write(Value),
 }
@@ -65,9 +65,9 @@ pub(super) enum Wish {
 #[derive(Debug, Clone, Hash)]
 pub(super) enum Phase {
     /// Collects the copies of the nodes that have answered.
-    Querying(BTreeMap<NodeId, Option<Held>>),
+    Querying(BTreeMap<NodeId, Option<Timestamped>>),
     /// Collects the nodes that have this value.
-    Storing(Held, BTreeSet<NodeId>),
+    Storing(Timestamped, BTreeSet<NodeId>),
 }
 
 /// A client's call.
@@ -75,8 +75,8 @@ pub(super) enum Phase {
 pub(super) struct Call {
     pub(super) request: RequestId,
     pub(super) name: Arc<str>,
-    pub(super) wish: Wish,
-    pub(super) sizes: Sizes,
+    pub(super) operation: Operation,
+    pub(super) sizes: QuorumSizes,
     pub(super) phase: Phase,
     pub(super) deadline: u64,
     pub(super) again_at: u64,
@@ -85,14 +85,14 @@ pub(super) struct Call {
 impl Call {
     /// What is known about the call at its deadline.
     pub(super) fn failure(self) -> Failure {
-        match (self.phase, self.wish) {
+        match (self.phase, self.operation) {
             (Phase::Querying(heard), _) => {
                 Failure::Unavailable { heard: heard.into_keys().collect(), needed: self.sizes.read }
             }
-            (Phase::Storing(_, stored), Wish::Read) => {
+            (Phase::Storing(_, stored), Operation::Read) => {
                 Failure::Unavailable { heard: stored.into_iter().collect(), needed: self.sizes.write }
             }
-            (Phase::Storing(held, stored), Wish::Write(_)) => Failure::Unknown {
+            (Phase::Storing(held, stored), Operation::Write(_)) => Failure::Unknown {
                 timestamp: held.timestamp,
                 stored: stored.into_iter().collect(),
                 needed: self.sizes.write,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::memory::{Held, Timestamp};
+use super::state::{Timestamp, Timestamped};
 use crate::protocol::wire::alone;
 
 /// The messages of the register; the table in [`super`] lists their senders and occasions. `call` is the asking node's
@@ -38,7 +38,7 @@ pub struct Answer {
     pub call: u64,
     /// `None` if the register was never written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub held: Option<Held>,
+    pub held: Option<Timestamped>,
 }
 
 /// Tells the receiver to store a value, unless its own has a higher timestamp.
@@ -49,7 +49,7 @@ pub struct Store {
     /// The register.
     pub name: Arc<str>,
     /// The value to store.
-    pub held: Held,
+    pub held: Timestamped,
 }
 
 /// Confirms that the sender has this value, or one with a higher timestamp.

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Ask, BadSizes, Done, Failure, MAX_NAME_BYTES, Register, Sizes, Timestamp};
+use super::{Ask, Done, Failure, InvalidQuorumSizes, MAX_NAME_BYTES, QuorumSizes, Register, Timestamp};
 use crate::protocol::ask;
 use crate::protocol::faults::{APART, BAD_OPTION, FULL, HALF_WRITTEN, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE};
 use crate::protocol::host::Host;
 use crate::protocol::method::{
-    Caller, Definition, Method, Options, Parameter, Place, Plan, Role, deadline, disk_full, method, methods,
+    Caller, Definition, Method, NodeInfo, Options, Parameter, Plan, Role, deadline, disk_full, method, methods,
 };
 use crate::protocol::paxos::methods::no_acceptor;
 use crate::protocol::registry::methods::Callable;
@@ -17,7 +17,7 @@ use crate::xmlrpc::Fault;
 
 methods! {
     /// The methods of the quorum registers.
-    RegisterMethods for Place: Read, Write, SetQuorum
+    RegisterMethods for NodeInfo: Read, Write, SetQuorum
 }
 
 impl Callable for Register {
@@ -63,10 +63,10 @@ pub struct ReadAnswer {
 }
 
 impl Method for Read {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<ReadAnswer>, Fault> {
-        ask(place, self.name, None, &self.options, |done| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ReadAnswer>, Fault> {
+        ask(node_info, self.name, None, &self.options, |done| {
             let Done::Read(held) = done else { return None };
             let (timestamp, found) = (held.as_ref().map(|held| held.timestamp), held.is_some());
             Some(ReadAnswer { found, timestamp, value: held.map(|held| held.value) })
@@ -88,11 +88,11 @@ pub struct Written {
 }
 
 impl Method for Write {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Written>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Written>, Fault> {
         check_size(&self.value, "it was not written")?;
-        ask(place, self.name, Some(self.value), &self.options, |done| match done {
+        ask(node_info, self.name, Some(self.value), &self.options, |done| match done {
             Done::Written(timestamp) => Some(Written { timestamp }),
             Done::Read(_) => None,
         })
@@ -100,13 +100,13 @@ impl Method for Write {
 }
 
 fn ask<A: 'static>(
-    place: &Place,
+    node_info: &NodeInfo,
     name: String,
     value: Option<Value>,
     options: &RegisterOptions,
     answer: fn(Done) -> Option<A>,
 ) -> Result<Plan<A>, Fault> {
-    let (me, deadline_ticks) = (place.id, deadline(options.deadline_ms)?);
+    let (me, deadline_ticks) = (node_info.id, deadline(options.deadline_ms)?);
     if name.len() > MAX_NAME_BYTES {
         let text = format!("the name has {} bytes, and may have {MAX_NAME_BYTES}; nothing was done", name.len());
         return Err(TOO_LARGE.fault(text));
@@ -167,10 +167,10 @@ pub struct Quorum {
 }
 
 impl Method for SetQuorum {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Quorum>, Fault> {
-        let (me, lab) = (place.id, place.lab);
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Quorum>, Fault> {
+        let (me, lab) = (node_info.id, node_info.lab);
         Ok(Plan::act(me, move |host, _| quorum(host, self.sizes, lab)))
     }
 }
@@ -179,13 +179,13 @@ fn quorum(host: &mut Host, sizes: Option<(u32, u32)>, lab: bool) -> Result<Quoru
     let nodes = host.acceptors().members.len();
     let register = host.protocol_mut::<Register>().ok_or_else(|| NOT_FOUND.fault("this node has no registers"))?;
     if let Some((read, write)) = sizes {
-        let sizes = Sizes { read: read as usize, write: write as usize };
+        let sizes = QuorumSizes { read: read as usize, write: write as usize };
         register.set_sizes(sizes, lab).map_err(|error| {
-            let kind = if matches!(error, BadSizes::Apart { .. }) { APART } else { BAD_OPTION };
+            let kind = if matches!(error, InvalidQuorumSizes::Apart { .. }) { APART } else { BAD_OPTION };
             kind.fault(format!("{error}; nothing was changed"))
         })?;
     }
-    let Sizes { read, write } = register.sizes();
+    let QuorumSizes { read, write } = register.sizes();
     let intersect = read + write > nodes && 2 * write > nodes;
     Ok(Quorum { read: read as u64, write: write as u64, nodes: nodes as u64, intersect })
 }

@@ -27,13 +27,13 @@
 //! | message | sender | receiver | when or what |
 //! |---|---|---|---|
 //! | `Query` | the node that a client called | all others | a call begins; repeated while answers are missing |
-//! | `Held` | the receiver of a `Query` | its sender | its copy, which is saved |
+//! | `Timestamped` | the receiver of a `Query` | its sender | its copy, which is saved |
 //! | `Store` | the node that a client called | all others | the read quorum has answered; repeated like `Query` |
 //! | `Stored` | the receiver of a `Store` | its sender | it has saved this value, or one with a higher timestamp |
 //!
 //! # Invariants
 //!
-//! - A node's timestamps only grow, even after a crash; it sends `Held` and `Stored` only after it has saved the value.
+//! - A node's timestamps only grow, even after a crash; it sends `Timestamped` and `Stored` only after it has saved the value.
 //! - A timestamp belongs to one value: the writer saves it in its own copy before it sends it, and uses only counters
 //!   above that of its own copy.
 //! - A node accepts a timestamp at most [`MAX_LEAP`] above its own, so that no message can exhaust the counters. Only
@@ -58,9 +58,9 @@
 //!   in none of their quorums.
 
 mod call;
-pub mod memory;
 mod message;
 pub mod methods;
+pub mod state;
 pub(crate) mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,19 +71,20 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
 use super::Out;
-use super::about::About;
+use super::description::Description;
 use super::quorum::{Configuration, Members};
-use super::recovery::memory::Part;
 use super::recovery::message::Page;
-use super::registry::memory::Memory as _;
-use super::registry::{Losses, Protocol, Registered, Start, Steps};
+use super::recovery::state::Part;
+use super::registry::state::Persistent as _;
+use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
-use call::{Call, Phase, Wish};
-use memory::{Held, Memory, Record};
+pub use crate::compat::in_register::*;
+use call::{Call, Operation, Phase};
+use state::{DurableState, Record, Timestamped};
 
 pub use call::{Ask, Done, Failure};
-pub use memory::Timestamp;
 pub use message::{Answer, Message, Query, Store, Stored};
+pub use state::Timestamp;
 
 /// The longest name of a register, in bytes.
 pub const MAX_NAME_BYTES: usize = 512;
@@ -117,7 +118,7 @@ impl Default for Options {
 
 /// The quorum sizes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sizes {
+pub struct QuorumSizes {
     /// The read quorum.
     pub read: usize,
     /// The write quorum.
@@ -126,7 +127,7 @@ pub struct Sizes {
 
 /// Why quorum sizes were refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum BadSizes {
+pub enum InvalidQuorumSizes {
     /// There are too few nodes.
     #[error("a quorum has 1 to {nodes} nodes")]
     Impossible {
@@ -158,16 +159,16 @@ pub struct Register {
     /// The nodes of both its sets.
     members: Members,
     options: Options,
-    memory: Memory,
+    durable: DurableState,
     /// The total size of all names and values.
     bytes: usize,
     /// `None` for a majority in both.
-    sizes: Option<Sizes>,
+    sizes: Option<QuorumSizes>,
     calls: BTreeMap<u64, Call>,
     next_call: u64,
     now_ticks: u64,
     /// Whether this node may have forgotten values; then it neither answers nor counts itself.
-    forgetful: bool,
+    recovering: bool,
     /// Whether the node has lost its memory before: see [`Register::next_counter`].
     renewed: bool,
     /// The registers in which it has left a gap since it was started, or found out about a loss.
@@ -188,21 +189,21 @@ impl Register {
 
     /// Reads a register for a client, which is answered before the deadline.
     pub fn read(&mut self, request: RequestId, name: &str, deadline_ticks: u64, out: &mut Out) {
-        self.begin(request, name, Wish::Read, deadline_ticks, out);
+        self.begin(request, name, Operation::Read, deadline_ticks, out);
     }
 
     /// Writes a register for a client, which is answered before the deadline.
     pub fn write(&mut self, request: RequestId, name: &str, value: Value, deadline_ticks: u64, out: &mut Out) {
-        self.begin(request, name, Wish::Write(value), deadline_ticks, out);
+        self.begin(request, name, Operation::Write(value), deadline_ticks, out);
     }
 
-    fn begin(&mut self, request: RequestId, name: &str, wish: Wish, deadline_ticks: u64, out: &mut Out) {
+    fn begin(&mut self, request: RequestId, name: &str, operation: Operation, deadline_ticks: u64, out: &mut Out) {
         let sizes = self.sizes();
         if self.calls.len() >= self.options.calls {
             let failure = Failure::Unavailable { heard: Vec::new(), needed: sizes.read };
             return end(request, Err(failure), out);
         }
-        if let Wish::Write(value) = &wish
+        if let Operation::Write(value) = &operation
             && !self.has_room(name, value, 1)
         {
             return end(request, Err(Failure::Full), out);
@@ -212,19 +213,19 @@ impl Register {
         for to in self.members.others(self.id) {
             out.send(to, Message::Query(Query { call, name: name.clone() }));
         }
-        let mine = (!self.forgetful).then(|| (self.id, self.memory.registers.get(&name).cloned()));
+        let mine = (!self.recovering).then(|| (self.id, self.durable.registers.get(&name).cloned()));
         let again_at = self.now_ticks + self.options.again_ticks;
         let deadline = self.now_ticks.saturating_add(deadline_ticks);
         let phase = Phase::Querying(mine.into_iter().collect());
-        self.calls.insert(call, Call { request, name, wish, sizes, phase, deadline, again_at });
+        self.calls.insert(call, Call { request, name, operation, sizes, phase, deadline, again_at });
         self.proceed(call, out);
     }
 
     /// The quorum sizes.
     #[must_use]
-    pub fn sizes(&self) -> Sizes {
+    pub fn sizes(&self) -> QuorumSizes {
         let majority = self.acceptors.members.majority();
-        self.sizes.unwrap_or(Sizes { read: majority, write: majority })
+        self.sizes.unwrap_or(QuorumSizes { read: majority, write: majority })
     }
 
     /// Whether this many of the acceptors are among those for which `has` holds, and a majority of the previous ones.
@@ -238,14 +239,14 @@ impl Register {
     ///
     /// # Errors
     /// There are too few nodes; or, without `allow_all`, reads could miss writes.
-    pub fn set_sizes(&mut self, sizes: Sizes, allow_all: bool) -> Result<(), BadSizes> {
+    pub fn set_sizes(&mut self, sizes: QuorumSizes, allow_all: bool) -> Result<(), InvalidQuorumSizes> {
         let (nodes, majority) = (self.acceptors.members.len(), self.acceptors.members.majority());
-        let Sizes { read, write } = sizes;
+        let QuorumSizes { read, write } = sizes;
         if !(1..=nodes).contains(&read) || !(1..=nodes).contains(&write) {
-            return Err(BadSizes::Impossible { nodes });
+            return Err(InvalidQuorumSizes::Impossible { nodes });
         }
         if !allow_all && (read < majority || write < majority) {
-            return Err(BadSizes::Apart { read, write, nodes, majority });
+            return Err(InvalidQuorumSizes::Apart { read, write, nodes, majority });
         }
         self.sizes = Some(sizes);
         Ok(())
@@ -253,7 +254,7 @@ impl Register {
 
     // Messages.
 
-    fn on_held(&mut self, from: NodeId, number: u64, held: Option<Held>, out: &mut Out) {
+    fn on_held(&mut self, from: NodeId, number: u64, held: Option<Timestamped>, out: &mut Out) {
         let Some(name) = self.calls.get(&number).map(|call| call.name.clone()) else {
             return out.ignore(from, "no call waits for this answer");
         };
@@ -282,26 +283,26 @@ impl Register {
         if let Phase::Querying(heard) = &call.phase {
             // A node that may have forgotten values stores nothing before it has recovered.
             let read = read - usize::from(mutant!(ReadQuorumMinusOne));
-            if !self.is_quorum(read, |node| heard.contains_key(node)) || self.forgetful {
+            if !self.is_quorum(read, |node| heard.contains_key(node)) || self.recovering {
                 return;
             }
             let highest = heard.values().flatten().max_by_key(|held| held.timestamp);
             let first = || heard.values().flatten().next();
             let highest = if mutant!(ReadTakesTheFirst) { first() } else { highest }.cloned();
-            let holds = |held: &Option<Held>| held.as_ref().map(|held| held.timestamp);
+            let holds = |held: &Option<Timestamped>| held.as_ref().map(|held| held.timestamp);
             let top = holds(&highest);
             let holders = heard.iter().filter(|(_, held)| holds(held) == top).map(|(node, _)| *node).collect();
             if !self.enter_store(number, highest, holders, out) {
                 return;
             }
         }
-        let Some(Call { phase: Phase::Storing(held, stored), wish, request, .. }) = self.calls.get(&number) else {
+        let Some(Call { phase: Phase::Storing(held, stored), operation, request, .. }) = self.calls.get(&number) else {
             return;
         };
         if self.is_quorum(write - usize::from(mutant!(WriteQuorumMinusOne)), |node| stored.contains(node)) {
-            let done = match wish {
-                Wish::Read => Done::Read(Some(held.clone())),
-                Wish::Write(_) => Done::Written(held.timestamp),
+            let done = match operation {
+                Operation::Read => Done::Read(Some(held.clone())),
+                Operation::Write(_) => Done::Written(held.timestamp),
             };
             end(*request, Ok(done), out);
             self.calls.remove(&number);
@@ -310,18 +311,24 @@ impl Register {
 
     /// The read quorum has answered: determines the value to store, and the nodes that already have it. `false` if the
     /// call has ended.
-    fn enter_store(&mut self, number: u64, highest: Option<Held>, holders: BTreeSet<NodeId>, out: &mut Out) -> bool {
+    fn enter_store(
+        &mut self,
+        number: u64,
+        highest: Option<Timestamped>,
+        holders: BTreeSet<NodeId>,
+        out: &mut Out,
+    ) -> bool {
         let Some(call) = self.calls.get(&number) else { return false };
-        let (name, write, is_read) = (call.name.clone(), call.sizes.write, matches!(call.wish, Wish::Read));
-        let (held, mut stored) = match (&call.wish, highest) {
-            (Wish::Read, None) => {
+        let (name, write, is_read) = (call.name.clone(), call.sizes.write, matches!(call.operation, Operation::Read));
+        let (held, mut stored) = match (&call.operation, highest) {
+            (Operation::Read, None) => {
                 end(call.request, Ok(Done::Read(None)), out);
                 self.calls.remove(&number);
                 return false;
             }
-            (Wish::Read, Some(held)) => (held, holders),
-            (Wish::Write(value), highest) => {
-                let mine = self.memory.registers.get(&name).filter(|_| !mutant!(OwnTimestampForgotten));
+            (Operation::Read, Some(held)) => (held, holders),
+            (Operation::Write(value), highest) => {
+                let mine = self.durable.registers.get(&name).filter(|_| !mutant!(OwnTimestampForgotten));
                 let found = highest.filter(|_| !mutant!(WritesWithoutAsking));
                 let top = found.iter().chain(mine).map(|held| held.timestamp.counter).max().unwrap_or(0);
                 if top >= MAX_COUNTER {
@@ -331,7 +338,7 @@ impl Register {
                 }
                 let value = value.clone();
                 let timestamp = Timestamp { counter: self.next_counter(&name, top), node: self.id };
-                (Held { timestamp, value }, BTreeSet::new())
+                (Timestamped { timestamp, value }, BTreeSet::new())
             }
         };
         let is_enough =
@@ -354,19 +361,19 @@ impl Register {
     }
 
     /// Stores a value unless the present one has a higher timestamp.
-    fn store(&mut self, name: Arc<str>, held: Held, out: &mut Out) {
-        let is_higher = self.memory.registers.get(&name).is_none_or(|mine| mine.timestamp < held.timestamp);
+    fn store(&mut self, name: Arc<str>, held: Timestamped, out: &mut Out) {
+        let is_higher = self.durable.registers.get(&name).is_none_or(|mine| mine.timestamp < held.timestamp);
         if is_higher || mutant!(StoresLower) {
-            let before = self.memory.registers.get(&name).map_or(0, |mine| weight(&name, mine));
+            let before = self.durable.registers.get(&name).map_or(0, |mine| weight(&name, mine));
             self.bytes = self.bytes - before + weight(&name, &held);
             let record = Record { name, held };
-            self.memory.apply(&record);
+            self.durable.apply(&record);
             out.save(Self::to_save(record));
         }
     }
 
     fn is_credible(&self, name: &str, timestamp: Timestamp) -> bool {
-        let mine = self.memory.registers.get(name).map_or(0, |held| held.timestamp.counter);
+        let mine = self.durable.registers.get(name).map_or(0, |held| held.timestamp.counter);
         timestamp.counter <= MAX_COUNTER && timestamp.counter.saturating_sub(mine) <= MAX_LEAP
     }
 
@@ -376,16 +383,16 @@ impl Register {
         let fits = name.len() <= MAX_NAME_BYTES && value.as_str().len() <= MAX_VALUE_BYTES;
         let bytes = self.bytes + name.len() + value.as_str().len();
         let Options { registers, bytes: most, .. } = self.options;
-        let is_there = self.memory.registers.contains_key(name);
-        fits && bytes <= most * times && (is_there || self.memory.registers.len() < registers * times)
+        let is_there = self.durable.registers.contains_key(name);
+        fits && bytes <= most * times && (is_there || self.durable.registers.len() < registers * times)
     }
 
     // Status.
 
     /// This node's copies.
     #[must_use]
-    pub const fn memory(&self) -> &Memory {
-        &self.memory
+    pub const fn memory(&self) -> &DurableState {
+        &self.durable
     }
 
     /// The number of clients' calls that are waiting.
@@ -398,14 +405,14 @@ impl Register {
 
     /// A save has failed because the disk is full, and the node returns to what it contains, `kept`. Tells the clients
     /// what is known: a value is sent to other nodes only after this node has saved its own copy.
-    fn end_unsaved(&mut self, kept: &Memory, out: &mut Out) {
+    fn end_unsaved(&mut self, kept: &DurableState, out: &mut Out) {
         for (_, call) in std::mem::take(&mut self.calls) {
-            let may_have_left = match (&call.wish, &call.phase) {
-                (Wish::Write(_), Phase::Storing(held, _)) => {
+            let may_have_left = match (&call.operation, &call.phase) {
+                (Operation::Write(_), Phase::Storing(held, _)) => {
                     kept.registers.get(&call.name).is_some_and(|kept| kept.timestamp >= held.timestamp)
                 }
                 // The value that a read writes back was written before.
-                (Wish::Read, _) | (_, Phase::Querying(_)) => false,
+                (Operation::Read, _) | (_, Phase::Querying(_)) => false,
             };
             let (request, failure) = (call.request, if may_have_left { call.failure() } else { Failure::NoRoom });
             end(request, Err(failure), out);
@@ -447,7 +454,7 @@ impl Steps for Register {
         for (_, mut call) in std::mem::take(&mut self.calls) {
             if let Phase::Querying(heard) = &mut call.phase {
                 heard.clear();
-                heard.extend((!self.forgetful).then(|| (self.id, self.memory.registers.get(&call.name).cloned())));
+                heard.extend((!self.recovering).then(|| (self.id, self.durable.registers.get(&call.name).cloned())));
             }
             (call.sizes, call.again_at) = (self.sizes(), self.now_ticks);
             self.next_call += 1;
@@ -463,33 +470,33 @@ impl Steps for Register {
     }
 
     fn is_blank(&self) -> bool {
-        self.memory.registers.is_empty()
+        self.durable.registers.is_empty()
     }
 
     fn check_invariants(&self) {
-        assert!(self.memory.registers.len() <= self.options.registers * 2, "more registers than there may be");
+        assert!(self.durable.registers.len() <= self.options.registers * 2, "more registers than there may be");
         for call in self.calls.values() {
             if let Phase::Storing(held, _) = &call.phase {
-                let mine = self.memory.registers.get(&call.name).map(|mine| mine.timestamp);
+                let mine = self.durable.registers.get(&call.name).map(|mine| mine.timestamp);
                 assert!(mine >= Some(held.timestamp), "{} is told to others and not held here", held.timestamp);
             }
         }
     }
 }
 
-impl Losses for Register {
+impl Recoverable for Register {
     fn part(&self) -> Option<Part> {
         Some(Part::Register)
     }
 
     /// The running calls began with timestamps that an earlier life may have used.
-    fn set_back(&mut self, _: u64, out: &mut Out) {
+    fn on_state_loss(&mut self, _: u64, out: &mut Out) {
         self.with_gap.clear();
         self.abandon(out);
     }
 
-    fn set_forgetful(&mut self, is_forgetful: bool, losses: u64) {
-        (self.forgetful, self.renewed) = (is_forgetful, losses > 0);
+    fn set_recovering(&mut self, is_recovering: bool, losses: u64) {
+        (self.recovering, self.renewed) = (is_recovering, losses > 0);
     }
 
     fn renewed(&mut self, node: NodeId) {
@@ -502,12 +509,12 @@ impl Losses for Register {
     }
 
     fn has_voted(&self) -> bool {
-        !self.memory.registers.is_empty()
+        !self.durable.registers.is_empty()
     }
 
     fn page(&self, after: Option<&str>) -> Page {
         let from = after.map_or(Unbounded, |after| Excluded(Arc::from(after)));
-        let rows = self.memory.registers.range::<Arc<str>, _>((from, Unbounded));
+        let rows = self.durable.registers.range::<Arc<str>, _>((from, Unbounded));
         let (rows, more) = Page::of(rows, |name, held| weight(name, held));
         Page::Held { rows, more }
     }
@@ -524,12 +531,12 @@ impl Losses for Register {
 
     /// From now on this node counts itself in the waiting calls.
     fn recovered(&mut self, _: u64, out: &mut Out) -> bool {
-        self.forgetful = false;
+        self.recovering = false;
         let waiting: Vec<u64> = self.calls.keys().copied().collect();
         for number in waiting {
             let Some(call) = self.calls.get_mut(&number) else { continue };
             if let Phase::Querying(heard) = &mut call.phase {
-                heard.insert(self.id, self.memory.registers.get(&call.name).cloned());
+                heard.insert(self.id, self.durable.registers.get(&call.name).cloned());
                 self.proceed(number, out);
             }
         }
@@ -545,24 +552,24 @@ impl Protocol for Register {
     type Message = Message;
     type Ask = Ask;
     type Done = Result<Done, Failure>;
-    type Memory = Memory;
+    type Memory = DurableState;
 
-    fn new(Start { id, founders, .. }: Start<'_>, options: Options, memory: Memory, mut rng: Pcg64Mcg) -> Self {
+    fn new(Start { id, founders, .. }: Start<'_>, options: Options, durable: DurableState, mut rng: Pcg64Mcg) -> Self {
         // Random, so that answers to an earlier life do not count for this one.
         let next_call = rng.random::<u64>() >> 2;
-        let bytes = memory.registers.iter().map(|(name, held)| weight(name, held)).sum();
+        let bytes = durable.registers.iter().map(|(name, held)| weight(name, held)).sum();
         Self {
             id,
             acceptors: founders.clone().into(),
             members: founders.clone(),
             options,
-            memory,
+            durable,
             bytes,
             sizes: None,
             calls: BTreeMap::new(),
             next_call,
             now_ticks: 0,
-            forgetful: false,
+            recovering: false,
             renewed: false,
             with_gap: BTreeSet::new(),
             rng,
@@ -573,12 +580,12 @@ impl Protocol for Register {
         if from == self.id || !self.members.contains(from) {
             return out.ignore(from, "registers are kept by the other members only");
         }
-        if self.forgetful && matches!(message, Message::Query(_) | Message::Store(_)) {
+        if self.recovering && matches!(message, Message::Query(_) | Message::Store(_)) {
             return out.ignore(from, "this node may have forgotten what it held, and asks the others first");
         }
         match message {
             Message::Query(Query { call, name }) => {
-                let held = self.memory.registers.get(&name).cloned();
+                let held = self.durable.registers.get(&name).cloned();
                 out.send(from, Message::Held(Answer { call, held }));
             }
             Message::Store(Store { call, name, held }) => {
@@ -602,15 +609,15 @@ impl Protocol for Register {
     }
 
     fn ask(&mut self, request: RequestId, Ask { name, value }: Ask, deadline_ticks: u64, out: &mut Out) {
-        let wish = value.map_or(Wish::Read, Wish::Write);
-        self.begin(request, &name, wish, deadline_ticks, out);
+        let operation = value.map_or(Operation::Read, Operation::Write);
+        self.begin(request, &name, operation, deadline_ticks, out);
     }
 
-    fn lose_room(&mut self, kept: &Memory, out: &mut Out) {
+    fn on_disk_full(&mut self, kept: &DurableState, out: &mut Out) {
         self.end_unsaved(kept, out);
     }
 
-    fn without_room(_: &Ask) -> Self::Done {
+    fn disk_full_result(_: &Ask) -> Self::Done {
         Err(Failure::NoRoom)
     }
 
@@ -628,7 +635,7 @@ impl Protocol for Register {
         }
     }
 
-    fn about(message: &Message, method: &'static str) -> About {
+    fn about(message: &Message, method: &'static str) -> Description {
         message.about(method)
     }
 
@@ -642,7 +649,7 @@ fn end(request: RequestId, result: Result<Done, Failure>, out: &mut Out) {
     out.done(request, result.into());
 }
 
-fn weight(name: &str, held: &Held) -> usize {
+fn weight(name: &str, held: &Timestamped) -> usize {
     name.len() + held.value.as_str().len()
 }
 
@@ -656,7 +663,7 @@ mod recovery_tests {
 
     use super::*;
     use crate::protocol::quorum::Members;
-    use crate::protocol::register::memory::Held;
+    use crate::protocol::register::state::Timestamped;
     use crate::protocol::register::{Answer, MAX_LEAP, Message, Options, Timestamp};
     use crate::protocol::registry::{Message as Registry, Protocol, Registered, Start};
     use crate::protocol::types::{RequestId, Value};
@@ -667,7 +674,7 @@ mod recovery_tests {
     }
 
     /// The answer to the client of a call when the disk is full and contains `kept`.
-    fn known(register: &Register, kept: &Memory) -> Failure {
+    fn known(register: &Register, kept: &DurableState) -> Failure {
         let mut out = Out::default();
         register.clone().end_unsaved(kept, &mut out);
         match out.drain().collect::<Vec<_>>().pop() {
@@ -679,17 +686,17 @@ mod recovery_tests {
     fn first_of(nodes: u32) -> Register {
         let members = Members::new((1..=nodes).map(id)).unwrap();
         let start = Start { id: id(1), founders: &members, members: &members, recovery: &Default::default() };
-        Register::new(start, Options::default(), Memory::default(), Pcg64Mcg::seed_from_u64(1))
+        Register::new(start, Options::default(), DurableState::default(), Pcg64Mcg::seed_from_u64(1))
     }
 
     /// Found by reading: the value was left out, and the node then said that the register had none.
     #[test]
     fn a_node_that_recovers_takes_a_value_with_any_counter() {
         for counter in [1, MAX_LEAP + 1, MAX_COUNTER] {
-            let held = Held { timestamp: Timestamp { counter, node: id(2) }, value: Value::new("v") };
+            let held = Timestamped { timestamp: Timestamp { counter, node: id(2) }, value: Value::new("v") };
             let mut register = first_of(3);
             register.inherit(&Page::Held { rows: vec![("r".into(), held.clone())], more: false }, &mut Out::default());
-            assert_eq!(register.memory.registers.get("r"), Some(&held));
+            assert_eq!(register.durable.registers.get("r"), Some(&held));
         }
     }
 
@@ -699,15 +706,15 @@ mod recovery_tests {
         let mut register = first_of(1);
         let write = |register: &mut Register, name| {
             let counter =
-                |register: &Register| register.memory.registers.get(name).map_or(0, |held| held.timestamp.counter);
+                |register: &Register| register.durable.registers.get(name).map_or(0, |held| held.timestamp.counter);
             let before = counter(register);
             register.write(RequestId(1), name, Value::new("v"), 100, &mut Out::default());
             counter(register) - before > 1
         };
         assert!(!write(&mut register, "a"));
         for losses in 1..3 {
-            register.set_back(losses, &mut Out::default());
-            register.set_forgetful(false, losses);
+            register.on_state_loss(losses, &mut Out::default());
+            register.set_recovering(false, losses);
             assert_eq!(
                 ["a", "a", "b", "a", "b"].map(|name| write(&mut register, name)),
                 [true, false, true, false, false]
@@ -718,7 +725,7 @@ mod recovery_tests {
     #[test]
     fn a_value_is_unwritten_until_it_is_saved_here() {
         let mut register = first_of(3);
-        let (mut kept, mut out) = (Memory::default(), Out::default());
+        let (mut kept, mut out) = (DurableState::default(), Out::default());
         register.write(RequestId(1), "r", Value::new("<int>1</int>"), 100, &mut out);
         assert_eq!(known(&register, &kept), Failure::NoRoom, "no node has heard of the value");
         let asked = out.drain().find_map(|effect| match effect {

@@ -19,9 +19,9 @@ fn timestamp(line: &str) -> Option<Timestamp> {
 /// Omits timing and randomness, for [`crate::testing::explore`].
 impl Hash for Register {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self { memory, calls, next_call, forgetful, renewed, with_gap, .. } = self;
-        (memory, next_call, forgetful, renewed, with_gap).hash(hasher);
-        calls.iter().for_each(|(number, call)| (number, &call.wish, &call.phase).hash(hasher));
+        let Self { durable, calls, next_call, recovering, renewed, with_gap, .. } = self;
+        (durable, next_call, recovering, renewed, with_gap).hash(hasher);
+        calls.iter().for_each(|(number, call)| (number, &call.operation, &call.phase).hash(hasher));
     }
 }
 

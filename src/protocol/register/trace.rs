@@ -1,25 +1,27 @@
 //! Describes the registers' messages and records for traces.
 
-use super::memory::{Held, Record};
+use super::state::{Record, Timestamped};
 use super::{Done, Failure, Message};
-use crate::protocol::about::About;
+use crate::protocol::description::Description;
 
 impl Message {
-    pub(crate) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> Description {
         match self {
-            Self::Query(query) => About { call: Some(query.call), ..About::named(name, format!("'{}'", query.name)) },
+            Self::Query(query) => {
+                Description { call: Some(query.call), ..Description::named(name, format!("'{}'", query.name)) }
+            }
             Self::Held(answer) => match &answer.held {
                 Some(held) => holds(name, held),
-                None => About::named(name, "never written"),
+                None => Description::named(name, "never written"),
             },
             Self::Store(store) => holds(name, &store.held),
-            Self::Stored(stored) => About::named(name, format!("holds {}", stored.timestamp)),
+            Self::Stored(stored) => Description::named(name, format!("holds {}", stored.timestamp)),
         }
     }
 }
 
 impl Record {
-    pub(crate) fn about(&self) -> About {
+    pub(crate) fn about(&self) -> Description {
         holds("register.holds", &self.held)
     }
 }
@@ -39,6 +41,6 @@ pub(crate) fn ended(result: &Result<Done, Failure>) -> String {
     }
 }
 
-fn holds(name: &'static str, held: &Held) -> About {
-    About::named(name, format!("in {}", held.timestamp)).with_value(&held.value)
+fn holds(name: &'static str, held: &Timestamped) -> Description {
+    Description::named(name, format!("in {}", held.timestamp)).with_value(&held.value)
 }

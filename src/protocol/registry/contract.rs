@@ -4,14 +4,14 @@ use std::fmt;
 
 use rand_pcg::Pcg64Mcg;
 
-use super::memory::Memory;
+use super::state::Persistent;
 use crate::protocol::Out;
-use crate::protocol::about::About;
+use crate::protocol::description::Description;
 use crate::protocol::quorum::{Configuration, Members};
-#[cfg(doc)]
-use crate::protocol::recovery::memory::Life;
-use crate::protocol::recovery::memory::{Memory as Recollection, Part};
 use crate::protocol::recovery::message::Page;
+#[cfg(doc)]
+use crate::protocol::recovery::state::BootId;
+use crate::protocol::recovery::state::{DurableState as RecoveryState, Part};
 use crate::protocol::types::{NodeId, RequestId, Value};
 
 /// Where a protocol starts.
@@ -23,9 +23,9 @@ pub struct Start<'a> {
     pub founders: &'a Members,
     /// The members of today, as far as this node knows.
     pub members: &'a Members,
-    /// What the node knows of its own memory. With [`Life::has_lost_all_between`] its incarnation tells whether what was
+    /// What the node knows of its own memory. With [`BootId::has_lost_all_between`] its incarnation tells whether what was
     /// saved in an earlier one may be stale.
-    pub recovery: &'a Recollection,
+    pub recovery: &'a RecoveryState,
 }
 
 /// What a node has all its protocols do.
@@ -61,17 +61,17 @@ pub trait Steps: fmt::Debug {
 }
 
 /// What a protocol does when a node has lost some of its memory; see [`crate::protocol::recovery`].
-pub trait Losses: Steps {
+pub trait Recoverable: Steps {
     /// The part of a node's memory that is the protocol's own, if it has tables of its own.
     fn part(&self) -> Option<Part> {
         None
     }
 
     /// The node has just found out that it has lost all its memory, for the `losses`th time.
-    fn set_back(&mut self, losses: u64, out: &mut Out);
+    fn on_state_loss(&mut self, losses: u64, out: &mut Out);
 
-    /// Whether the node may have forgotten some of [`Losses::part`], and how often it has lost its memory.
-    fn set_forgetful(&mut self, _is_forgetful: bool, _losses: u64) {}
+    /// Whether the node may have forgotten some of [`Recoverable::part`], and how often it has lost its memory.
+    fn set_recovering(&mut self, _is_recovering: bool, _losses: u64) {}
 
     /// Another node has lost its memory, so that what it said before does not count any more.
     fn renewed(&mut self, _node: NodeId) {}
@@ -96,10 +96,22 @@ pub trait Losses: Steps {
     fn recovered(&mut self, _losses: u64, _out: &mut Out) -> bool {
         true
     }
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `on_state_loss`")]
+    fn set_back(&mut self, losses: u64, out: &mut Out) {
+        self.on_state_loss(losses, out);
+    }
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `set_recovering`")]
+    fn set_forgetful(&mut self, is_recovering: bool, losses: u64) {
+        self.set_recovering(is_recovering, losses);
+    }
 }
 
 /// A protocol in the registry. It keeps the contract in [`crate::protocol`].
-pub trait Protocol: Losses + Sized {
+pub trait Protocol: Recoverable + Sized {
     /// Its name.
     const NAME: &'static str;
     /// What the trace calls the end of a client's call.
@@ -119,10 +131,10 @@ pub trait Protocol: Losses + Sized {
     /// What becomes of that.
     type Done;
     /// What it saves.
-    type Memory: Memory;
+    type Memory: Persistent;
 
     /// Starts from what the node has saved.
-    fn new(start: Start<'_>, options: Self::Options, memory: Self::Memory, rng: Pcg64Mcg) -> Self;
+    fn new(start: Start<'_>, options: Self::Options, durable: Self::Memory, rng: Pcg64Mcg) -> Self;
 
     /// Handles a message of a member, or of this node itself.
     fn on_message(&mut self, from: NodeId, message: Self::Message, out: &mut Out);
@@ -140,12 +152,12 @@ pub trait Protocol: Losses + Sized {
 
     /// A save has failed because the disk is full, and the node is about to return to what its disk holds: this. Ends all
     /// calls with what is known of them.
-    fn lose_room(&mut self, _kept: &Self::Memory, out: &mut Out) {
+    fn on_disk_full(&mut self, _kept: &Self::Memory, out: &mut Out) {
         self.abandon(out);
     }
 
     /// The end of a call that arrived when the disk was full: nothing was done.
-    fn without_room(ask: &Self::Ask) -> Self::Done;
+    fn disk_full_result(ask: &Self::Ask) -> Self::Done;
 
     /// What a client is told instead of `done`, if the disk did not take what `done` rests on. `is_alone` says that there is
     /// no other node that may have taken it.
@@ -167,8 +179,20 @@ pub trait Protocol: Losses + Sized {
     }
 
     /// What the trace says of a message.
-    fn about(message: &Self::Message, method: &'static str) -> About;
+    fn about(message: &Self::Message, method: &'static str) -> Description;
 
     /// What the trace says of the end of a call.
     fn about_done(done: &Self::Done) -> String;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `on_disk_full`")]
+    fn lose_room(&mut self, kept: &Self::Memory, out: &mut Out) {
+        self.on_disk_full(kept, out);
+    }
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `disk_full_result`")]
+    fn without_room(ask: &Self::Ask) -> Self::Done {
+        Self::disk_full_result(ask)
+    }
 }

@@ -3,13 +3,13 @@
 use serde::de::{Deserializer, Error as _};
 
 use super::{Protocol, with_protocols};
-use crate::protocol::method::{Caller, Entry, Methods, Place, Runner};
-use crate::protocol::rules::Object;
+use crate::protocol::acl::Object;
+use crate::protocol::method::{Caller, Entry, Methods, NodeInfo, Runner};
 
 /// The methods of a protocol that clients call.
 pub trait Callable: Protocol {
     /// All of them.
-    type Methods: Methods<Node = Place>;
+    type Methods: Methods<Node = NodeInfo>;
 }
 
 macro_rules! protocol_methods {
@@ -23,7 +23,7 @@ macro_rules! protocol_methods {
         }
 
         impl Methods for ProtocolMethods {
-            type Node = Place;
+            type Node = NodeInfo;
 
             fn all() -> Vec<&'static Entry> {
                 let mut all = Vec::new();
@@ -61,9 +61,9 @@ macro_rules! protocol_methods {
                 }
             }
 
-            fn start<R: Runner>(self, place: &Place, caller: &Caller<'_>, runner: R) -> R::Started {
+            fn start<R: Runner>(self, node_info: &NodeInfo, caller: &Caller<'_>, runner: R) -> R::Started {
                 match self {
-                    $(Self::$Name(method) => method.start(place, caller, runner),)*
+                    $(Self::$Name(method) => method.start(node_info, caller, runner),)*
                 }
             }
         }

@@ -10,7 +10,7 @@ use xxhash_rust::xxh64::Xxh64;
 
 use super::journal::{self, Journal};
 use super::kv::{Page, page};
-use super::limits::{Limits, room};
+use super::limits::{Limits, check_limit};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
 
@@ -81,8 +81,8 @@ impl Board {
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
         let bytes = self.bytes + text.len() as u64;
-        room(Resource::BoardBytes, bytes, limits.board_bytes)?;
-        room(Resource::Posts, self.posts.len() + 1, limits.posts)?;
+        check_limit(Resource::BoardBytes, bytes, limits.board_bytes)?;
+        check_limit(Resource::Posts, self.posts.len() + 1, limits.posts)?;
         let text: Arc<str> = Arc::from(text);
         let id = self.last_id + 1;
         self.last_id = id;
@@ -101,7 +101,7 @@ impl Board {
     ) -> Result<Reply, Refusal> {
         let post = self.posts.get(&id).ok_or(Refusal::NoPost { id })?;
         let bytes = self.bytes - post.text.len() as u64 + text.len() as u64;
-        room(Resource::BoardBytes, bytes, limits.board_bytes)?;
+        check_limit(Resource::BoardBytes, bytes, limits.board_bytes)?;
         let text: Arc<str> = Arc::from(text);
         let post = Post { text: Arc::clone(&text), ..*post };
         self.bytes = bytes;

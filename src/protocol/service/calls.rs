@@ -6,13 +6,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::command::{Action, Command, Fence, Lease, SessionKey};
+use super::cursor::{Found, WatchCursor};
 use super::limits::Limits;
 use super::locks::methods::LockAnswer;
 use super::reply::{Reply, Wrote};
 use super::request::{caller_key, request_key};
-use super::since::{Found, Since};
 use super::txn;
 use super::txn::methods::TxnAnswer;
+use crate::protocol::acl::{self, Concerns as _, Object, Space, Use};
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::faults::{
     BAD_OPTION, CHANGING, FENCED, NO_MEMBER, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
@@ -20,9 +21,8 @@ use crate::protocol::faults::{
 use crate::protocol::host::Host;
 use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{
-    Caller, DEFAULT_DEADLINE, Options, Place, Plan, Topic, deadline, disk_full, ticks, timeout,
+    Caller, DEFAULT_DEADLINE, NodeInfo, Options, Plan, Topic, deadline, disk_full, ticks, timeout,
 };
-use crate::protocol::rules::{self, Concerns as _, Object, Space, Use};
 use crate::protocol::strong::{Failure, Strong};
 use crate::xmlrpc::{Fault, any_u64};
 
@@ -131,23 +131,23 @@ impl WriteOptions {
     /// A write of keys or files, which a lock's token can guard.
     pub(super) fn guarded<'a>(
         &'a self,
-        place: &Place,
+        node_info: &NodeInfo,
         caller: &Caller<'a>,
         action: impl FnOnce(Option<Fence<'a>>) -> Action<'a>,
     ) -> Result<Plan<Wrote>, Fault> {
         self.lasting()?;
-        self.guarded_for(place, caller, |fence, _| action(fence))
+        self.guarded_for(node_info, caller, |fence, _| action(fence))
     }
 
     /// The same for a write that says how long its key lives.
     pub(super) fn guarded_for<'a>(
         &'a self,
-        place: &Place,
+        node_info: &NodeInfo,
         caller: &Caller<'a>,
         action: impl FnOnce(Option<Fence<'a>>, Option<Lease<'a>>) -> Action<'a>,
     ) -> Result<Plan<Wrote>, Fault> {
         let (fence, lease) = (self.fence()?, lease(self.session, self.ttl_ms, caller)?);
-        self.command(place, caller, action(fence, lease), Reply::wrote)
+        self.command(node_info, caller, action(fence, lease), Reply::wrote)
     }
 
     /// The token that must still hold its lock.
@@ -170,13 +170,13 @@ impl WriteOptions {
     /// Any other write.
     pub(super) fn write<A: Send + 'static>(
         &self,
-        place: &Place,
+        node_info: &NodeInfo,
         caller: &Caller<'_>,
         action: Action<'_>,
         answer: fn(Reply) -> Result<A, Fault>,
     ) -> Result<Plan<A>, Fault> {
         self.unguarded()?;
-        self.command(place, caller, action, answer)
+        self.command(node_info, caller, action, answer)
     }
 
     /// Ignored, the token of a lock would let through what its caller believes to be fenced.
@@ -197,20 +197,20 @@ impl WriteOptions {
 
     pub(super) fn command<A: Send + 'static>(
         &self,
-        place: &Place,
+        node_info: &NodeInfo,
         caller: &Caller<'_>,
         action: Action<'_>,
         answer: fn(Reply) -> Result<A, Fault>,
     ) -> Result<Plan<A>, Fault> {
         let deadline_ticks = deadline(self.deadline_ms)?;
         let request = self.request.as_deref().map(|request| caller_key(caller.name, request));
-        let (ask, place) = (command(place, request.as_deref(), action)?, *place);
+        let (ask, node_info) = (command(node_info, request.as_deref(), action)?, *node_info);
         let write = Plan::ask(ask, deadline_ticks, move |done| {
-            let applied = done.applied().map_err(|failure| failed(&place, &failure, "nothing was written"));
+            let applied = done.applied().map_err(|failure| failed(&node_info, &failure, "nothing was written"));
             Plan::Answer(applied.and_then(answer))
         });
         Ok(match (self.token, &self.lock) {
-            (Some(token), None) => authorize_token(write, token, request, caller, place, deadline_ticks),
+            (Some(token), None) => authorize_token(write, token, request, caller, node_info, deadline_ticks),
             _ => write,
         })
     }
@@ -227,20 +227,20 @@ fn authorize_token<A: Send + 'static>(
     token: u64,
     request: Option<String>,
     caller: &Caller<'_>,
-    place: Place,
+    node_info: NodeInfo,
     deadline_ticks: u64,
 ) -> Plan<A> {
     let rules = caller.rules.cloned();
-    if rules::allows(&rules, &Object { space: Space::Lock, name: "".into(), usage: Use::List }) {
+    if acl::allows(&rules, &Object { space: Space::Lock, name: "".into(), usage: Use::List }) {
         return write;
     }
-    after_read(place, Ask::Read, deadline_ticks, "nothing was written", move |strong| {
+    after_read(node_info, Ask::Read, deadline_ticks, "nothing was written", move |strong| {
         let services = strong.services();
         // A retry gets the recorded outcome, and its token is not looked at again.
         let request = request.as_deref().map(request_key).transpose()?;
         let is_retry = request.is_some_and(|request| services.is_retry(&request));
         let lock = services.lock_of_token(token);
-        if is_retry || lock.is_some_and(|name| rules::may_read_lock(&rules, name)) {
+        if is_retry || lock.is_some_and(|name| acl::may_read_lock(&rules, name)) {
             return Ok(write);
         }
         Err(FENCED.fault(format!(
@@ -265,9 +265,9 @@ pub(super) fn lease<'a>(
 }
 
 /// The entry for the log, under a request id if there is one. The log's own time is the leader's to fill in.
-pub(super) fn command(place: &Place, request: Option<&str>, action: Action<'_>) -> Result<Ask, Fault> {
+pub(super) fn command(node_info: &NodeInfo, request: Option<&str>, action: Action<'_>) -> Result<Ask, Fault> {
     let request = request.map(request_key).transpose()?;
-    let command = Command { request, time_ms: 0, author: place.id.number(), action };
+    let command = Command { request, time_ms: 0, author: node_info.id.number(), action };
     command.check(&Limits::default()).map_err(|refusal| refusal.fault())?;
     let command = command.encode();
     // An entry that cannot be replicated would block all later ones.
@@ -283,14 +283,14 @@ impl ReadOptions {
     /// Looks at the newest state, or at the one that is here.
     pub(crate) fn read<A: 'static>(
         self,
-        place: &Place,
+        node_info: &NodeInfo,
         look: impl FnOnce(&Strong, &Self) -> Result<A, Fault> + Send + 'static,
     ) -> Result<Plan<A>, Fault> {
-        let (deadline_ticks, place) = (deadline(self.deadline_ms)?, *place);
+        let (deadline_ticks, node_info) = (deadline(self.deadline_ms)?, *node_info);
         let Some(ask) = self.ask()? else {
             return Ok(Plan::Look(Box::new(move |host| look(log_of(Some(host))?, &self))));
         };
-        Ok(after_read(place, ask, deadline_ticks, "nothing was read", move |strong| {
+        Ok(after_read(node_info, ask, deadline_ticks, "nothing was read", move |strong| {
             Ok(Plan::Answer(look(strong, &self)))
         }))
     }
@@ -323,14 +323,14 @@ impl ReadOptions {
 /// Makes a read request, and continues with the replicated state once that is recent enough. If the request fails, the
 /// fault describes the outcome with `nothing`.
 pub(crate) fn after_read<A>(
-    place: Place,
+    node_info: NodeInfo,
     ask: Ask,
     deadline_ticks: u64,
     nothing: &'static str,
     then: impl FnOnce(&Strong) -> Result<Plan<A>, Fault> + Send + 'static,
 ) -> Plan<A> {
     let then = move |host: Option<&Host>, done: Done| {
-        let readable = done.readable().map_err(|failure| failed(&place, &failure, nothing));
+        let readable = done.readable().map_err(|failure| failed(&node_info, &failure, nothing));
         Plan::or_fault(readable.and_then(|()| log_of(host)).and_then(then))
     };
     Plan::Ask { ask, deadline_ticks, then: Box::new(then) }
@@ -352,20 +352,20 @@ pub(crate) fn log_of(host: Option<&Host>) -> Result<&Strong, Fault> {
 /// Looks at every change after a position until there is something to see, or the time is over. The look is told the
 /// node's generation, and whether it is the last one.
 pub(super) fn watch<A: 'static>(
-    place: &Place,
+    node_info: &NodeInfo,
     topic: Topic,
-    since: Since,
+    since: WatchCursor,
     timeout_ms: u32,
     look: impl FnMut(&Strong, u64, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
-    Ok(looking(*place, topic, since, timeout(timeout_ms)?, look, false))
+    Ok(looking(*node_info, topic, since, timeout(timeout_ms)?, look, false))
 }
 
 /// `is_newest` if this node is known to have come as far as any.
 fn looking<A: 'static>(
-    place: Place,
+    node_info: NodeInfo,
     topic: Topic,
-    since: Since,
+    since: WatchCursor,
     for_ticks: u64,
     mut look: impl FnMut(&Strong, u64, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
     is_newest: bool,
@@ -380,8 +380,8 @@ fn looking<A: 'static>(
             Found::Ahead if !is_newest => {
                 let (topic, look) = (same.clone(), look.clone());
                 let deadline_ticks = for_ticks.max(ticks(DEFAULT_DEADLINE));
-                let then = move |_: &Strong| Ok(looking(place, topic, since, for_ticks, look, true));
-                Some(after_read(place, Ask::Read, deadline_ticks, "nothing was read", then))
+                let then = move |_: &Strong| Ok(looking(node_info, topic, since, for_ticks, look, true));
+                Some(after_read(node_info, Ask::Read, deadline_ticks, "nothing was read", then))
             }
             Found::Ahead | Found::Elsewhere => Some(Plan::Answer(Err(since.fault(strong)))),
         }
@@ -412,8 +412,8 @@ impl AnyWrote {
 }
 
 /// The fault of a call that got no answer; `nothing` says what that means if it did not happen.
-pub(crate) fn failed(place: &Place, failure: &Failure, nothing: &str) -> Fault {
-    let Place { id, address, .. } = place;
+pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> Fault {
+    let NodeInfo { id, address, .. } = node_info;
     match failure {
         Failure::Unavailable { leader } => {
             let leader = leader.map_or_else(|| "knows no leader".to_owned(), |leader| format!("got no answer from {leader}"));

@@ -10,13 +10,13 @@ use super::locks::methods::{LockAnswer, LockOptions, Release, held_for_ms};
 use super::locks::waiting::Wanted;
 use super::reply::Wrote;
 use crate::protocol::ask::Ask;
-use crate::protocol::method::{Caller, Method, Place, Plan, Topic, deadline, method, methods, timeout};
+use crate::protocol::method::{Caller, Method, NodeInfo, Plan, Topic, deadline, method, methods, timeout};
 use crate::protocol::strong::Strong;
 use crate::xmlrpc::Fault;
 
 methods! {
     /// The methods of elections among clients.
-    ElectionMethods for Place: Campaign, Resign, Leader, Observe
+    ElectionMethods for NodeInfo: Campaign, Resign, Leader, Observe
 }
 
 method! {
@@ -30,11 +30,11 @@ method! {
 }
 
 impl Method for Campaign {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, candidate: owner, ttl_ms, wait_ms, options } = self;
-        Wanted { name, owner, ttl_ms, share: Share::Alone }.take(wait_ms, options, place, caller)
+        Wanted { name, owner, ttl_ms, share: Share::Alone }.take(wait_ms, options, node_info, caller)
     }
 
     fn is_given_up(&self) -> bool {
@@ -51,11 +51,11 @@ method! {
 }
 
 impl Method for Resign {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { name, candidate: owner, token, options } = self;
-        Release { name, owner, token, options }.start(place, caller)
+        Release { name, owner, token, options }.start(node_info, caller)
     }
 }
 
@@ -89,11 +89,11 @@ impl LeaderAnswer {
 }
 
 impl Method for Leader {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<LeaderAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<LeaderAnswer>, Fault> {
         let Self { name, options } = self;
-        options.read(place, move |strong, _| Ok(LeaderAnswer::of(strong, &name)))
+        options.read(node_info, move |strong, _| Ok(LeaderAnswer::of(strong, &name)))
     }
 }
 
@@ -104,17 +104,17 @@ method! {
 }
 
 impl Method for Observe {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<LeaderAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<LeaderAnswer>, Fault> {
         let Self { name, token, timeout_ms } = self;
-        let (place, for_ticks, topic) = (*place, timeout(timeout_ms)?, Topic::Lock(name.clone()));
+        let (node_info, for_ticks, topic) = (*node_info, timeout(timeout_ms)?, Topic::Lock(name.clone()));
         let check = move |strong: &Strong, last: bool| {
             let answer = LeaderAnswer::of(strong, &name);
             (last || answer.token.unwrap_or(0) != token).then(|| Plan::Answer(Ok(answer)))
         };
         // First this node must know of the leader that the caller knows.
-        Ok(after_read(place, Ask::Read, deadline(None)?, "nothing was read", move |_| {
+        Ok(after_read(node_info, Ask::Read, deadline(None)?, "nothing was read", move |_| {
             Ok(watch_log(topic, for_ticks, check))
         }))
     }

@@ -7,22 +7,22 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::calls::{Freshness, ReadOptions, WriteOptions};
+use super::cursor::WatchCursor;
 use super::kv::KvEntry;
 use super::kv::methods::{Put, Watch, WatchOptions, Watched};
 use super::limits::Limits;
 use super::reply::Wrote;
-use super::since::Since;
+use crate::protocol::acl::{Concerns, Object, Space, Use};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::method::limits::{Checker, Unit};
-use crate::protocol::method::{Caller, Method, Place, Plan, Typed, method, methods};
-use crate::protocol::rules::{Concerns, Object, Space, Use};
+use crate::protocol::method::{Caller, Method, NodeInfo, Plan, Typed, method, methods};
 use crate::protocol::types::Value;
 use crate::xmlrpc::Fault;
 use crate::xmlrpc::flattened::flattened;
 
 methods! {
     /// The methods of services that clients offer.
-    EndpointMethods for Place: Register, List, Follow
+    EndpointMethods for NodeInfo: Register, List, Follow
 }
 
 /// The name of a service, as the beginning of its keys.
@@ -64,16 +64,16 @@ method! {
 }
 
 impl Method for Register {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { name, id, address, options } = self;
         if options.session.is_none() && options.ttl_ms.is_none() {
             return Err(BAD_OPTION.fault(
                 "an instance of a service is there as long as a session, or for ttl_ms: give one of them; nothing was written",
             ));
         }
-        Put { key: name.0 + &id, value: address, options }.start(place, caller)
+        Put { key: name.0 + &id, value: address, options }.start(node_info, caller)
     }
 }
 
@@ -103,11 +103,11 @@ pub struct EndpointRow {
 }
 
 impl Method for List {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<ListedEndpoints>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedEndpoints>, Fault> {
         let Self { name: ServiceName(prefix), options } = self;
-        options.read(place, move |strong, options| {
+        options.read(node_info, move |strong, options| {
             let after = options.after.as_ref().map(|id| format!("{prefix}{id}"));
             let most = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
             let page = strong.services().kv_list(&prefix, after.as_deref(), most);
@@ -124,14 +124,14 @@ impl Method for List {
 method! {
     /// Waits until instances of a service come or go, after the counter since. Returns what kv.watch does for the keys
     /// service/NAME/ID, and goes on as that does.
-    lists(Kv name) "service.watch" as Follow(name: ServiceName, since: Since, timeout_ms: u32) -> Watched
+    lists(Kv name) "service.watch" as Follow(name: ServiceName, since: WatchCursor, timeout_ms: u32) -> Watched
 }
 
 impl Method for Follow {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Watched>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Watched>, Fault> {
         let Self { name: ServiceName(prefix), since, timeout_ms } = self;
-        Watch { prefix, since, timeout_ms, options: WatchOptions::default() }.start(place, caller)
+        Watch { prefix, since, timeout_ms, options: WatchOptions::default() }.start(node_info, caller)
     }
 }

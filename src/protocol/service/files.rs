@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
 use super::journal::{self, Journal};
-use super::limits::{Limits, room};
+use super::limits::{Limits, check_limit};
 use super::reply::{Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
 
@@ -124,7 +124,7 @@ impl Files {
         if self.files.get(&name).is_some() {
             return Err(Refusal::FileExists { name });
         }
-        room(Resource::Files, self.files.len() + 1, limits.files)?;
+        check_limit(Resource::Files, self.files.len() + 1, limits.files)?;
         self.files.insert(Arc::clone(&name), FileInfo { lines: 0, bytes: 0, created: at, changed: at });
         Ok(self.changed(at, FileEvent { name, change: FileChange::Created }, limits))
     }
@@ -133,9 +133,9 @@ impl Files {
         let (name, info) = self.files.row(name).ok_or_else(|| Refusal::NoFile { name: Arc::from(name) })?;
         let (name, info) = (Arc::clone(name), *info);
         let grown = FileInfo { lines: info.lines + 1, bytes: info.bytes + text.len() as u64, changed: at, ..info };
-        room(Resource::FileBytes, grown.counted(), limits.file_bytes)?;
+        check_limit(Resource::FileBytes, grown.counted(), limits.file_bytes)?;
         let counted = self.counted - info.counted() + grown.counted();
-        room(Resource::FilesBytes, counted, limits.files_bytes)?;
+        check_limit(Resource::FilesBytes, counted, limits.files_bytes)?;
         let text: Arc<str> = Arc::from(text);
         self.counted = counted;
         self.lines.insert((Arc::clone(&name), info.lines), Arc::clone(&text));

@@ -12,21 +12,22 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
 use self::entries::{Entries, Row};
+use self::expiry::{Lifetime, Lifetimes};
 use self::history::{History, HistoryChange};
 use self::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
-use self::lives::{Life, Lives};
 use super::journal::{self, Journal};
-use super::limits::{Limits, room, size};
+use super::limits::{Limits, check_limit, size};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
 use super::table::Rows;
+pub use crate::compat::in_service_kv::*;
 use crate::protocol::types::Value;
 use crate::protocol::values::integer;
 use crate::xmlrpc::{self, from_fragment};
 
 mod entries;
+pub mod expiry;
 pub mod history;
 pub mod limits;
-pub mod lives;
 pub mod methods;
 #[doc(hidden)]
 pub mod query;
@@ -95,7 +96,7 @@ pub(super) struct Kv {
     pub(super) limits: KvLimits,
     /// The same.
     #[serde(skip)]
-    pub(super) lives: Lives,
+    pub(super) lifetimes: Lifetimes,
     /// The same.
     #[serde(skip)]
     pub(super) history: History,
@@ -164,7 +165,7 @@ impl Kv {
     }
 
     /// Whether there is room for all these keys and values, even if no key exists.
-    pub(super) fn has_room_for<'a>(&self, mut puts: impl Iterator<Item = (&'a str, &'a str)>) -> bool {
+    pub(super) fn has_capacity_for<'a>(&self, mut puts: impl Iterator<Item = (&'a str, &'a str)>) -> bool {
         let KvLimits { keys: most_keys, bytes: most_bytes, value_bytes } = self.limits;
         let (mut keys, mut bytes) = (self.len(), self.bytes);
         puts.all(|(key, value)| {
@@ -197,17 +198,17 @@ impl Kv {
             let bytes = had - row.as_ref().map_or(0, Row::bytes) as u64 + (key.len() + value.len()) as u64;
             // More than the limit may be used, if it was lowered. Then only what needs more room is refused.
             if bytes > had {
-                room(Resource::KvBytes, bytes, most_bytes)?;
+                check_limit(Resource::KvBytes, bytes, most_bytes)?;
             }
             if row.is_none() {
-                room(Resource::Keys, keys + 1, most_keys)?;
+                check_limit(Resource::Keys, keys + 1, most_keys)?;
             }
             let entry = KvEntry { value: Value::new(value), version: current.unwrap_or(floor).max(skipped) + 1, at };
             Ok((entry, (bytes, row.filter(|_| is_kept).as_ref().map(Row::entry))))
         })?;
         self.bytes = bytes;
         let key = Arc::from(key);
-        self.lives.set(&key, None);
+        self.lifetimes.set(&key, None);
         self.changed(at, KvEvent { key: Arc::clone(&key), change: KvChange::Put(value), version }, before, limits);
         notices.push(Notice::Kv { key });
         Ok(Reply::Put { at, version })
@@ -228,10 +229,10 @@ impl Kv {
         });
         let sum =
             held.and_then(|held| held.checked_add(by)).ok_or_else(|| Refusal::NoSum { key: Arc::from(key), by })?;
-        let (text, life) = (integer(sum), self.lives.get(key));
+        let (text, life) = (integer(sum), self.lifetimes.get(key));
         let reply = self.put(at, key, text.as_str(), None, limits, notices)?;
         if life.is_some() {
-            self.lives.set(&Arc::from(key), life);
+            self.lifetimes.set(&Arc::from(key), life);
         }
         Ok(match reply {
             Reply::Put { at, version } => Reply::Counted { at, version, value: sum },
@@ -244,7 +245,7 @@ impl Kv {
         self.bytes -= (key.len() + entry.value.as_str().len()) as u64;
         self.floor = self.floor.max(entry.version);
         let key = Arc::from(key);
-        self.lives.set(&key, None);
+        self.lifetimes.set(&key, None);
         let version = entry.version;
         let event = KvEvent { key: Arc::clone(&key), change: KvChange::Deleted, version };
         if !mutant!(DeletesUntold) {
@@ -259,28 +260,28 @@ impl Kv {
         &mut self,
         at: Position,
         (key, value, wanted): (&str, &str, Option<u64>),
-        life: Life,
+        life: Lifetime,
         limits: &Limits,
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
-        if let Life::Session(id) = life
-            && self.lives.get(key) != Some(life)
+        if let Lifetime::Session(id) = life
+            && self.lifetimes.get(key) != Some(life)
         {
-            room(Resource::SessionKeys, self.session_keys(id) + 1, Limits::PAGE as u64)?;
+            check_limit(Resource::SessionKeys, self.session_keys(id) + 1, Limits::PAGE as u64)?;
         }
         let reply = self.put(at, key, value, wanted, limits, notices)?;
-        self.lives.set(&Arc::from(key), Some(life));
+        self.lifetimes.set(&Arc::from(key), Some(life));
         Ok(reply)
     }
 
     /// How many keys live by a session.
     pub(super) fn session_keys(&self, id: u64) -> u64 {
-        self.lives.of_session(id).count() as u64
+        self.lifetimes.of_session(id).count() as u64
     }
 
     /// Deletes the keys that live by a session.
     pub(super) fn end_session(&mut self, at: Position, id: u64, limits: &Limits, notices: &mut Vec<Notice>) {
-        let keys: Vec<_> = self.lives.of_session(id).map(Arc::clone).collect();
+        let keys: Vec<_> = self.lifetimes.of_session(id).map(Arc::clone).collect();
         keys.iter().for_each(|key| _ = self.delete(at, key, limits, notices));
     }
 
@@ -288,7 +289,7 @@ impl Kv {
     pub(super) fn expire(&mut self, at: Position, time_ms: u64, limits: &Limits, notices: &mut Vec<Notice>) {
         let most = if mutant!(KeyOutlivesItsTime) { 0 } else { Limits::PAGE };
         for _ in 0..most {
-            let Some((_, key)) = self.lives.first().filter(|(ends_ms, _)| *ends_ms <= time_ms) else { break };
+            let Some((_, key)) = self.lifetimes.first().filter(|(ends_ms, _)| *ends_ms <= time_ms) else { break };
             let key = Arc::clone(key);
             self.delete(at, &key, limits, notices);
         }
@@ -296,7 +297,7 @@ impl Kv {
 
     /// The earliest time at which a key ends.
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        self.lives.first().map(|(ends_ms, _)| ends_ms)
+        self.lifetimes.first().map(|(ends_ms, _)| ends_ms)
     }
 
     pub(super) fn len(&self) -> u64 {
@@ -319,8 +320,8 @@ impl Kv {
 
     /// The tables, for snapshots.
     pub(super) fn tables(&mut self) -> [&mut dyn Rows; 3] {
-        let ([lives], [changes]) = (self.lives.tables(), self.history.tables());
-        [&mut self.entries, lives, changes]
+        let ([lifetimes], [changes]) = (self.lifetimes.tables(), self.history.tables());
+        [&mut self.entries, lifetimes, changes]
     }
 
     pub(super) fn digest(&self, hash: &mut Xxh64) {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
 use super::reply::{Position, Refusal, Reply};
-use crate::protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS, Unchanged};
+use crate::protocol::log::members::{ChangeRefusal, MAX_ADDRESS, MAX_MEMBERS};
 use crate::protocol::types::NodeId;
 
 /// The learners and their addresses.
@@ -28,14 +28,14 @@ impl Learners {
     ///
     /// # Errors
     /// It is one already, another learner has this address, or there are too many.
-    pub fn check(&self, node: NodeId, address: &str) -> Result<(), Unchanged> {
+    pub fn check(&self, node: NodeId, address: &str) -> Result<(), ChangeRefusal> {
         if self.0.contains_key(&node) {
-            return Err(Unchanged::Member);
+            return Err(ChangeRefusal::Member);
         }
         if !address.is_empty() && self.0.values().any(|taken| **taken == *address) {
-            return Err(Unchanged::AddressTaken);
+            return Err(ChangeRefusal::AddressTaken);
         }
-        if self.0.len() >= MAX_MEMBERS { Err(Unchanged::Full) } else { Ok(()) }
+        if self.0.len() >= MAX_MEMBERS { Err(ChangeRefusal::Full) } else { Ok(()) }
     }
 
     /// Adds a learner; without an address it is one no longer.

@@ -121,6 +121,6 @@ pub(super) fn size(what: Resource, text: &str, most: u64) -> Result<(), Refusal>
 }
 
 /// Refuses what would exceed a limit on the total.
-pub(super) fn room(what: Resource, wanted: u64, most: u64) -> Result<(), Refusal> {
+pub(super) fn check_limit(what: Resource, wanted: u64, most: u64) -> Result<(), Refusal> {
     if wanted > most { Err(Refusal::Full { what, most }) } else { Ok(()) }
 }

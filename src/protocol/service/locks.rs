@@ -40,11 +40,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
 use self::index::Index;
-use super::answers::Request;
 use super::command::{Fence, RequestKey};
-use super::limits::{Limits, room};
+use super::dedup::Request;
+use super::limits::{Limits, check_limit};
 use super::queues::Items;
-use super::reply::{Position, Refusal, Reply, Resource, Standing};
+use super::reply::{LockStatus, Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
 
 mod deadlock;
@@ -108,7 +108,7 @@ pub(super) struct Settled {
     pub(super) name: Arc<str>,
     pub(super) owner: Arc<str>,
     pub(super) request: Option<Request>,
-    pub(super) standing: Standing,
+    pub(super) standing: LockStatus,
 }
 
 /// The entry being applied, and the log time.
@@ -140,7 +140,7 @@ pub(super) enum By {
 
 /// The grant or place in a queue that a caller wants to release.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Whose<'a> {
+pub(super) struct ReleaseTarget<'a> {
     pub(super) name: &'a str,
     pub(super) owner: &'a str,
     pub(super) token: Option<u64>,
@@ -195,7 +195,7 @@ impl Locks {
         // Those who get a lock together all have a place first.
         let is_first = mutant!(QueueOvertaken) || self.waiting(&name).next().is_none();
         if is_first && !matches!(share, Share::Together(_)) && self.has_room(&name, share) {
-            room(Resource::Locks, self.grants() + 1, limits.locks)?;
+            check_limit(Resource::Locks, self.grants() + 1, limits.locks)?;
             return answer(self.grant(now, name, owner, asked.terms));
         }
         let contradiction = self.shares(&name).find(|other| other.contradicts(share));
@@ -213,14 +213,14 @@ impl Locks {
         };
         if asked.wait_ms == 0 {
             self.give_up(now, place.map(|ticket| (ticket, name)).as_slice(), settled);
-            return answer(Standing::Without);
+            return answer(LockStatus::Without);
         }
         let ticket = if let Some(ticket) = place {
             // A client that asks again keeps its place, with the new times; the later call gets the outcome.
             _ = self.leave(&name, ticket);
             ticket
         } else {
-            room(Resource::Waiters, self.queue.len() + 1, limits.waiters)?;
+            check_limit(Resource::Waiters, self.queue.len() + 1, limits.waiters)?;
             self.last_ticket += 1;
             self.last_ticket
         };
@@ -229,7 +229,7 @@ impl Locks {
         let position = self.queue.range((Arc::clone(&name), 0)..=(Arc::clone(&name), ticket)).count() as u64;
         // It may be the last one that the others have waited for. It is told as they are.
         self.admit(now, &name, settled);
-        answer(Standing::Queued { position })
+        answer(LockStatus::Queued { position })
     }
 
     pub(super) fn renew(
@@ -251,8 +251,13 @@ impl Locks {
     ///
     /// Without a token it releases the calling client's place in the queue; or else the owner's grant; or else the
     /// owner's first place.
-    pub(super) fn release(&mut self, now: Now, whose: Whose<'_>, settled: &mut Vec<Settled>) -> Result<Reply, Refusal> {
-        let Whose { name, owner, token, client } = whose;
+    pub(super) fn release(
+        &mut self,
+        now: Now,
+        whose: ReleaseTarget<'_>,
+        settled: &mut Vec<Settled>,
+    ) -> Result<Reply, Refusal> {
+        let ReleaseTarget { name, owner, token, client } = whose;
         let (waits_for, waiter): (Arc<str>, Arc<str>) = (Arc::from(name), Arc::from(owner));
         let held = self.holds(name, owner, token);
         let place = if token.is_some() {
@@ -282,7 +287,7 @@ impl Locks {
         let name: Arc<str> = Arc::from(name);
         let tokens: Vec<u64> = self.holders(&name).map(|grant| grant.token).collect();
         if tokens.is_empty() {
-            room(Resource::Locks, self.grants() + 1, limits.locks)?;
+            check_limit(Resource::Locks, self.grants() + 1, limits.locks)?;
         }
         for token in tokens {
             self.take_away(&name, token);
@@ -358,19 +363,19 @@ impl Locks {
     }
 
     /// Whether a request's answer describes a grant that still holds, or a wait that goes on.
-    pub(super) fn is_current(&self, client: &str, standing: Standing) -> bool {
+    pub(super) fn is_current(&self, client: &str, standing: LockStatus) -> bool {
         let is_its = |waiter: &Waiter| waiter.request.as_ref().is_some_and(|request| *request.client == *client);
         match standing {
-            Standing::Held { token, .. } => self.index.tokens.contains_key(&token),
-            Standing::Queued { .. } => self.queue.iter().any(|(_, waiter)| is_its(waiter)),
-            Standing::Without => false,
+            LockStatus::Held { token, .. } => self.index.tokens.contains_key(&token),
+            LockStatus::Queued { .. } => self.queue.iter().any(|(_, waiter)| is_its(waiter)),
+            LockStatus::Without => false,
         }
     }
 
     /// Ends these waits in vain. Those behind them may have the locks now.
     fn give_up(&mut self, now: Now, waits: &[(u64, Arc<str>)], settled: &mut Vec<Settled>) {
         for (ticket, name) in waits {
-            settled.extend(self.leave(name, *ticket).map(|waiter| waiter.settled(name, Standing::Without)));
+            settled.extend(self.leave(name, *ticket).map(|waiter| waiter.settled(name, LockStatus::Without)));
         }
         if !mutant!(LeaverHoldsUp) {
             waits.iter().for_each(|(_, name)| self.admit(now, name, settled));
@@ -401,7 +406,7 @@ impl Locks {
     }
 
     /// Grants a lock on these terms.
-    fn grant(&mut self, now: Now, name: Arc<str>, owner: Arc<str>, terms: Terms) -> Standing {
+    fn grant(&mut self, now: Now, name: Arc<str>, owner: Arc<str>, terms: Terms) -> LockStatus {
         self.last_token += 1;
         let token = self.last_token;
         let expires_ms = terms.span.end(now.time_ms);
@@ -410,7 +415,7 @@ impl Locks {
         }
         self.changed.push(Arc::clone(&name));
         self.keep(name, Grant { owner, token, terms, expires_ms, at: now.at, since_ms: Some(now.time_ms) });
-        Standing::Held { token, expires_ms }
+        LockStatus::Held { token, expires_ms }
     }
 
     /// Gives a present grant a new time to live.
@@ -418,7 +423,7 @@ impl Locks {
         let (token, expires_ms) = (grant.token, span.end(now.time_ms));
         self.index.remove_grant(&grant);
         self.keep(name, Grant { terms: Terms { span, ..grant.terms }, expires_ms, ..grant });
-        Reply::Lock { at: now.at, standing: Standing::Held { token, expires_ms } }
+        Reply::Lock { at: now.at, standing: LockStatus::Held { token, expires_ms } }
     }
 
     fn keep(&mut self, name: Arc<str>, grant: Grant) {
@@ -673,7 +678,7 @@ impl Common {
 }
 
 impl Waiter {
-    fn settled(self, name: &Arc<str>, standing: Standing) -> Settled {
+    fn settled(self, name: &Arc<str>, standing: LockStatus) -> Settled {
         Settled { name: Arc::clone(name), owner: self.owner, request: self.request, standing }
     }
 }

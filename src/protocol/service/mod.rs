@@ -11,7 +11,7 @@
 //!
 //! 1. They set the time to the greater of the previous one and the entry's. Waits, grants of locks and
 //!    keys whose time has passed end now, before the write can depend on them.
-//! 2. If a call with this request id was already applied, they return its answer and stop here ([`answers`]).
+//! 2. If a call with this request id was already applied, they return its answer and stop here ([`dedup`]).
 //! 3. They refuse an invalid name or text.
 //! 4. They check that the fencing token, if there is one, still holds its lock ([`locks`]).
 //! 5. They apply the whole write, or refuse it and change nothing.
@@ -31,12 +31,12 @@
 //! | [`elections`] | `election.*`: who leads among clients |
 //! | [`txn`] | `kv.txn`: several writes in one entry, if what they rest on still holds |
 //! | [`sessions`] | `session.*`: what ends when nothing is heard of a client |
-//! | [`answers`] | the last answer of each client |
+//! | [`dedup`] | the last answer of each client |
 //! | `restored` | the first state of a cluster that is made from a backup |
 //! | [`acceptors`] | the nodes that hold single values and registers |
 //! | [`learners`] | nodes that get the log and have no vote |
 //! | [`journal`] | the latest events, for watchers |
-//! | [`snapshot`], [`pieces`] | the state as rows, for the disk and for other nodes |
+//! | [`snapshot`], [`chunks`] | the state as rows, for the disk and for other nodes |
 //! | `table` | the ordered map that holds all state but the keys |
 //! | [`limits`] | the limits on all sizes; those of [keys and values](kv::limits) are part of the state |
 //!
@@ -51,10 +51,12 @@
 //! - Nothing grows beyond [`Limits`] and [`KvLimits`](kv::limits::KvLimits), and no input causes a panic.
 
 pub mod acceptors;
-pub mod answers;
 pub mod board;
 pub mod calls;
+pub mod chunks;
 pub mod command;
+pub(crate) mod cursor;
+pub mod dedup;
 pub mod elections;
 pub mod endpoints;
 pub mod files;
@@ -65,16 +67,14 @@ pub(crate) mod legacy;
 pub mod limits;
 pub mod locks;
 pub mod outcome;
-pub mod pieces;
 mod position;
 pub mod queues;
 pub mod reply;
 mod request;
-mod restored;
+mod restore;
 #[doc(hidden)]
 pub mod sample;
 pub mod sessions;
-pub(crate) mod since;
 pub mod snapshot;
 mod table;
 pub mod txn;
@@ -86,19 +86,20 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::compat::in_service::*;
 use acceptors::Acceptors;
-use answers::{Answers, Request, Seen};
 use board::{Board, BoardEvent, Post};
 use command::{Action, Command, Lease, RequestKey, V6, fingerprint};
+use dedup::{ClientTable, Request, RequestStatus};
 use files::{FileEvent, FileInfo, FileText, Files};
 use journal::Watched;
+use kv::expiry::Lifetime;
 use kv::limits::KvUsage;
-use kv::lives::Life;
 use kv::{Kv, KvEntry, KvEvent, Page, page};
 use learners::Learners;
 use legacy::LastRequest;
 use limits::Limits;
-use locks::{Acquire, By, LockInfo, Locks, Now, Settled, Share, Span, Terms, Whose};
+use locks::{Acquire, By, LockInfo, Locks, Now, ReleaseTarget, Settled, Share, Span, Terms};
 use queues::Item;
 use reply::{Notice, Outcome, Position, Refusal, Reply};
 use sessions::{Session, SessionInfo, Sessions};
@@ -121,7 +122,7 @@ struct State {
     board: Board,
     files: Files,
     locks: Locks,
-    answers: Answers,
+    answers: ClientTable,
     #[serde(skip)]
     later: Later,
 }
@@ -239,8 +240,8 @@ impl Services {
         let Some(request) = &command.request else { return self.act(command, settled, notices) };
         let fingerprint = fingerprint(action_bytes);
         match self.state.answers.seen(request, fingerprint) {
-            Seen::Before(reply) => reply,
-            Seen::New => {
+            RequestStatus::Before(reply) => reply,
+            RequestStatus::New => {
                 let reply = self.act(command, settled, notices);
                 // An answer is not kept under an invalid name: a repeated call is refused again anyway.
                 if self.limits.name(reply::Resource::Client, request.client).is_ok() {
@@ -315,7 +316,7 @@ impl Services {
             Action::LockRenew { name, owner, token, ttl_ms } => locks.renew(now, name, owner, token, ttl_ms),
             Action::LockRelease { name, owner, token } => {
                 let client = command.request.map(|request| request.client);
-                locks.release(now, Whose { name, owner, token, client }, settled)
+                locks.release(now, ReleaseTarget { name, owner, token, client }, settled)
             }
             Action::KvPutFor { key, value, version, lease, .. } => {
                 let life = later.sessions.life(&lease, now.time_ms)?;
@@ -499,8 +500,8 @@ impl Services {
 
     /// How long a key lives, if it does not stay.
     #[must_use]
-    pub fn kv_life(&self, key: &str) -> Option<Life> {
-        self.state.kv.lives.get(key)
+    pub fn kv_life(&self, key: &str) -> Option<Lifetime> {
+        self.state.kv.lifetimes.get(key)
     }
 
     /// The grants of all locks, and the queues of those that no client holds, ordered by name.

@@ -6,12 +6,12 @@ use super::calls::{AnyWrote, ReadOptions};
 use super::reply::Outcome;
 use super::request::{caller_key, request_key};
 use crate::protocol::faults::UNKNOWN;
-use crate::protocol::method::{Caller, Method, Place, Plan, method, methods};
+use crate::protocol::method::{Caller, Method, NodeInfo, Plan, method, methods};
 use crate::xmlrpc::Fault;
 
 methods! {
     /// The method that is about other calls.
-    CallMethods for Place: Ask
+    CallMethods for NodeInfo: Ask
 }
 
 method! {
@@ -38,11 +38,11 @@ pub struct OutcomeAnswer {
 }
 
 impl Method for Ask {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<OutcomeAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<OutcomeAnswer>, Fault> {
         let request = caller_key(caller.name, &self.request);
-        self.options.read(place, move |strong, _| match strong.services().outcome(&request_key(&request)?).into() {
+        self.options.read(node_info, move |strong, _| match strong.services().outcome(&request_key(&request)?).into() {
             OutcomeAnswer { applied: false, fault_string: Some(text), .. } => Err(UNKNOWN.fault(text)),
             answer => Ok(answer),
         })

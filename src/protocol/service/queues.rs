@@ -16,7 +16,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
-use super::limits::{Limits, room};
+use super::limits::{Limits, check_limit};
 use super::reply::{Position, Refusal, Resource};
 use super::table::{Rows, Table};
 use crate::protocol::types::Value;
@@ -38,12 +38,12 @@ pub struct Item {
 }
 
 /// The queue of an item, and the item's id: the counter of the entry that put it.
-type Place = (Arc<str>, u64);
+type ItemKey = (Arc<str>, u64);
 
 /// The items of all queues.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Items {
-    rows: Table<Place, Item>,
+    rows: Table<ItemKey, Item>,
     #[serde(skip)]
     index: Index,
 }
@@ -56,44 +56,44 @@ struct Index {
     /// How many items each queue has.
     counts: OrdMap<Arc<str>, u64>,
     /// Those that no client has.
-    free: OrdSet<Place>,
+    free: OrdSet<ItemKey>,
     /// The others, by token.
-    taken: OrdMap<u64, Place>,
+    taken: OrdMap<u64, ItemKey>,
 }
 
 impl Index {
-    fn add(&mut self, place: &Place, item: &Item) {
-        self.bytes += bytes(place, &item.value);
-        *self.counts.entry(Arc::clone(&place.0)).or_default() += 1;
+    fn add(&mut self, item_key: &ItemKey, item: &Item) {
+        self.bytes += bytes(item_key, &item.value);
+        *self.counts.entry(Arc::clone(&item_key.0)).or_default() += 1;
         match item.token {
-            None => _ = self.free.insert(place.clone()),
-            Some(token) => _ = self.taken.insert(token, place.clone()),
+            None => _ = self.free.insert(item_key.clone()),
+            Some(token) => _ = self.taken.insert(token, item_key.clone()),
         }
     }
 
-    fn remove(&mut self, place: &Place, item: &Item) {
-        self.bytes -= bytes(place, &item.value);
-        match self.counts.get_mut(&place.0) {
+    fn remove(&mut self, item_key: &ItemKey, item: &Item) {
+        self.bytes -= bytes(item_key, &item.value);
+        match self.counts.get_mut(&item_key.0) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => _ = self.counts.remove(&place.0),
+            _ => _ = self.counts.remove(&item_key.0),
         }
         match item.token {
-            None => _ = self.free.remove(place),
+            None => _ = self.free.remove(item_key),
             Some(token) => _ = self.taken.remove(&token),
         }
     }
 }
 
-fn bytes((name, _): &Place, value: &Value) -> u64 {
+fn bytes((name, _): &ItemKey, value: &Value) -> u64 {
     (name.len() + value.as_str().len()) as u64
 }
 
 impl Items {
     pub(super) fn put(&mut self, at: Position, name: &Arc<str>, value: &str, limits: &Limits) -> Result<(), Refusal> {
-        let (place, value) = ((Arc::clone(name), at.counter), Value::new(value));
-        room(Resource::Items, self.rows.len() + 1, limits.items)?;
-        room(Resource::ItemsBytes, self.index.bytes + bytes(&place, &value), limits.items_bytes)?;
-        self.insert(place, Item { value, deliveries: 0, token: None });
+        let (item_key, value) = ((Arc::clone(name), at.counter), Value::new(value));
+        check_limit(Resource::Items, self.rows.len() + 1, limits.items)?;
+        check_limit(Resource::ItemsBytes, self.index.bytes + bytes(&item_key, &value), limits.items_bytes)?;
+        self.insert(item_key, Item { value, deliveries: 0, token: None });
         Ok(())
     }
 
@@ -102,40 +102,40 @@ impl Items {
         self.first(name).is_some()
     }
 
-    fn first(&self, name: &Arc<str>) -> Option<&Place> {
+    fn first(&self, name: &Arc<str>) -> Option<&ItemKey> {
         self.index.free.range((Arc::clone(name), 0)..=(Arc::clone(name), u64::MAX)).next()
     }
 
     /// Gives the first item that no client has to the one with this token.
     pub(super) fn take(&mut self, name: &Arc<str>, token: u64) {
-        if let Some(place) = self.first(name).cloned() {
+        if let Some(item_key) = self.first(name).cloned() {
             if mutant!(ItemTakenTwice) {
-                self.index.taken.insert(token, place);
+                self.index.taken.insert(token, item_key);
                 return;
             }
-            self.change(place, |item| Item { deliveries: item.deliveries + 1, token: Some(token), ..item });
+            self.change(item_key, |item| Item { deliveries: item.deliveries + 1, token: Some(token), ..item });
         }
     }
 
     /// Makes the item free that this token has, if it has one.
     pub(super) fn give_back(&mut self, token: u64) {
-        if let Some(place) = self.index.taken.get(&token).cloned()
+        if let Some(item_key) = self.index.taken.get(&token).cloned()
             && !mutant!(ItemStaysTaken)
         {
-            self.change(place, |item| Item { token: None, ..item });
+            self.change(item_key, |item| Item { token: None, ..item });
         }
     }
 
     /// Removes the item of this queue that this token has. Returns whether there was one.
     pub(super) fn acknowledge(&mut self, name: &Arc<str>, token: u64) -> bool {
-        let place = self.index.taken.get(&token).filter(|(of, _)| of == name).cloned();
-        place.is_some_and(|place| mutant!(AcknowledgedItemStays) || self.remove(&place).is_some())
+        let item_key = self.index.taken.get(&token).filter(|(of, _)| of == name).cloned();
+        item_key.is_some_and(|item_key| mutant!(AcknowledgedItemStays) || self.remove(&item_key).is_some())
     }
 
     /// The item that this token has, and its id.
     pub(super) fn taken(&self, token: u64) -> Option<(u64, &Item)> {
-        let place = self.index.taken.get(&token)?;
-        Some((place.1, self.rows.get(place)?))
+        let item_key = self.index.taken.get(&token)?;
+        Some((item_key.1, self.rows.get(item_key)?))
     }
 
     /// The items of a queue after the item `after`, with their ids.
@@ -151,27 +151,27 @@ impl Items {
         counts.map(|(name, count)| (Arc::clone(name), *count))
     }
 
-    fn change(&mut self, place: Place, change: impl FnOnce(Item) -> Item) {
-        if let Some(item) = self.remove(&place) {
-            self.insert(place, change(item));
+    fn change(&mut self, item_key: ItemKey, change: impl FnOnce(Item) -> Item) {
+        if let Some(item) = self.remove(&item_key) {
+            self.insert(item_key, change(item));
         }
     }
 
-    fn insert(&mut self, place: Place, item: Item) {
-        self.index.add(&place, &item);
-        self.rows.insert(place, item);
+    fn insert(&mut self, item_key: ItemKey, item: Item) {
+        self.index.add(&item_key, &item);
+        self.rows.insert(item_key, item);
     }
 
-    fn remove(&mut self, place: &Place) -> Option<Item> {
-        let (place, item) = self.rows.remove(place)?;
-        self.index.remove(&place, &item);
+    fn remove(&mut self, item_key: &ItemKey) -> Option<Item> {
+        let (item_key, item) = self.rows.remove(item_key)?;
+        self.index.remove(&item_key, &item);
         Some(item)
     }
 
     /// Rebuilds the index, which is not part of a snapshot.
     pub(super) fn rebuild(&mut self) {
         self.index = Index::default();
-        self.rows.iter().for_each(|(place, item)| self.index.add(place, item));
+        self.rows.iter().for_each(|(item_key, item)| self.index.add(item_key, item));
     }
 
     /// The table, for snapshots.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::files::FileEvent;
 use super::kv::KvEntry;
+pub use crate::compat::in_service_reply::*;
 use crate::protocol::types::Value;
 use crate::protocol::values::integer;
 use crate::xmlrpc::{Fault, any_u64};
@@ -53,7 +54,7 @@ pub enum Reply {
         /// The entry that granted or queued, or that ended the wait.
         at: Position,
         /// The caller's status.
-        standing: Standing,
+        standing: LockStatus,
     },
     /// A lock or a place in its queue was released, an item of a queue acknowledged, or a session closed.
     Released {
@@ -134,7 +135,7 @@ pub struct Wrote {
 
 /// An owner's status regarding a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Standing {
+pub enum LockStatus {
     /// It holds the lock.
     Held {
         /// The fencing token: greater than that of every earlier grant of any lock.
@@ -175,7 +176,7 @@ pub enum Notice {
         /// The owner.
         owner: Arc<str>,
         /// The outcome: held, or without.
-        standing: Standing,
+        standing: LockStatus,
     },
 }
 

@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
 use super::command::{Lease, SessionKey};
-use super::kv::lives::Life;
-use super::limits::{Limits, room};
+use super::kv::expiry::Lifetime;
+use super::limits::{Limits, check_limit};
 use super::locks::{Now, Span};
 use super::reply::{Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
@@ -109,7 +109,7 @@ impl Sessions {
         caller: Option<&str>,
         ttl_ms: u64,
     ) -> Result<Reply, Refusal> {
-        room(Resource::Sessions, self.open.len() + 1, Limits::SESSIONS)?;
+        check_limit(Resource::Sessions, self.open.len() + 1, Limits::SESSIONS)?;
         self.open.insert(at.counter, Session { name: name.map(Arc::from), caller: caller.map(Arc::from), ttl_ms });
         Ok(Reply::Opened { at })
     }
@@ -153,10 +153,10 @@ impl Sessions {
     }
 
     /// Until when a key lives that is written now.
-    pub(super) fn life(&self, lease: &Lease<'_>, time_ms: u64) -> Result<Life, Refusal> {
+    pub(super) fn life(&self, lease: &Lease<'_>, time_ms: u64) -> Result<Lifetime, Refusal> {
         match lease {
-            Lease::Time(ttl_ms) => Ok(Life::Until(time_ms.saturating_add(*ttl_ms))),
-            Lease::Session(key) => self.of(key).map(|_| Life::Session(key.id)),
+            Lease::Time(ttl_ms) => Ok(Lifetime::Until(time_ms.saturating_add(*ttl_ms))),
+            Lease::Session(key) => self.of(key).map(|_| Lifetime::Session(key.id)),
         }
     }
 

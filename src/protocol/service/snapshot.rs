@@ -24,15 +24,15 @@ use serde_bytes::Bytes;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::acceptors::Acceptors;
-use super::answers::{Answers, Earlier};
+use super::chunks::{self, ChunkWriter, FilePosition, encode};
 use super::command::{V6, V7, VERSION};
+use super::dedup::{ClientTable, EvictedRequests};
 use super::kv::Gap;
+use super::kv::expiry::Lifetimes;
 use super::kv::history::History;
 use super::kv::limits::KvLimits;
-use super::kv::lives::Lives;
 use super::limits::Limits;
 use super::locks::Common;
-use super::pieces::{self, Pieces, Place, encode};
 use super::sessions::Idle;
 use super::table::{REMOVED, Rows};
 use super::{Later, Services, State};
@@ -45,7 +45,7 @@ const HEAD: u8 = 7;
 /// The tag of sessions.
 const SESSIONS: u8 = 8;
 /// The tag of the lives of keys.
-const LIVES: u8 = 9;
+const LIFETIMES: u8 = 9;
 /// The tag of the grants of locks that several hold.
 const GRANTS: u8 = 10;
 /// The tag of the items of queues.
@@ -71,18 +71,18 @@ const HEAD_BYTES: usize = 64 << 10;
 /// usual form they take no bytes, so that earlier programs can read the state; they refuse any other one.
 #[derive(Serialize)]
 #[serde(untagged)]
-enum Behind<'a> {
+enum Trailer<'a> {
     Nothing,
     Limits(KvLimits),
     Version(KvLimits, u8),
     Parts(KvLimits, Parts<'a>),
     Common(KvLimits, Parts<'a>, &'a Common),
-    V6(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a Earlier, &'a [Gap])),
-    V7(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a Earlier, &'a [Gap]), &'a Acceptors),
+    V6(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap])),
+    V7(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap]), &'a Acceptors),
 }
 
 /// What version 3 of the commands has added.
-type Parts<'a> = (&'a Later, &'a Lives, &'a History);
+type Parts<'a> = (&'a Later, &'a Lifetimes, &'a History);
 
 /// Why a snapshot cannot be restored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -113,19 +113,19 @@ pub struct Page {
 }
 
 impl State {
-    fn behind(&self) -> Behind<'_> {
+    fn behind(&self) -> Trailer<'_> {
         match (self.later.version, self.kv.unusual_limits()) {
-            (0, None) => Behind::Nothing,
-            (0, Some(limits)) => Behind::Limits(limits),
-            (version @ ..WITH_PARTS, _) => Behind::Version(self.kv.usage().limits, version),
+            (0, None) => Trailer::Nothing,
+            (0, Some(limits)) => Trailer::Limits(limits),
+            (version @ ..WITH_PARTS, _) => Trailer::Version(self.kv.usage().limits, version),
             (version, _) => {
-                let (limits, parts) = (self.kv.usage().limits, (&self.later, &self.kv.lives, &self.kv.history));
+                let (limits, parts) = (self.kv.usage().limits, (&self.later, &self.kv.lifetimes, &self.kv.history));
                 let added = (&self.later.sessions.idle, &self.answers.earlier, &self.kv.gaps[..]);
                 match version {
-                    ..WITH_COMMON => Behind::Parts(limits, parts),
-                    WITH_COMMON..V6 => Behind::Common(limits, parts, &self.locks.common),
-                    V6 => Behind::V6(limits, parts, &self.locks.common, added),
-                    V7.. => Behind::V7(limits, parts, &self.locks.common, added, &self.later.acceptors),
+                    ..WITH_COMMON => Trailer::Parts(limits, parts),
+                    WITH_COMMON..V6 => Trailer::Common(limits, parts, &self.locks.common),
+                    V6 => Trailer::V6(limits, parts, &self.locks.common, added),
+                    V7.. => Trailer::V7(limits, parts, &self.locks.common, added, &self.later.acceptors),
                 }
             }
         }
@@ -134,13 +134,13 @@ impl State {
     /// All tables with their tags.
     fn tables(&mut self) -> Vec<(u8, &mut dyn Rows)> {
         let Self { kv, board, files, locks, answers, later, .. } = self;
-        let ([kv, lives, history], [board], [files, lines]) = (kv.tables(), board.tables(), files.tables());
+        let ([kv, lifetimes, history], [board], [files, lines]) = (kv.tables(), board.tables(), files.tables());
         let (([held, queue], [grants, items]), [clients, runs, tombstones]) = (locks.tables(), answers.tables());
         let [sessions, marks, renewals] = later.sessions.tables();
         let first: [&mut dyn Rows; HEAD as usize] = [kv, board, files, lines, held, queue, clients];
         let later: [(u8, &mut dyn Rows); 9] = [
             (SESSIONS, sessions),
-            (LIVES, lives),
+            (LIFETIMES, lifetimes),
             (HISTORY, history),
             (GRANTS, grants),
             (ITEMS, items),
@@ -189,7 +189,7 @@ impl Services {
         if later.version >= WITH_PARTS {
             later.learners.digest(&mut hash);
             later.sessions.digest(&mut hash);
-            kv.lives.digest(&mut hash);
+            kv.lifetimes.digest(&mut hash);
             kv.history.digest(&mut hash);
         }
         if later.version >= WITH_COMMON {
@@ -231,9 +231,9 @@ impl Services {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write(&self, earlier: &Self, place: Place, to: &mut dyn Write) -> io::Result<Place> {
+    pub fn write(&self, earlier: &Self, file_position: FilePosition, to: &mut dyn Write) -> io::Result<FilePosition> {
         let (mut new, mut old) = (self.state.clone(), earlier.state.clone());
-        let mut pieces = Pieces::after(place, to);
+        let mut pieces = ChunkWriter::after(file_position, to);
         for ((tag, new), (_, old)) in new.tables().into_iter().zip(old.tables()) {
             new.changes(old, tag, &mut pieces)?;
         }
@@ -247,10 +247,10 @@ impl Services {
     ///
     /// # Errors
     /// `UnexpectedEof` or `InvalidData` if the file is not what was written; otherwise it cannot be read.
-    pub fn read(from: impl Read, place: Place) -> io::Result<Self> {
+    pub fn read(from: impl Read, file_position: FilePosition) -> io::Result<Self> {
         let mut builder = Builder::default();
         let damaged = |error| io::Error::new(ErrorKind::InvalidData, error);
-        pieces::read(from, Place::default(), place, |rows| builder.add(rows).map_err(damaged))?;
+        chunks::read(from, FilePosition::default(), file_position, |rows| builder.add(rows).map_err(damaged))?;
         builder.finish().map_err(damaged)
     }
 
@@ -296,8 +296,9 @@ impl Services {
         let write = || {
             let size = postcard::serialize_with_flavor(&state, Size::default())?;
             let mut bytes: Arc<[u8]> = iter::repeat_n(0, head.len() + size).collect();
-            let room = Arc::get_mut(&mut bytes).and_then(|room| room.split_at_mut_checked(head.len()));
-            if let Some((start, rest)) = room {
+            let check_limit =
+                Arc::get_mut(&mut bytes).and_then(|check_limit| check_limit.split_at_mut_checked(head.len()));
+            if let Some((start, rest)) = check_limit {
                 start.copy_from_slice(&head);
                 postcard::to_slice(&state, rest)?;
             }
@@ -337,7 +338,7 @@ impl Services {
             if let [version @ ..WITH_PARTS] = behind {
                 state.later.version = *version;
             } else if !behind.is_empty() {
-                let ((mut later, lives, history), mut rest) = postcard::take_from_bytes::<(Later, _, _)>(behind)?;
+                let ((mut later, lifetimes, history), mut rest) = postcard::take_from_bytes::<(Later, _, _)>(behind)?;
                 if later.version >= WITH_COMMON {
                     (state.locks.common, rest) = postcard::take_from_bytes(rest)?;
                 }
@@ -351,7 +352,7 @@ impl Services {
                 if !rest.is_empty() {
                     return Err(postcard::Error::DeserializeBadEncoding.into());
                 }
-                (state.later, state.kv.lives, state.kv.history) = (later, lives, history);
+                (state.later, state.kv.lifetimes, state.kv.history) = (later, lifetimes, history);
             }
         }
         if let Some(mut rows) = rows.cloned() {
@@ -363,12 +364,12 @@ impl Services {
             return Err(RestoreError::Damaged { found, expected });
         }
         if mutant!(SnapshotForgetsRequests) {
-            services.state.answers = Answers::default();
+            services.state.answers = ClientTable::default();
         }
         services.state.locks.rebuild();
         services.state.answers.rebuild();
         if !mutant!(SnapshotForgetsLives) {
-            services.state.kv.lives.rebuild();
+            services.state.kv.lifetimes.rebuild();
         }
         services.state.kv.history.rebuild(services.state.later.version >= V6);
         Ok(services)
@@ -472,10 +473,10 @@ pub(crate) mod tests {
         #[test]
         fn a_file_and_pages_hold_the_state(
             changes in prop::collection::vec((0..30_u8, prop::option::of(0..9_u8)), 0..200), every in 1..40_usize,
-            most in 0..300_usize, place: usize, bend in 1..=255_u8,
+            most in 0..300_usize, file_position: usize, bend in 1..=255_u8,
         ) {
             let (mut services, mut last) = (Services::default(), Services::default());
-            let (mut file, mut end, mut states) = (Vec::new(), Place::default(), Vec::new());
+            let (mut file, mut end, mut states) = (Vec::new(), FilePosition::default(), Vec::new());
             for (number, (key, value)) in changes.iter().enumerate() {
                 put(&mut services, &key.to_string(), value.map(|value| "x".repeat(usize::from(value))).as_deref());
                 if number.is_multiple_of(every) {
@@ -491,12 +492,12 @@ pub(crate) mod tests {
             prop_assert_eq!(from_pages(&services, most).0.snapshot(), services.snapshot());
             if let Some((first, _)) = states.first() {
                 let mut bent = file.clone();
-                let place = place % file.len();
-                bent[place] ^= bend;
-                let is_before = (place as u64) < first.end;
+                let file_position = file_position % file.len();
+                bent[file_position] ^= bend;
+                let is_before = (file_position as u64) < first.end;
                 prop_assert_eq!(Services::read(&bent[..], *first).is_err(), is_before);
                 prop_assert!(Services::read(&bent[..], end).is_err());
-                prop_assert!(Services::read(&file[..place], end).is_err());
+                prop_assert!(Services::read(&file[..file_position], end).is_err());
             }
         }
     }
@@ -516,7 +517,7 @@ pub(crate) mod tests {
         let (changed, back) = (limit(2), limit(usual.keys));
         assert!(changed.snapshot().len() > without(&changed));
         let mut file = Vec::new();
-        let end = changed.write(&Services::default(), Place::default(), &mut file).unwrap();
+        let end = changed.write(&Services::default(), FilePosition::default(), &mut file).unwrap();
         let copies = [
             Services::restore(&changed.snapshot()).unwrap(),
             from_pages(&changed, 10).0,
@@ -541,7 +542,7 @@ pub(crate) mod tests {
         let mut services = Services::default();
         (0..20_000).for_each(|key| put(&mut services, &format!("key {key}"), Some("<string>a value</string>")));
         let mut all = Vec::new();
-        let end = services.write(&Services::default(), Place::default(), &mut all).unwrap();
+        let end = services.write(&Services::default(), FilePosition::default(), &mut all).unwrap();
         let earlier = services.clone();
         put(&mut services, "key 7", Some("another"));
         put(&mut services, "key 8", None);

@@ -19,7 +19,7 @@ use serde::de::{Deserialize, DeserializeOwned, Deserializer, SeqAccess, Visitor}
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 use xxhash_rust::xxh64::{Xxh64, xxh64};
 
-use super::pieces::{Pieces, encode};
+use super::chunks::{ChunkWriter, encode};
 
 /// The map.
 #[derive(Debug, Clone)]
@@ -205,7 +205,7 @@ pub(super) trait Rows: Any {
     fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> postcard::Result<Option<Vec<u8>>>;
 
     /// Encodes the rows that differ from those of an earlier copy, without a look at what both share.
-    fn changes(&self, earlier: &dyn Rows, tag: u8, out: &mut Pieces<'_>) -> io::Result<()>;
+    fn changes(&self, earlier: &dyn Rows, tag: u8, out: &mut ChunkWriter<'_>) -> io::Result<()>;
 
     /// Replaces all rows by those of a table of the same type.
     fn take(&mut self, from: &mut dyn Rows);
@@ -257,7 +257,7 @@ where
         Ok(None)
     }
 
-    fn changes(&self, earlier: &dyn Rows, tag: u8, out: &mut Pieces<'_>) -> io::Result<()> {
+    fn changes(&self, earlier: &dyn Rows, tag: u8, out: &mut ChunkWriter<'_>) -> io::Result<()> {
         let earlier: &dyn Any = earlier;
         let Some(earlier) = earlier.downcast_ref::<Self>() else { return Err(io::ErrorKind::InvalidInput.into()) };
         for (key, value) in self.since(earlier) {

@@ -16,10 +16,10 @@ use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use super::Services;
+use super::chunks::encode;
 use super::command::{Action, Command, Fence, Lease, SessionKey};
 use super::limits::Limits;
 use super::locks::Settled;
-use super::pieces::encode;
 use super::reply::{Notice, Refusal, Reply, Resource};
 
 pub mod methods;
@@ -246,7 +246,7 @@ impl Services {
         });
         let is_plain =
             |operation| matches!(operation, &Operation::Write(Action::KvPut { .. } | Action::KvDelete { .. }));
-        operations.iter().all(is_plain) && self.state.kv.has_room_for(puts)
+        operations.iter().all(is_plain) && self.state.kv.has_capacity_for(puts)
     }
 
     fn holds(&self, comparison: &Comparison<'_>) -> bool {

@@ -6,11 +6,12 @@
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::compat::in_strong_backup::*;
 use crate::protocol::service::Services;
 use crate::xmlrpc::{Bytes, any_u64};
 
 /// The size of a piece; only its last row may exceed it. The node answers nothing else while it cuts one.
-const PIECE_BYTES: usize = if crate::config::TESTING { 50 } else { 256 << 10 };
+const CHUNK_BYTES: usize = if crate::config::TESTING { 50 } else { 256 << 10 };
 /// After so many ticks without a call a backup has been given up.
 const PATIENCE_TICKS: u64 = 6000;
 /// After so many ticks it ends in any case: the copy costs the more, the more is written meanwhile.
@@ -19,12 +20,12 @@ const MOST_TICKS: u64 = if crate::config::TESTING { 3 * PATIENCE_TICKS } else { 
 /// Serves the pieces of one backup at a time.
 #[derive(Debug, Clone, Default)]
 pub(super) struct BackupSource {
-    kept: Option<Kept>,
+    kept: Option<BackupState>,
 }
 
 /// The state that a backup reads.
 #[derive(Debug, Clone)]
-struct Kept {
+struct BackupState {
     state: Services,
     begun_ticks: u64,
     asked_ticks: u64,
@@ -33,7 +34,7 @@ struct Kept {
 /// The result of `cluster.backup`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
-pub struct Piece {
+pub struct BackupChunk {
     #[serde(deserialize_with = "any_u64")]
     pub epoch: u64,
     #[serde(deserialize_with = "any_u64")]
@@ -46,9 +47,9 @@ pub struct Piece {
 
 impl BackupSource {
     /// The next piece, after the one that returned `from`; without it, the first one of the present state.
-    pub(super) fn piece(&mut self, from: Option<&[u8]>, services: &Services, now: u64) -> Option<Piece> {
+    pub(super) fn piece(&mut self, from: Option<&[u8]>, services: &Services, now: u64) -> Option<BackupChunk> {
         if from.is_none() {
-            self.kept = Some(Kept { state: services.clone(), begun_ticks: now, asked_ticks: now });
+            self.kept = Some(BackupState { state: services.clone(), begun_ticks: now, asked_ticks: now });
         }
         let kept = self.kept.as_mut()?;
         kept.asked_ticks = now;
@@ -56,12 +57,12 @@ impl BackupSource {
         // What is next begins with the counter, so that the pieces of two backups are never mixed.
         let begin = at.counter.to_le_bytes();
         let after = from.map_or(Some(&[0_u8; 0][..]), |from| from.strip_prefix(&begin))?;
-        let page = kept.state.page(after, PIECE_BYTES)?;
+        let page = kept.state.page(after, CHUNK_BYTES)?;
         let next = page.next.map(|next| Bytes([&begin[..], &next].concat()));
         if next.is_none() {
             self.kept = None;
         }
-        Some(Piece { epoch: at.epoch, counter: at.counter, generation: 0, rows: Bytes(page.rows), next })
+        Some(BackupChunk { epoch: at.epoch, counter: at.counter, generation: 0, rows: Bytes(page.rows), next })
     }
 
     /// Forgets a state that no client reads any more.
@@ -84,7 +85,7 @@ mod tests {
         alone
     }
 
-    fn first(alone: &mut Alone) -> Piece {
+    fn first(alone: &mut Alone) -> BackupChunk {
         alone.strong.piece(None).unwrap()
     }
 

@@ -18,7 +18,7 @@ pub(crate) mod tests;
 
 /// What a client wants from the log.
 #[derive(Debug, Clone)]
-enum Order {
+enum Submission {
     /// A command for the services.
     Command(Arc<[u8]>),
     /// A membership change.
@@ -28,7 +28,7 @@ enum Order {
 /// A client's command on the node that took it.
 #[derive(Debug, Clone)]
 pub(super) struct Call {
-    order: Order,
+    order: Submission,
     deadline_ticks: u64,
     /// Whether it has a request id, so that the services apply it once even if it is appended twice.
     keyed: bool,
@@ -38,40 +38,40 @@ pub(super) struct Call {
     exposed_before: bool,
     /// The epoch of the leader that last returned it.
     refused: Option<Ballot>,
-    place: Place,
+    stage: CallStage,
 }
 
 impl Call {
     /// Whether the call is a membership change.
     const fn is_change(&self) -> bool {
-        matches!(self.order, Order::Change(_))
+        matches!(self.order, Submission::Change(_))
     }
 
     /// The version that all members must know, in a cluster of this version.
     fn version(&self, cluster: u8) -> u8 {
         match &self.order {
-            Order::Command(command) => required_version(command, cluster),
-            Order::Change(change) => change.version(),
+            Submission::Command(command) => required_version(command, cluster),
+            Submission::Change(change) => change.version(),
         }
     }
 
     fn hand_to(&mut self, epoch: Ballot) {
         self.exposed_before |= self.exposed && !mutant!(ExposureForgotten);
-        (self.exposed, self.place) = (true, Place::With(epoch));
+        (self.exposed, self.stage) = (true, CallStage::With(epoch));
     }
 
     /// The last leader has no entry for the call, and will not have one. Earlier leaders still may.
     pub(super) const fn take_back(&mut self) {
-        if let Place::With(epoch) = self.place {
+        if let CallStage::With(epoch) = self.stage {
             self.refused = Some(epoch);
         }
-        (self.exposed, self.place) = (self.exposed_before, Place::Waiting);
+        (self.exposed, self.stage) = (self.exposed_before, CallStage::Waiting);
     }
 }
 
 /// Where a call is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum CallStage {
     /// On this node, until there is a leader.
     Waiting,
     /// At the leader of this epoch, which may be this node.
@@ -102,21 +102,21 @@ const ASK_AGAIN_TICKS: u64 = 40;
 impl Strong {
     /// Handles a client's command; `keyed` if it has a request id. The answer is [`Done::Applied`].
     pub fn command(&mut self, request: RequestId, command: Vec<u8>, keyed: bool, deadline_ticks: u64, out: &mut Out) {
-        self.order(request, Order::Command(command.into()), keyed, deadline_ticks, out);
+        self.order(request, Submission::Command(command.into()), keyed, deadline_ticks, out);
     }
 
     /// Handles an administrator's membership change. The answer is [`Done::Applied`].
     pub fn change(&mut self, request: RequestId, change: Change, deadline_ticks: u64, out: &mut Out) {
-        self.order(request, Order::Change(change), false, deadline_ticks, out);
+        self.order(request, Submission::Change(change), false, deadline_ticks, out);
         // Reports results that no message will trigger.
         self.settle(out);
     }
 
-    fn order(&mut self, request: RequestId, order: Order, keyed: bool, deadline_ticks: u64, out: &mut Out) {
+    fn order(&mut self, request: RequestId, order: Submission, keyed: bool, deadline_ticks: u64, out: &mut Out) {
         let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
         let (exposed, exposed_before) = (false, false);
-        let (refused, place) = (None, Place::Waiting);
-        let call = Call { order, deadline_ticks, keyed, exposed, exposed_before, refused, place };
+        let (refused, stage) = (None, CallStage::Waiting);
+        let call = Call { order, deadline_ticks, keyed, exposed, exposed_before, refused, stage };
         self.calls.insert(request, call);
         self.submit(request, out);
     }
@@ -183,7 +183,7 @@ impl Strong {
         if let Some(epoch) = self.log.leads() {
             call.hand_to(epoch);
             match &mut call.order {
-                Order::Command(command) => {
+                Submission::Command(command) => {
                     // The log shares the buffer. The new time replaces the previous one.
                     stamp(Arc::make_mut(command), time_ms);
                     let command = command.clone();
@@ -192,7 +192,7 @@ impl Strong {
                         self.slots.insert(slot, (epoch, Origin::Local(request)));
                     }
                 }
-                Order::Change(change) => {
+                Submission::Change(change) => {
                     let change = change.clone();
                     self.begin_change(Origin::Local(request), &change, out);
                 }
@@ -203,11 +203,11 @@ impl Strong {
             // Once per epoch: the leader treats a repetition as the same message.
             let id = request.0;
             let message = match call.order.clone() {
-                Order::Command(command) => {
+                Submission::Command(command) => {
                     let Some(command) = self.versions().for_leader(to, &command) else { return };
                     Message::Forward { id, epoch: Some(epoch), command }
                 }
-                Order::Change(change) => Message::Change { id, change },
+                Submission::Change(change) => Message::Change { id, change },
             };
             out.send(to, message);
             self.calls.entry(request).and_modify(|call| call.hand_to(epoch));
@@ -275,7 +275,7 @@ impl Strong {
             Message::Change { id, change } => self.begin_change(Origin::Peer(from, id), &change, out),
             Message::Unchanged { id, why } => {
                 let request = RequestId(id);
-                let is_its = |call: &Call| matches!(call.place, Place::With(epoch) if epoch.node == from);
+                let is_its = |call: &Call| matches!(call.stage, CallStage::With(epoch) if epoch.node == from);
                 if self.calls.get(&request).is_some_and(is_its) {
                     self.calls.remove(&request);
                     done(request, Err(Failure::Unchanged(why)), out);
@@ -307,7 +307,7 @@ impl Strong {
 
     fn on_answer(&mut self, from: NodeId, request: RequestId, reply: Option<Vec<u8>>, out: &mut Out) {
         let Some(call) = self.calls.get_mut(&request) else { return };
-        if !matches!(call.place, Place::With(epoch) if epoch.node == from) {
+        if !matches!(call.stage, CallStage::With(epoch) if epoch.node == from) {
             return;
         }
         match reply.map(|bytes| Reply::decode(&bytes)) {
@@ -423,11 +423,11 @@ impl Strong {
         let mut unknown = Vec::new();
         let mut again = Vec::new();
         for (&request, call) in &self.calls {
-            match call.place {
-                Place::Waiting => again.push(request),
-                Place::With(epoch) if epoch == leader || epoch.node == self.id => {}
-                Place::With(_) if call.keyed || mutant!(ForwardsTwice) => again.push(request),
-                Place::With(_) => unknown.push(request),
+            match call.stage {
+                CallStage::Waiting => again.push(request),
+                CallStage::With(epoch) if epoch == leader || epoch.node == self.id => {}
+                CallStage::With(_) if call.keyed || mutant!(ForwardsTwice) => again.push(request),
+                CallStage::With(_) => unknown.push(request),
             }
         }
         for request in unknown {
@@ -471,7 +471,7 @@ impl Strong {
         self.resubmit(out);
     }
 
-    // A full disk: see [`super::room`].
+    // A full disk: see [`super::disk_full`].
 
     /// Whether a call on this node cannot become an entry, because this node leads and has no room. The call waits for
     /// another leader, or is refused.
@@ -509,7 +509,7 @@ impl Strong {
     /// A save has failed because the disk is full, and the driver will rebuild this node from its disk, which contains
     /// the log up to `kept`. Tells the waiting clients what is known; none of these effects needs a save. Returns the
     /// last slot whose entry may be on this disk or on another node.
-    pub(crate) fn lose_room(&mut self, kept: u64, out: &mut Out) -> u64 {
+    pub(crate) fn on_disk_full(&mut self, kept: u64, out: &mut Out) -> u64 {
         let handed = if mutant!(SentIsRefused) { 0 } else { self.log.handed_to_others() };
         let reached = kept.max(handed);
         if let Some(epoch) = self.log.leads() {

@@ -90,8 +90,8 @@ impl Clock {
     pub(super) fn start_epoch(&mut self, log: &Log, services: &Services, applied: u64) {
         let Some(epoch) = log.leads().filter(|epoch| self.own.is_none_or(|own| own.epoch != *epoch)) else { return };
         // The log may have entries that are not known to be committed yet.
-        let (mut clock, mut latest, memory) = (*self, services.time_ms(), log.memory());
-        for entry in (applied + 1..=memory.length()).filter_map(|slot| memory.entries.get(slot)) {
+        let (mut clock, mut latest, durable) = (*self, services.time_ms(), log.memory());
+        for entry in (applied + 1..=durable.length()).filter_map(|slot| durable.entries.get(slot)) {
             if let Command::Service(command) = &entry.command {
                 clock.committed(entry.epoch, command);
                 latest = latest.max(proposed_time(command).unwrap_or(0));

@@ -21,7 +21,7 @@ use crate::protocol::Out;
 use crate::protocol::cluster::ClusterId;
 use crate::protocol::log::Begun;
 use crate::protocol::log::entries::Command;
-use crate::protocol::log::members::{Change, Membership, Unchanged};
+use crate::protocol::log::members::{Change, ChangeRefusal, Membership};
 use crate::protocol::quorum::Tally;
 use crate::protocol::service::command::{Action, Command as ServiceCommand, V7, version};
 use crate::protocol::service::reply::Reply;
@@ -82,14 +82,14 @@ impl Strong {
     }
 
     /// Why the leader refuses a change of the learners.
-    fn why_no_learner(&self, change: &Change) -> Option<Unchanged> {
+    fn why_no_learner(&self, change: &Change) -> Option<ChangeRefusal> {
         let learners = self.services.learners();
         match change {
             _ if self.log.leads().is_none() => None,
             // The state may lack learners that another leader has made.
-            Change::Learn { .. } if self.log.is_early() => Some(Unchanged::Busy),
+            Change::Learn { .. } if self.log.is_early() => Some(ChangeRefusal::Busy),
             Change::Remove { node } if self.log.is_early() && !self.log.members().contains(*node) => {
-                Some(Unchanged::Busy)
+                Some(ChangeRefusal::Busy)
             }
             Change::Learn { node, address } => learners.check(*node, address).err(),
             Change::Add { .. } | Change::Remove { .. } => None,
@@ -97,7 +97,7 @@ impl Strong {
     }
 
     /// The membership change of this call was refused: for this reason, or because this node does not lead.
-    pub(super) fn not_changed(&mut self, origin: Origin, why: Option<Unchanged>, out: &mut Out) {
+    pub(super) fn not_changed(&mut self, origin: Origin, why: Option<ChangeRefusal>, out: &mut Out) {
         match (origin, why) {
             (origin, None) => self.answer(origin, None, out),
             (Origin::Peer(node, id), Some(why)) => out.send(node, Message::Unchanged { id, why }),
@@ -152,7 +152,7 @@ impl Strong {
 
     /// Sets the initial members, whether they are known or only assumed, and the ID to propose.
     pub(crate) fn identify(&mut self, initial: &Membership, is_known: bool, candidate: Option<ClusterId>) {
-        self.log.set_founding(initial);
+        self.log.set_initial_members(initial);
         (self.master.knows_initial, self.master.candidate) = (is_known, candidate);
     }
 
@@ -187,7 +187,7 @@ impl Strong {
     fn handing_off(&self) -> Option<Membership> {
         let assigned = self.services.acceptors();
         let differs = |acceptors: &Membership| acceptors.members() != self.log.members();
-        let current = || assigned.members().or_else(|| Some(self.log.founding().clone())).filter(differs);
+        let current = || assigned.members().or_else(|| Some(self.log.initial_members().clone())).filter(differs);
         assigned.previous().or_else(current).filter(|_| self.acceptors_follow())
     }
 
@@ -203,7 +203,7 @@ impl Strong {
     /// Keeps a membership change until the handoff is complete.
     fn defer(&mut self, origin: Origin, change: &Change, out: &mut Out) {
         if self.master.deferred.is_some() {
-            return self.not_changed(origin, Some(Unchanged::Busy), out);
+            return self.not_changed(origin, Some(ChangeRefusal::Busy), out);
         }
         self.master.deferred =
             Some((origin, change.clone(), self.now_ticks + DEFER_TICKS + 10 * self.log.latency_ticks()));
@@ -227,8 +227,8 @@ impl Strong {
     }
 
     pub(super) fn tick_master(&mut self, out: &mut Out) {
-        let memory = self.log.memory();
-        let is_current = self.applied >= memory.committed.max(self.master.pending) && !memory.is_changing();
+        let durable = self.log.memory();
+        let is_current = self.applied >= durable.committed.max(self.master.pending) && !durable.is_changing();
         if self.log.leads().is_some() && !self.log.is_early() && is_current {
             self.master.pending = self.append_next_step().unwrap_or(0);
         }
@@ -239,7 +239,7 @@ impl Strong {
         if self.log.leads().is_none() || !self.awaits_handoff() {
             self.begin_change(origin, &change, out);
         } else if until_ticks <= self.now_ticks {
-            self.not_changed(origin, Some(Unchanged::Busy), out);
+            self.not_changed(origin, Some(ChangeRefusal::Busy), out);
         } else {
             self.master.deferred = Some((origin, change, until_ticks));
         }

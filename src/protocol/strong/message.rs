@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::log::members::{Change, Unchanged};
+use crate::protocol::log::members::{Change, ChangeRefusal};
 use crate::protocol::service::sessions::SessionIds;
 use crate::protocol::types::{Ballot, NodeId};
 
@@ -37,7 +37,7 @@ pub enum Message {
         id: u64,
         /// The reason.
         #[serde(rename = "unchanged")]
-        why: Unchanged,
+        why: ChangeRefusal,
     },
     /// The answer to an entry; without a reply the command did not become an entry, and will not.
     #[serde(rename = "log.answer")]
@@ -137,7 +137,7 @@ pub enum Failure {
     /// The node was restarted during the call.
     Restarted,
     /// Definite: the members were not changed.
-    Unchanged(Unchanged),
+    Unchanged(ChangeRefusal),
     /// Definite: this node is no member of the cluster, and has no leader for the call.
     NoMember,
     /// Definite: a member does not know the command yet; see `strong::versions`.
@@ -145,7 +145,7 @@ pub enum Failure {
         /// The member.
         node: NodeId,
     },
-    /// Definite: a disk is full; see [`super::room`].
+    /// Definite: a disk is full; see [`super::disk_full`].
     NoRoom {
         /// The node with the full disk: the one that took the call, or the leader.
         node: NodeId,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::backup::Piece;
+use super::backup::BackupChunk;
 use super::status::StrongStatus;
 use super::{Failure, Strong};
 use crate::protocol::ask::{Ask, Done};
@@ -12,8 +12,8 @@ use crate::protocol::faults::{
     BAD_OPTION, CHANGING, MEMBER, MEMBER_COUNT, NEWCOMER_SILENT, NO_MEMBER, NOT_FOUND, UNAVAILABLE, UNKNOWN,
 };
 use crate::protocol::host::Host;
-use crate::protocol::log::members::{Change, MAX_ADDRESS, MAX_MEMBERS, Unchanged};
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, deadline, method, methods};
+use crate::protocol::log::members::{Change, ChangeRefusal, MAX_ADDRESS, MAX_MEMBERS};
+use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, Topic, deadline, method, methods};
 use crate::protocol::service::calls::{Freshness, ReadOptions, after_read, failed, log_of};
 use crate::protocol::service::reply::{Reply, Wrote};
 use crate::protocol::types::NodeId;
@@ -25,7 +25,7 @@ const CHANGE_DEADLINE_MS: u32 = 30_000;
 
 methods! {
     /// The methods of the cluster.
-    ClusterMethods for Place: Add, Promote, Remove, Transfer, Members, Backup, Leader, Elect
+    ClusterMethods for NodeInfo: Add, Promote, Remove, Transfer, Members, Backup, Leader, Elect
 }
 
 /// The last argument of a change of the members.
@@ -64,14 +64,14 @@ method! {
 }
 
 impl Method for Add {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         check_address(&self.address)?;
         let (node, address, AddOptions { deadline_ms, learner }) = (self.node, self.address.into(), self.options);
         let learns = learner == Some(true);
         let wanted = if learns { Change::Learn { node, address } } else { Change::Add { node, address } };
-        change(place, wanted, deadline_ms)
+        change(node_info, wanted, deadline_ms)
     }
 }
 
@@ -82,19 +82,25 @@ method! {
 }
 
 impl Method for Promote {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        let (place, node, deadline_ms) = (*place, self.node, self.options.deadline_ms);
-        Ok(after_read(place, Ask::Read, change_deadline(deadline_ms)?, "the members were not changed", move |strong| {
-            let learners = strong.services().learners().addresses();
-            let address = learners.get(&node).cloned().ok_or_else(|| {
-                NO_MEMBER.fault(format!(
-                    "{node} is no learner; the members were not changed; cluster.members() lists the learners"
-                ))
-            })?;
-            change(&place, Change::Add { node, address }, deadline_ms)
-        }))
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        let (node_info, node, deadline_ms) = (*node_info, self.node, self.options.deadline_ms);
+        Ok(after_read(
+            node_info,
+            Ask::Read,
+            change_deadline(deadline_ms)?,
+            "the members were not changed",
+            move |strong| {
+                let learners = strong.services().learners().addresses();
+                let address = learners.get(&node).cloned().ok_or_else(|| {
+                    NO_MEMBER.fault(format!(
+                        "{node} is no learner; the members were not changed; cluster.members() lists the learners"
+                    ))
+                })?;
+                change(&node_info, Change::Add { node, address }, deadline_ms)
+            },
+        ))
     }
 }
 
@@ -106,10 +112,10 @@ method! {
 }
 
 impl Method for Remove {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        change(place, Change::Remove { node: self.node }, self.options.deadline_ms)
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        change(node_info, Change::Remove { node: self.node }, self.options.deadline_ms)
     }
 }
 
@@ -121,10 +127,10 @@ method! {
 }
 
 impl Method for Transfer {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
-        let (me, node) = (place.id, self.node);
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
+        let (me, node) = (node_info.id, self.node);
         let ticks = deadline(self.options.deadline_ms)?;
         let act = Plan::act(me, move |host, out| {
             host.strong_mut().into_iter().for_each(|strong| strong.transfer(node, ticks, out));
@@ -159,12 +165,14 @@ fn change_deadline(deadline_ms: Option<u32>) -> Result<u64, Fault> {
     deadline(Some(deadline_ms.unwrap_or(CHANGE_DEADLINE_MS)))
 }
 
-fn change(place: &Place, change: Change, deadline_ms: Option<u32>) -> Result<Plan<Wrote>, Fault> {
+fn change(node_info: &NodeInfo, change: Change, deadline_ms: Option<u32>) -> Result<Plan<Wrote>, Fault> {
     let deadline_ticks = change_deadline(deadline_ms)?;
-    let (place, ask) = (*place, Ask::Change(change.clone()));
+    let (node_info, ask) = (*node_info, Ask::Change(change.clone()));
     let then = move |host: Option<&Host>, done: Done| {
         let alone = host.filter(|_| matches!(change, Change::Add { .. })).map(Host::members_without_contacts);
-        Plan::Answer(changed(&place, &change, done.applied()).map(|wrote| warned(wrote, &alone.unwrap_or_default())))
+        Plan::Answer(
+            changed(&node_info, &change, done.applied()).map(|wrote| warned(wrote, &alone.unwrap_or_default())),
+        )
     };
     Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
 }
@@ -180,7 +188,7 @@ fn warned(wrote: Wrote, alone: &[NodeId]) -> Wrote {
     Wrote { message, warning: Some(warning), ..wrote }
 }
 
-fn changed(place: &Place, change: &Change, result: Result<Reply, Failure>) -> Result<Wrote, Fault> {
+fn changed(node_info: &NodeInfo, change: &Change, result: Result<Reply, Failure>) -> Result<Wrote, Fault> {
     match result {
         Ok(reply @ (Reply::Members { .. } | Reply::MemberUnaware { .. })) => {
             let aware = !matches!(reply, Reply::MemberUnaware { .. });
@@ -199,9 +207,9 @@ fn changed(place: &Place, change: &Change, result: Result<Reply, Failure>) -> Re
         Err(Failure::Unknown) => Err(UNKNOWN.fault(format!(
             "outcome unknown: {} gave the change to a leader that did not answer; the members may have been changed: \
              cluster.members() tells, in a moment",
-            place.id
+            node_info.id
         ))),
-        Err(failure) => Err(failed(place, &failure, "the members were not changed")),
+        Err(failure) => Err(failed(node_info, &failure, "the members were not changed")),
     }
 }
 
@@ -224,31 +232,31 @@ fn check_address(address: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-fn unchanged(why: Unchanged, change: &Change) -> Fault {
+fn unchanged(why: ChangeRefusal, change: &Change) -> Fault {
     let (node, address) = match change {
         Change::Add { node, address } | Change::Learn { node, address } => (node, &**address),
         Change::Remove { node } => (node, ""),
     };
     match why {
-        Unchanged::Member => {
+        ChangeRefusal::Member => {
             let what = if matches!(change, Change::Learn { .. }) { "member or a learner" } else { "member" };
             MEMBER.fault(format!("{node} is a {what} already; the members were not changed"))
         }
-        Unchanged::AddressTaken => MEMBER.fault(format!(
+        ChangeRefusal::AddressTaken => MEMBER.fault(format!(
             "the address {address} is another member's; the members were not changed; cluster.members() lists them"
         )),
-        Unchanged::NoMember => NO_MEMBER.fault(format!(
+        ChangeRefusal::NoMember => NO_MEMBER.fault(format!(
             "{node} is no member of the cluster; the members were not changed; cluster.members() lists them"
         )),
-        Unchanged::Last => MEMBER_COUNT
+        ChangeRefusal::Last => MEMBER_COUNT
             .fault(format!("{node} is the only member, and a cluster has at least one; the members were not changed")),
-        Unchanged::Full => MEMBER_COUNT
+        ChangeRefusal::Full => MEMBER_COUNT
             .fault(format!("a cluster has at most {MAX_MEMBERS} members; {node} was not added; remove another first")),
-        Unchanged::Busy => CHANGING.fault(
+        ChangeRefusal::Busy => CHANGING.fault(
             "another change of the members is under way, or the leader has only just been elected; this one was not \
              begun; try again in a moment",
         ),
-        Unchanged::Silent => NEWCOMER_SILENT.fault(format!(
+        ChangeRefusal::Silent => NEWCOMER_SILENT.fault(format!(
             "{node} does not answer the leader at {address}; the members were not changed; start it there with --join, \
              and try again"
         )),
@@ -285,10 +293,10 @@ pub struct Member {
 }
 
 impl Method for Members {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<MembersAnswer>, Fault> {
-        self.options.read(place, |strong, options| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<MembersAnswer>, Fault> {
+        self.options.read(node_info, |strong, options| {
             let log = strong.log();
             let member = |(node, address): (&NodeId, &Arc<str>)| Member { node: *node, address: address.to_string() };
             let members = log.membership().addresses().iter().map(member).collect();
@@ -307,9 +315,9 @@ method! {
 }
 
 impl Method for Leader {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, _: &Place, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
+    fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
         Ok(Plan::Look(Box::new(|host| log_of(Some(host)).map(StrongStatus::of))))
     }
 }
@@ -320,10 +328,10 @@ method! {
 }
 
 impl Method for Elect {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
-        Ok(Plan::act(place.id, |host, out| match host.strong_mut() {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
+        Ok(Plan::act(node_info.id, |host, out| match host.strong_mut() {
             Some(strong) => {
                 strong.elect(out);
                 Ok(StrongStatus::of(strong))
@@ -339,23 +347,23 @@ method! {
     /// cluster) and next (base64, absent after the last piece). Without from a backup begins, with all that was
     /// answered before. For the next piece give next as from, to the same node. It keeps the state of one backup, for a
     /// minute after each call, and for an hour in all.
-    admin "cluster.backup" as Backup(from: Option<Bytes>) -> Piece
+    admin "cluster.backup" as Backup(from: Option<Bytes>) -> BackupChunk
 }
 
 impl Method for Backup {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Piece>, Fault> {
-        let place = *place;
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BackupChunk>, Fault> {
+        let node_info = *node_info;
         if let Some(from) = self.from {
-            return Ok(Plan::act(place.id, move |host, _| piece(host, Some(&from.0))));
+            return Ok(Plan::act(node_info.id, move |host, _| piece(host, Some(&from.0))));
         }
-        let begin = move |_: &Strong| Ok(Plan::act(place.id, |host, _| piece(host, None)));
-        Ok(after_read(place, Ask::Read, deadline(None)?, "nothing was read", begin))
+        let begin = move |_: &Strong| Ok(Plan::act(node_info.id, |host, _| piece(host, None)));
+        Ok(after_read(node_info, Ask::Read, deadline(None)?, "nothing was read", begin))
     }
 }
 
-fn piece(host: &mut Host, from: Option<&[u8]>) -> Result<Piece, Fault> {
+fn piece(host: &mut Host, from: Option<&[u8]>) -> Result<BackupChunk, Fault> {
     let generation = host.generation();
     let strong = host.strong_mut().ok_or_else(|| UNAVAILABLE.fault("this node has no replicated log"))?;
     let piece = strong.piece(from).ok_or_else(|| {
@@ -364,5 +372,5 @@ fn piece(host: &mut Host, from: Option<&[u8]>) -> Result<Piece, Fault> {
              no call came for a minute, or it has taken an hour; begin again",
         )
     })?;
-    Ok(Piece { generation, ..piece })
+    Ok(BackupChunk { generation, ..piece })
 }

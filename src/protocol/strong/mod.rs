@@ -28,20 +28,20 @@
 //! This file has the main path. `calls` follows a client's call, and `membership` a change of the members. Each of the
 //! other parts is a type that [`Strong`] owns or builds.
 
-pub(crate) mod age;
 pub mod backup;
 pub(crate) mod calls;
 mod clock;
 pub(crate) mod deadlines;
+pub mod disk_full;
 pub(crate) mod forwarded;
+pub(crate) mod leadership_transfer;
 mod membership;
 pub(super) mod message;
 pub mod methods;
-pub mod room;
 pub mod snapshots;
+pub(crate) mod staleness;
 pub mod status;
 mod trace;
-pub(crate) mod transfer;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -52,25 +52,26 @@ use synod_base::{debug, error};
 
 use super::ask::Done;
 use super::bully::{self, Bully};
-use super::log::entries::{Command, Forgotten};
+use super::log::entries::{Command, Compacted};
 use super::log::members::Membership;
-use super::log::memory::Memory;
+use super::log::state::DurableState;
 use super::log::{self, Log, Notice as LogNotice};
 use super::types::{Ballot, NodeId, RequestId};
 use super::{Event, Out};
+pub use crate::compat::in_strong::*;
 use crate::protocol::service::command::{Action, Command as ServiceCommand, V6, VERSION, version};
 use crate::protocol::service::reply::{Notice, Position, Reply};
 use crate::protocol::service::{Services, txn};
-use age::Age;
 use backup::BackupSource;
 use calls::{Call, Origin, Read};
 use clock::{CHECKPOINT_MS, Clock, TICK_MS};
 use deadlines::Deadlines;
+use disk_full::DiskState;
 use forwarded::Forwarded;
+use leadership_transfer::PendingTransfer;
 use membership::Master;
-use room::DiskState;
 use snapshots::{Compaction, Due};
-use transfer::PendingTransfer;
+use staleness::Staleness;
 use versions::Versions;
 
 pub use message::{Failure, Message};
@@ -115,7 +116,7 @@ pub struct Strong {
     calls: BTreeMap<RequestId, Call>,
     reads: BTreeMap<RequestId, Read>,
     /// How old the state is at most.
-    age: Age,
+    age: Staleness,
     /// The caller waiting for each slot's answer, and the epoch in which the entry was appended.
     slots: BTreeMap<u64, (Ballot, Origin)>,
     /// The calls that other nodes have forwarded to this one.
@@ -162,8 +163,14 @@ struct Reported {
 impl Strong {
     /// Creates the state from the durable one; see [`Log::new`] for the founding members.
     #[must_use]
-    pub fn new(id: NodeId, founding: impl Into<Membership>, options: Options, memory: Memory, rng: Pcg64Mcg) -> Self {
-        let log = Log::new(id, founding, options.log, memory);
+    pub fn new(
+        id: NodeId,
+        initial_members: impl Into<Membership>,
+        options: Options,
+        durable: DurableState,
+        rng: Pcg64Mcg,
+    ) -> Self {
+        let log = Log::new(id, initial_members, options.log, durable);
         let bully = Bully::new(id, log.members().clone(), options.bully, rng).with_version(VERSION);
         let mut strong = Self {
             id,
@@ -176,7 +183,7 @@ impl Strong {
             clock: Clock::default(),
             calls: BTreeMap::new(),
             reads: BTreeMap::new(),
-            age: Age::default(),
+            age: Staleness::default(),
             slots: BTreeMap::new(),
             forwarded: Forwarded::default(),
             log_reads: BTreeMap::new(),
@@ -243,7 +250,7 @@ impl Strong {
         self.tick_master(out);
         self.settle(out);
         self.answer_aware(true, out);
-        if self.now_ticks.is_multiple_of(transfer::ASK_TICKS) {
+        if self.now_ticks.is_multiple_of(leadership_transfer::ASK_TICKS) {
             self.ask_for_transfer(out);
         }
         self.tick_calls(out);
@@ -276,15 +283,15 @@ impl Strong {
     }
 
     /// Sets whether the disk is nearly full.
-    pub(super) fn set_short(&mut self, short: bool) {
-        self.disk.set_low(short, &self.log, self.now_ticks);
+    pub(super) fn set_disk_low(&mut self, disk_low: bool) {
+        self.disk.set_low(disk_low, &self.log, self.now_ticks);
     }
 
     // Recovery: see [`super::recovery`], and [`super::log::repair`] for the log itself.
 
     /// Sets whether the node may have forgotten promises and acceptances of the log.
-    pub(super) const fn set_forgetful(&mut self, forgetful: bool) {
-        self.log.set_forgetful(forgetful);
+    pub(super) const fn set_recovering(&mut self, recovering: bool) {
+        self.log.set_recovering(recovering);
     }
 
     /// The cluster is new, so an empty log is complete.
@@ -446,8 +453,8 @@ impl Strong {
 
     /// Applies the committed entries in order, each once.
     fn apply(&mut self, out: &mut Out) {
-        let memory = self.log.memory();
-        let committed = if mutant!(AppliesUncommitted) { memory.length() } else { memory.committed };
+        let durable = self.log.memory();
+        let committed = if mutant!(AppliesUncommitted) { durable.length() } else { durable.committed };
         if self.applied >= committed {
             return;
         }
@@ -602,10 +609,10 @@ impl Strong {
     }
 
     /// The state of a snapshot is on disk: makes it valid, unless it is obsolete. Returns the entries that it replaces.
-    pub fn snapshot_written(&mut self, due: Due, out: &mut Out) -> Forgotten {
+    pub fn snapshot_written(&mut self, due: Due, out: &mut Out) -> Compacted {
         self.compaction.written(&due);
         let forgotten =
-            if self.disk.is_low() { Forgotten::default() } else { due.compact(&mut self.log, self.applied, out) };
+            if self.disk.is_low() { Compacted::default() } else { due.compact(&mut self.log, self.applied, out) };
         self.settle(out);
         forgotten
     }
@@ -616,7 +623,7 @@ impl Strong {
     }
 
     /// The next piece of a backup, after the one that returned `from`; without it, the first one of the present state.
-    fn piece(&mut self, from: Option<&[u8]>) -> Option<backup::Piece> {
+    fn piece(&mut self, from: Option<&[u8]>) -> Option<backup::BackupChunk> {
         self.backup.piece(from, &self.services, self.now_ticks)
     }
 

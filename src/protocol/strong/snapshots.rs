@@ -14,7 +14,7 @@
 
 use crate::protocol::Out;
 use crate::protocol::log::Log;
-use crate::protocol::log::entries::Forgotten;
+use crate::protocol::log::entries::Compacted;
 use crate::protocol::service::Services;
 
 /// When a snapshot is due: after this many entries, and always once the log reaches this size.
@@ -36,7 +36,7 @@ impl Default for Snapshots {
 }
 
 /// How much longer the log may become while another node fetches the last snapshot.
-const LENDING_FACTOR: usize = 4;
+const TRANSFER_LOG_FACTOR: usize = 4;
 
 /// A snapshot whose state must be written.
 #[derive(Debug, Clone)]
@@ -56,7 +56,7 @@ impl Due {
     }
 
     /// The state is on disk: lets the log discard the entries that it covers, unless it is only a part of a snapshot.
-    pub(super) fn compact(self, log: &mut Log, applied: u64, out: &mut Out) -> Forgotten {
+    pub(super) fn compact(self, log: &mut Log, applied: u64, out: &mut Out) -> Compacted {
         let (slot, hash) = if mutant!(SnapshotOfLaterSlot) {
             (applied, log.memory().entries.hash_at(applied))
         } else {
@@ -64,7 +64,7 @@ impl Due {
         };
         match hash {
             Some(hash) if !self.services.is_part() => log.compact((slot, hash), self.services, out),
-            _ => Forgotten::default(),
+            _ => Compacted::default(),
         }
     }
 }
@@ -89,19 +89,20 @@ impl Compaction {
             self.due = Some(Due { slot, hash, services: arrived });
             return;
         }
-        let memory = log.memory();
-        let kept = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
+        let durable = log.memory();
+        let kept = durable.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let Snapshots { entries, bytes } = when;
-        let (weight, since, is_lending) = (memory.entries.weight(), applied.saturating_sub(kept), log.is_lending());
-        let many = since >= entries.max(services.keys() / 8) && !is_lending;
-        let bytes = if is_lending { bytes.saturating_mul(LENDING_FACTOR) } else { bytes };
+        let (weight, since, is_sending_snapshot) =
+            (durable.entries.weight(), applied.saturating_sub(kept), log.is_sending_snapshot());
+        let many = since >= entries.max(services.keys() / 8) && !is_sending_snapshot;
+        let bytes = if is_sending_snapshot { bytes.saturating_mul(TRANSFER_LOG_FACTOR) } else { bytes };
         // The entries kept for late followers after a snapshot must not trigger the next one.
         let heavy = weight >= bytes && since > tail;
         if !(many || heavy) {
             return;
         }
         let slot = applied - u64::from(mutant!(SnapshotOfEarlierSlot));
-        let Some(hash) = memory.entries.hash_at(slot) else { return };
+        let Some(hash) = durable.entries.hash_at(slot) else { return };
         self.writing = Some((slot, hash));
         self.due = Some(Due { slot, hash, services: services.clone() });
     }
@@ -129,7 +130,7 @@ pub(super) mod tests {
     use super::*;
     use crate::protocol::ask::Done;
     use crate::protocol::log;
-    use crate::protocol::log::memory::{Memory, Record as LogRecord};
+    use crate::protocol::log::state::{DurableState, Record as LogRecord};
     use crate::protocol::quorum::Members;
     use crate::protocol::service::command::{Action, Command};
     use crate::protocol::strong::{Options, Strong};
@@ -157,9 +158,9 @@ pub(super) mod tests {
             let id = NodeId::new(1).unwrap();
             let snapshots = Snapshots { entries: EVERY, bytes: usize::MAX };
             let options = Options { snapshots, log, ..Options::default() };
-            let memory = Memory { proven: true, ..Memory::default() };
+            let durable = DurableState { proven: true, ..DurableState::default() };
             let members = Members::new([id]).unwrap();
-            let strong = Strong::new(id, members, options, memory, Pcg64Mcg::seed_from_u64(1));
+            let strong = Strong::new(id, members, options, durable, Pcg64Mcg::seed_from_u64(1));
             let mut alone = Self { strong, saved: Vec::new(), told: Vec::new(), puts: 0 };
             while alone.strong.log().leads().is_none() {
                 alone.step(Strong::on_tick);
@@ -248,7 +249,7 @@ pub(super) mod tests {
     fn none_is_due_while_another_node_fetches_the_last_one() {
         let mut alone = lending();
         assert!(alone.strong.take_due().is_none());
-        while alone.strong.log().is_lending() {
+        while alone.strong.log().is_sending_snapshot() {
             alone.step(Strong::on_tick);
         }
         alone.put(1);
@@ -262,7 +263,7 @@ pub(super) mod tests {
         alone.strong.options.snapshots.bytes = weight;
         alone.put(1);
         assert!(alone.strong.take_due().is_none());
-        alone.strong.options.snapshots.bytes = weight / LENDING_FACTOR;
+        alone.strong.options.snapshots.bytes = weight / TRANSFER_LOG_FACTOR;
         alone.put(1);
         assert!(alone.strong.take_due().is_some());
     }
@@ -285,11 +286,11 @@ pub(super) mod tests {
         let mut alone = Alone::new();
         alone.put(EVERY);
         let lost = alone.strong.take_due().unwrap();
-        let memory = alone.strong.log().memory().clone();
+        let durable = alone.strong.log().memory().clone();
         let Alone { strong: before, .. } = alone;
         let rng = Pcg64Mcg::seed_from_u64(2);
         let members = before.log().membership().clone();
-        let mut strong = Strong::new(before.id, members, before.options, memory, rng);
+        let mut strong = Strong::new(before.id, members, before.options, durable, rng);
         strong.settle(&mut Out::default());
         assert!(strong.applied() >= lost.slot);
         assert_eq!(strong.take_due().map(|due| due.slot), Some(strong.applied()), "it is due again");

@@ -48,7 +48,7 @@ pub struct StrongStatus {
 impl StrongStatus {
     #[doc(hidden)]
     pub fn of(strong: &Strong) -> Self {
-        let (status, memory) = (strong.bully().status(), strong.log().memory());
+        let (status, durable) = (strong.bully().status(), strong.log().memory());
         let (leader, epoch) = strong.leader().unzip();
         Self {
             leader,
@@ -59,10 +59,10 @@ impl StrongStatus {
             member: strong.is_member(),
             learner: strong.is_learner(),
             votes: strong.log().votes() && !strong.is_learner(),
-            length: memory.length(),
-            committed: memory.committed,
+            length: durable.length(),
+            committed: durable.committed,
             applied: strong.applied(),
-            snapshot: memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot),
+            snapshot: durable.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot),
             state_hash: format!("{:016x}", strong.services().state_hash()),
             waiting: strong.waiting() as u64,
             kv: strong.services().kv_usage(),

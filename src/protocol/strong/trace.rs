@@ -1,20 +1,22 @@
 //! Describes calls between a node and the leader for traces.
 
 use super::Message;
-use crate::protocol::about::About;
+use crate::protocol::description::Description;
 use crate::protocol::log::trace::asked;
 
 impl Message {
-    pub(crate) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> Description {
         match self {
             Self::Forward { id, .. } | Self::Answer { id, .. } | Self::AskRead { id } | Self::Renew { id, .. } => {
-                About { call: Some(*id), ..About::new(name, None) }
+                Description { call: Some(*id), ..Description::new(name, None) }
             }
-            Self::Change { id, change } => About::named(name, format!("call {id}: {change:?}")),
-            Self::Unchanged { id, why } => About::named(name, format!("call {id}: {why:?}")),
-            Self::Copied { number } => About { counter: Some(*number), ..About::new(name, None) },
-            Self::Transfer { node } => About::named(name, format!("to {node}")),
-            Self::ReadAt { id, slot } => About { counter: *slot, call: Some(*id), ..About::new(name, None) },
+            Self::Change { id, change } => Description::named(name, format!("call {id}: {change:?}")),
+            Self::Unchanged { id, why } => Description::named(name, format!("call {id}: {why:?}")),
+            Self::Copied { number } => Description { counter: Some(*number), ..Description::new(name, None) },
+            Self::Transfer { node } => Description::named(name, format!("to {node}")),
+            Self::ReadAt { id, slot } => {
+                Description { counter: *slot, call: Some(*id), ..Description::new(name, None) }
+            }
         }
     }
 

@@ -74,12 +74,12 @@ impl Versions<'_> {
     }
 
     fn first_command(&self) -> First<'_> {
-        let memory = self.log.memory();
-        if memory.snapshot.is_some() {
+        let durable = self.log.memory();
+        if durable.snapshot.is_some() {
             return First::Forgotten;
         }
-        for slot in 1..=memory.length() {
-            match memory.entries.get(slot).map(|entry| &entry.command) {
+        for slot in 1..=durable.length() {
+            match durable.entries.get(slot).map(|entry| &entry.command) {
                 Some(Command::Service(command)) => return First::Is(command),
                 Some(Command::Noop | Command::Members(_) | Command::Identify(_)) => {}
                 None => return First::Forgotten,
@@ -154,7 +154,7 @@ mod tests {
     use crate::protocol::Out;
     use crate::protocol::ask::Done;
     use crate::protocol::bully::{Heartbeat, Message as Election, Rank};
-    use crate::protocol::log::memory::Memory;
+    use crate::protocol::log::state::DurableState;
     use crate::protocol::quorum::Members;
     use crate::protocol::service::command::{Action, Command, RequestKey};
     use crate::protocol::service::kv::limits::KvLimitsChange;
@@ -200,7 +200,7 @@ mod tests {
     fn a_command_waits_until_all_members_know_it() {
         let members = Members::new([1, 2, 3].map(node)).unwrap();
         let rng = Pcg64Mcg::seed_from_u64(1);
-        let mut strong = Strong::new(node(1), members, Options::default(), Memory::default(), rng);
+        let mut strong = Strong::new(node(1), members, Options::default(), DurableState::default(), rng);
         let mut out = Out::default();
         let mut step = |strong: &mut Strong, versions: [u8; 2]| {
             for (from, version) in [2, 3].into_iter().zip(versions) {
@@ -234,12 +234,12 @@ mod tests {
 
     /// Node 1 of three, which follows node 3 and has these commands in its log. It has heard node 2 if that has a version.
     fn follower(log: &[Vec<u8>], second: Option<u8>) -> Strong {
-        let mut memory = Memory::default();
+        let mut durable = DurableState::default();
         let epoch = Ballot { round: 1, node: node(3) };
-        memory.entries.append(epoch, super::Command::Noop);
-        log.iter().for_each(|bytes| memory.entries.append(epoch, super::Command::Service(bytes[..].into())));
+        durable.entries.append(epoch, super::Command::Noop);
+        log.iter().for_each(|bytes| durable.entries.append(epoch, super::Command::Service(bytes[..].into())));
         let members = Members::new([1, 2, 3].map(node)).unwrap();
-        let mut strong = Strong::new(node(1), members, Options::default(), memory, Pcg64Mcg::seed_from_u64(1));
+        let mut strong = Strong::new(node(1), members, Options::default(), durable, Pcg64Mcg::seed_from_u64(1));
         for (from, version) in [(3, VERSION)].into_iter().chain(second.map(|version| (2, version))) {
             strong.on_message(node(from), beat(from, version), &mut Out::default());
         }

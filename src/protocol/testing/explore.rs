@@ -53,7 +53,7 @@ pub(crate) trait Subject: Clone + Hash + Debug + Send + Sync + 'static {
     /// An input from outside: a client's call, or time.
     type Input: Clone + PartialEq + Debug + Send + Sync;
     /// The reported events that properties use.
-    type Told: Clone + Ord + Hash + Debug + Send + Sync;
+    type Response: Clone + Ord + Hash + Debug + Send + Sync;
     /// What properties use of all messages ever sent, as far as it takes time to find.
     type Shown: Debug + Send + Sync;
 
@@ -80,7 +80,7 @@ pub(crate) trait Subject: Clone + Hash + Debug + Send + Sync + 'static {
     /// Whether to keep a message in the network; all others are always lost.
     fn carries(message: &Message) -> bool;
     /// The part of an event that properties use.
-    fn told(event: Event) -> Option<Self::Told>;
+    fn response(event: Event) -> Option<Self::Response>;
     /// What these messages show.
     fn shown(messages: &Messages) -> Self::Shown;
 }
@@ -96,7 +96,7 @@ pub(crate) struct World<S: Subject> {
     pub(crate) members: Vec<NodeId>,
     /// The initial state of each node and its disk.
     pub(crate) first: fn(NodeId) -> (S, Durable),
-    pub(crate) inputs: Vec<Given<S::Input>>,
+    pub(crate) inputs: Vec<ExternalInput<S::Input>>,
     /// The nodes that may crash.
     pub(crate) mortals: Vec<NodeId>,
     /// The total number of crashes allowed.
@@ -142,7 +142,7 @@ pub(crate) struct Network<S: Subject> {
 
 /// A possible input from outside.
 #[derive(Debug, Clone)]
-pub(crate) struct Given<I> {
+pub(crate) struct ExternalInput<I> {
     pub(crate) to: NodeId,
     pub(crate) input: I,
     /// How often it may occur.
@@ -165,7 +165,7 @@ pub(crate) struct Node<S: Subject> {
     /// Whether effects wait for the disk.
     pub(crate) syncing: bool,
     /// The effects that leave when the disk completes: all at once, so their order and duplicates do not matter.
-    pub(crate) held_back: Heard<S>,
+    pub(crate) held_back: OutputBatch<S>,
     /// How often it has crashed.
     pub(crate) crashes: u8,
     /// How often it has lost its disk.
@@ -186,15 +186,15 @@ pub(crate) struct Envelope {
 
 /// An effect that leaves a node.
 #[derive(Debug, Clone, Hash)]
-pub(crate) enum Said<S: Subject> {
+pub(crate) enum Output<S: Subject> {
     /// A message.
     Sent(Arc<Envelope>),
     /// An event for the driver.
-    Told(S::Told),
+    Told(S::Response),
 }
 
 /// The effects that leave a node together, by hash.
-type Heard<S> = BTreeMap<u64, Said<S>>;
+type OutputBatch<S> = BTreeMap<u64, Output<S>>;
 
 type KnownStep<S> = Arc<Step<S>>;
 
@@ -202,7 +202,7 @@ type KnownStep<S> = Arc<Step<S>>;
 #[derive(Debug)]
 struct Step<S: Subject> {
     node: Arc<Node<S>>,
-    said: Heard<S>,
+    said: OutputBatch<S>,
 }
 
 /// A state of the cluster. Two states are equal if their keys are; 64-bit hashes represent their content, as in
@@ -213,7 +213,7 @@ pub(crate) struct State<S: Subject> {
     /// All messages ever sent.
     pub(crate) network: Arc<Network<S>>,
     /// All reported events, with their nodes.
-    pub(crate) told: Arc<BTreeSet<(NodeId, S::Told)>>,
+    pub(crate) told: Arc<BTreeSet<(NodeId, S::Response)>>,
     /// The sum of their hashes.
     told_key: u64,
     /// How often each input has occurred.
@@ -287,8 +287,8 @@ impl<S: Subject> World<S> {
         let (mut sent, mut told) = (Vec::new(), Vec::new());
         for (key, said) in &step.said {
             match said {
-                Said::Sent(envelope) if !state.network.messages.contains_key(key) => sent.push((*key, envelope)),
-                Said::Told(event) if !state.told.contains(&(id, event.clone())) => told.push((id, event.clone())),
+                Output::Sent(envelope) if !state.network.messages.contains_key(key) => sent.push((*key, envelope)),
+                Output::Told(event) if !state.told.contains(&(id, event.clone())) => told.push((id, event.clone())),
                 _ => {}
             }
         }
@@ -336,12 +336,12 @@ impl<S: Subject> World<S> {
         self.cuts.iter().any(|cut| *cut == (*from, *to) || *cut == (*to, *from))
     }
 
-    fn place(&self, id: NodeId) -> Option<usize> {
+    fn index_of(&self, id: NodeId) -> Option<usize> {
         self.members.iter().position(|&member| member == id)
     }
 
     /// The step that a cause leads to, computed once.
-    fn step(&self, node: &Node<S>, cause: Cause, run: impl FnOnce(&mut Node<S>) -> Heard<S>) -> Arc<Step<S>> {
+    fn step(&self, node: &Node<S>, cause: Cause, run: impl FnOnce(&mut Node<S>) -> OutputBatch<S>) -> Arc<Step<S>> {
         if let Some(known) = self.steps.lock().get(&(node.key, cause)) {
             return Arc::clone(known);
         }
@@ -376,7 +376,7 @@ impl<S: Subject> World<S> {
 
 impl<S: Subject> Node<S> {
     fn new(id: NodeId, (subject, disk): (S, Durable)) -> Self {
-        let (unsynced, held_back) = (Vec::new(), Heard::new());
+        let (unsynced, held_back) = (Vec::new(), OutputBatch::new());
         let (crashes, losses) = (0, 0);
         let (syncing, broken) = (false, false);
         let mut node = Self { id, subject, disk, unsynced, syncing, held_back, crashes, losses, broken, key: 0 };
@@ -392,10 +392,10 @@ impl<S: Subject> Node<S> {
 
     /// Processes one input, and all messages that the node sends to itself. Effects after a `Save` wait for it; the
     /// others leave.
-    fn take(&mut self, input: impl FnOnce(&mut S, &mut Out)) -> Heard<S> {
+    fn take(&mut self, input: impl FnOnce(&mut S, &mut Out)) -> OutputBatch<S> {
         let mut out = Out::default();
         input(&mut self.subject, &mut out);
-        let mut heard = Heard::new();
+        let mut heard = OutputBatch::new();
         for effect in out.drain() {
             let said = match effect {
                 Effect::Save(record) => {
@@ -409,11 +409,11 @@ impl<S: Subject> Node<S> {
                 }
                 Effect::Send { to, message } if S::carries(&message) => {
                     let identity = self.subject.identity();
-                    Said::Sent(Arc::new(Envelope { from: self.id, to, identity, message }))
+                    Output::Sent(Arc::new(Envelope { from: self.id, to, identity, message }))
                 }
                 Effect::Send { .. } => continue,
-                Effect::Notify(event) => match S::told(event) {
-                    Some(told) => Said::Told(told),
+                Effect::Notify(event) => match S::response(event) {
+                    Some(told) => Output::Told(told),
                     None => continue,
                 },
             };
@@ -428,10 +428,10 @@ impl<S: Subject> Node<S> {
     }
 
     /// Processes the messages that the node sends to itself, as its next inputs.
-    fn hand_over(&mut self, heard: Heard<S>) -> Heard<S> {
+    fn hand_over(&mut self, heard: OutputBatch<S>) -> OutputBatch<S> {
         let mut all = heard.clone();
         for said in heard.into_values() {
-            if let Said::Sent(envelope) = said
+            if let Output::Sent(envelope) = said
                 && envelope.to == self.id
             {
                 let Envelope { from, identity, message, .. } = &*envelope;
@@ -442,23 +442,23 @@ impl<S: Subject> Node<S> {
     }
 
     /// The disk has completed the write.
-    fn saved(&mut self) -> Heard<S> {
+    fn saved(&mut self) -> OutputBatch<S> {
         self.unsynced.drain(..).for_each(|record| self.disk.apply(&record));
         self.syncing = false;
         let heard = std::mem::take(&mut self.held_back);
         self.hand_over(heard)
     }
 
-    fn crash(&mut self) -> Heard<S> {
+    fn crash(&mut self) -> OutputBatch<S> {
         self.unsynced.clear();
         self.held_back.clear();
         self.syncing = false;
         self.crashes += 1;
         self.subject = S::restart(self.id, self.disk.clone(), self.crashes);
-        Heard::new()
+        OutputBatch::new()
     }
 
-    fn lose(&mut self, lost: fn(NodeId, u8) -> (S, Durable)) -> Heard<S> {
+    fn lose(&mut self, lost: fn(NodeId, u8) -> (S, Durable)) -> OutputBatch<S> {
         self.unsynced.clear();
         self.held_back.clear();
         self.syncing = false;
@@ -496,15 +496,15 @@ impl<S: Subject> Model for World<S> {
                 actions.push(Action::Lose(at));
             }
         }
-        for (number, Given { to, input, times, after_crash, after_loss }) in self.inputs.iter().enumerate() {
-            let Some(node) = self.place(*to).map(|at| &state.nodes[at]) else { continue };
+        for (number, ExternalInput { to, input, times, after_crash, after_loss }) in self.inputs.iter().enumerate() {
+            let Some(node) = self.index_of(*to).map(|at| &state.nodes[at]) else { continue };
             let is_time = !node.syncing && (!after_crash || node.crashes > 0) && (!after_loss || state.losses > 0);
             if state.given[number] < *times && is_time && node.subject.may(input) {
                 actions.push(Action::Give(number, input.clone()));
             }
         }
         for (key, envelope) in state.network.messages.iter().filter(|(_, envelope)| envelope.from != envelope.to) {
-            if self.place(envelope.to).is_some_and(|at| !state.nodes[at].syncing) && !self.is_cut(envelope) {
+            if self.index_of(envelope.to).is_some_and(|at| !state.nodes[at].syncing) && !self.is_cut(envelope) {
                 actions.push(Action::Deliver(*key, Arc::clone(envelope)));
             }
         }
@@ -513,13 +513,13 @@ impl<S: Subject> Model for World<S> {
     fn next_state(&self, state: &State<S>, action: Self::Action) -> Option<State<S>> {
         match action {
             Action::Deliver(key, envelope) => {
-                let at = self.place(envelope.to)?;
+                let at = self.index_of(envelope.to)?;
                 let Envelope { from, identity, message, .. } = &*envelope;
                 self.take(state, at, key, |subject, out| subject.on_message(*from, identity, message.clone(), out))
             }
             Action::Saved(at) => self.after(state, at, &self.step(&state.nodes[at], (0, false), Node::saved)),
             Action::Give(number, input) => {
-                let at = self.place(self.inputs[number].to)?;
+                let at = self.index_of(self.inputs[number].to)?;
                 let cause = hash_of(&("input", number));
                 let mut next = self.take(state, at, cause, |subject, out| subject.on_input(&input, out))?;
                 next.given[number] += 1;

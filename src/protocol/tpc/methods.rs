@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Ask, Done, Failure, Tpc, TransactionId};
 use crate::protocol::faults::{ABORTED, BAD_OPTION, NOT_FOUND, RESTARTED};
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, deadline, disk_full, method, methods};
+use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, deadline, disk_full, method, methods};
 use crate::protocol::registry::methods::Callable;
 use crate::protocol::types::NodeId;
 use crate::xmlrpc::Fault;
@@ -16,7 +16,7 @@ pub use super::{Outcome, Pending};
 
 methods! {
     /// The methods of accounts and transfers.
-    TpcMethods for Place: Open, Balance, Accounts, Transfer, Ended, Status
+    TpcMethods for NodeInfo: Open, Balance, Accounts, Transfer, Ended, Status
 }
 
 impl Callable for Tpc {
@@ -29,10 +29,10 @@ method! {
 }
 
 impl Method for Open {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<u64>, Fault> {
-        Ok(Plan::act(place.id, move |host, out| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<u64>, Fault> {
+        Ok(Plan::act(node_info.id, move |host, out| {
             let tpc = host.protocol_mut::<Tpc>().ok_or_else(none)?;
             let opened = tpc.open(&self.account, i64::try_from(self.balance).unwrap_or(-1), out);
             opened.map(|()| self.balance).map_err(|why| BAD_OPTION.fault(format!("{why}; nothing was opened")))
@@ -60,10 +60,10 @@ pub struct TransferOptions {
 impl Options for TransferOptions {}
 
 impl Method for Transfer {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Done>, Fault> {
-        let (me, amount) = (place.id, i64::try_from(self.amount).unwrap_or(i64::MAX));
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Done>, Fault> {
+        let (me, amount) = (node_info.id, i64::try_from(self.amount).unwrap_or(i64::MAX));
         let mut ask = Ask::default();
         for (node, account, change) in [(self.from_node, self.from, -amount), (self.to_node, self.to, amount)] {
             *ask.0.entry(node).or_default().entry(account.into()).or_default() += change;
@@ -105,9 +105,9 @@ method! {
 macro_rules! looks {
     ($($Method:ident -> $Answer:ty: $look:expr;)+) => {$(
         impl Method for $Method {
-            type Node = Place;
+            type Node = NodeInfo;
 
-            fn start(self, _: &Place, _: &Caller<'_>) -> Result<Plan<$Answer>, Fault> {
+            fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<$Answer>, Fault> {
                 let look: fn(Self, &Tpc) -> Result<$Answer, Fault> = $look;
                 Ok(Plan::Look(Box::new(move |host| look(self, host.protocol::<Tpc>().ok_or_else(none)?))))
             }

@@ -49,9 +49,9 @@
 //!   lab is restarted, since no other node has a copy of its accounts.
 
 pub mod invariants;
-pub mod memory;
 mod message;
 pub mod methods;
+pub mod state;
 pub(crate) mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,13 +62,14 @@ use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 
 use super::Out;
-use super::about::About;
+use super::description::Description;
 use super::quorum::Members;
-use super::recovery::memory::Life;
-use super::registry::memory::Rows;
-use super::registry::{Losses, Protocol, Registered, Start, Steps};
+use super::recovery::state::BootId;
+use super::registry::state::Rows;
+use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
-use memory::{Memory, Record};
+pub use crate::compat::in_tpc::*;
+use state::{DurableState, Record};
 use trace::listed;
 
 pub use message::{Message, Reason, Refusal, TransactionId};
@@ -76,7 +77,7 @@ pub use message::{Message, Reason, Refusal, TransactionId};
 /// The protocol's name.
 const NAME: &str = "tpc";
 /// A node that has lost its memory gives counters that it cannot have given before: so many are left to each time.
-const EACH_LIFE: u64 = 1 << 40;
+const COUNTERS_PER_INCARNATION: u64 = 1 << 40;
 /// What an account may hold at most.
 pub const MAX_BALANCE: i64 = 1_000_000_000_000;
 /// Accounts of one node.
@@ -160,7 +161,7 @@ struct Voting {
 pub struct Tpc {
     id: NodeId,
     members: Members,
-    memory: Memory,
+    durable: DurableState,
     /// Whether rows of it are gone.
     is_damaged: bool,
     last_counter: u64,
@@ -186,10 +187,10 @@ impl Tpc {
         if account.is_empty() || account.len() > 255 || !(0..=MAX_BALANCE).contains(&balance) {
             return Err("a name has 1 to 255 bytes, and a balance is between 0 and 1000000000000");
         }
-        if self.memory.accounts.contains_key(account) {
+        if self.durable.accounts.contains_key(account) {
             return Err("there is an account of this name");
         }
-        if self.memory.accounts.len() >= MAX_ACCOUNTS {
+        if self.durable.accounts.len() >= MAX_ACCOUNTS {
             return Err("this node holds as many accounts as it may");
         }
         self.save(&Record::Opened { account: account.into(), balance }, out);
@@ -203,7 +204,7 @@ impl Tpc {
         }
         // How far the counters go is saved in advance, so that none is given twice.
         self.last_counter += 1;
-        if self.last_counter > self.memory.reserved {
+        if self.last_counter > self.durable.reserved {
             self.save(&Record::Reserved { counter: self.last_counter + AHEAD }, out);
         }
         let id = TransactionId { coordinator: self.id, counter: self.last_counter };
@@ -260,10 +261,10 @@ impl Tpc {
         if !(1..=MAX_CHANGES).contains(&changes.len()) {
             return out.ignore(id.coordinator, "a transaction changes 1 to 64 accounts of a node");
         }
-        if self.memory.has_ended(id) && !mutant!(TpcVotesAgain) {
+        if self.durable.has_ended(id) && !mutant!(TpcVotesAgain) {
             return out.ignore(id.coordinator, "this transaction has ended here: the message is late");
         }
-        let is_new = !self.memory.prepared.contains_key(&id);
+        let is_new = !self.durable.prepared.contains_key(&id);
         let refusal = if is_new { self.refusal(&changes) } else { None };
         if is_new && refusal.is_none() {
             // Before the coordinator hears of it: it may decide by this vote, whatever happens here.
@@ -276,7 +277,7 @@ impl Tpc {
     /// Participant: what is in the way of these changes.
     fn refusal(&self, changes: &BTreeMap<Arc<str>, i64>) -> Option<Refusal> {
         changes.iter().find_map(|(account, &change)| {
-            let after = self.memory.accounts.get(account).map(|balance| balance.saturating_add(change));
+            let after = self.durable.accounts.get(account).map(|balance| balance.saturating_add(change));
             let reason = match after {
                 None => Reason::Missing,
                 Some(_) if self.is_locked(account) && !mutant!(TpcLocksNothing) => Reason::Busy,
@@ -289,7 +290,7 @@ impl Tpc {
     }
 
     fn is_locked(&self, account: &str) -> bool {
-        self.memory.prepared.values().any(|changes| changes.contains_key(account))
+        self.durable.prepared.values().any(|changes| changes.contains_key(account))
     }
 
     /// Coordinator: counts a vote.
@@ -330,7 +331,7 @@ impl Tpc {
             out.ignore(to, "this is not decided yet");
         } else if self.is_forgotten(id) {
             out.ignore(to, "this node has lost its memory since, and does not know how the transaction ended");
-        } else if self.memory.committed.contains_key(&id) {
+        } else if self.durable.committed.contains_key(&id) {
             out.send(to, Message::Commit { id });
         } else {
             out.send(to, Message::Abort { id });
@@ -339,12 +340,12 @@ impl Tpc {
 
     /// Coordinator: whether it lost its memory after it had begun this, and so cannot know how it ended.
     const fn is_forgotten(&self, id: TransactionId) -> bool {
-        id.counter <= first_counter(self.memory.incarnation)
+        id.counter <= first_counter(self.durable.incarnation)
     }
 
     /// Participant: makes the changes, or drops them.
     fn on_decision(&mut self, id: TransactionId, commits: bool, out: &mut Out) {
-        if self.memory.prepared.contains_key(&id) {
+        if self.durable.prepared.contains_key(&id) {
             let record = Record::Ended { id, commits };
             // After a crash this node asks again about an abort that it forgot, and gets the same answer. It acknowledges a
             // commit, and so must have saved it.
@@ -367,7 +368,7 @@ impl Tpc {
 
     /// Coordinator: who has not acknowledged a commit.
     fn silent(&self, id: TransactionId) -> Vec<NodeId> {
-        self.memory.committed.get(&id).into_iter().flatten().copied().collect()
+        self.durable.committed.get(&id).into_iter().flatten().copied().collect()
     }
 
     fn answer(&mut self, id: TransactionId, result: Result<Done, Failure>, out: &mut Out) {
@@ -377,11 +378,11 @@ impl Tpc {
     }
 
     fn save(&mut self, record: &Record, out: &mut Out) {
-        out.save(Self::to_save(self.memory.apply(record)));
+        out.save(Self::to_save(self.durable.apply(record)));
     }
 
     fn note(&mut self, record: &Record, out: &mut Out) {
-        out.note(Self::to_save(self.memory.apply(record)));
+        out.note(Self::to_save(self.durable.apply(record)));
     }
 
     fn tick(&mut self, out: &mut Out) {
@@ -413,7 +414,7 @@ impl Tpc {
             let silent = changes.iter().filter(|(node, _)| !prepared.contains(*node));
             waits.extend(silent.map(|(&to, changes)| (to, Message::Prepare { id, changes: changes.clone() })));
         }
-        if self.memory.prepared.contains_key(&id) {
+        if self.durable.prepared.contains_key(&id) {
             waits.push((id.coordinator, Message::Inquire { id }));
         }
         waits
@@ -421,22 +422,22 @@ impl Tpc {
 
     /// What this node remembers: its accounts, for one.
     #[must_use]
-    pub const fn memory(&self) -> &Memory {
-        &self.memory
+    pub const fn memory(&self) -> &DurableState {
+        &self.durable
     }
 
     /// What this node knows of the end of a transaction.
     #[must_use]
     pub fn outcome(&self, id: TransactionId) -> Outcome {
-        let ended = self.memory.ended.get(&id.coordinator).and_then(|ended| ended.get(&id.counter));
+        let ended = self.durable.ended.get(&id.coordinator).and_then(|ended| ended.get(&id.counter));
         let is_given = id.coordinator == self.id && id.counter <= self.last_counter && !self.is_forgotten(id);
         match ended {
             Some(true) => Outcome::Committed,
-            _ if self.memory.committed.contains_key(&id) => Outcome::Committed,
+            _ if self.durable.committed.contains_key(&id) => Outcome::Committed,
             Some(false) => Outcome::Aborted,
             None if self.voting.contains_key(&id) => Outcome::Undecided,
-            None if is_given && !self.memory.has_ended(id) => Outcome::Aborted,
-            None if self.memory.prepared.contains_key(&id) => Outcome::Undecided,
+            None if is_given && !self.durable.has_ended(id) => Outcome::Aborted,
+            None if self.durable.prepared.contains_key(&id) => Outcome::Undecided,
             None => Outcome::Unknown,
         }
     }
@@ -454,7 +455,7 @@ impl Tpc {
                         "{} has voted for this and may not end it alone; only {waits_for} knows whether all have; \
                          until that answers, these accounts are locked: {}",
                         self.id,
-                        listed(&self.memory.prepared[&id])
+                        listed(&self.durable.prepared[&id])
                     ),
                 };
                 pending.push(Pending { id, waits_for, ms: (self.now_ticks - since) * 10, why });
@@ -466,20 +467,20 @@ impl Tpc {
     /// What must hold after every step, whatever came in.
     fn check(&self) {
         let mut locked = BTreeSet::new();
-        for (account, change) in self.memory.prepared.values().flatten() {
+        for (account, change) in self.durable.prepared.values().flatten() {
             assert!(locked.insert(account), "two transactions have locked {account}");
-            let after = self.memory.accounts.get(account).map_or(-1, |balance| balance + change);
+            let after = self.durable.accounts.get(account).map_or(-1, |balance| balance + change);
             assert!((0..=MAX_BALANCE).contains(&after), "{account} cannot be changed as was promised");
         }
-        assert!(self.last_counter <= self.memory.reserved, "{} could be given again", self.last_counter);
-        let decided = |id: &TransactionId| self.memory.committed.contains_key(id);
+        assert!(self.last_counter <= self.durable.reserved, "{} could be given again", self.last_counter);
+        let decided = |id: &TransactionId| self.durable.committed.contains_key(id);
         assert!(!self.voting.keys().any(decided), "votes are counted of what is decided");
     }
 }
 
 /// The counters of a memory that was begun in this incarnation are above this one.
 const fn first_counter(incarnation: u64) -> u64 {
-    (incarnation >> 32) * EACH_LIFE
+    (incarnation >> 32) * COUNTERS_PER_INCARNATION
 }
 
 impl Steps for Tpc {
@@ -498,7 +499,7 @@ impl Steps for Tpc {
     }
 
     fn is_blank(&self) -> bool {
-        self.memory.accounts.is_empty() && self.last_counter == first_counter(self.memory.incarnation)
+        self.durable.accounts.is_empty() && self.last_counter == first_counter(self.durable.incarnation)
     }
 
     fn check_invariants(&self) {
@@ -506,8 +507,8 @@ impl Steps for Tpc {
     }
 }
 
-impl Losses for Tpc {
-    fn set_back(&mut self, _: u64, _: &mut Out) {
+impl Recoverable for Tpc {
+    fn on_state_loss(&mut self, _: u64, _: &mut Out) {
         self.is_damaged = true;
     }
 }
@@ -522,22 +523,24 @@ impl Protocol for Tpc {
 
     fn new(Start { id, founders, recovery, .. }: Start<'_>, (): (), rows: Rows, mut rng: Pcg64Mcg) -> Self {
         let incarnation = recovery.life.incarnation;
-        let known = Memory::of(&rows).filter(|known| !Life::has_lost_all_between(known.incarnation, incarnation));
+        let known =
+            DurableState::of(&rows).filter(|known| !BootId::has_lost_all_between(known.incarnation, incarnation));
         let is_damaged = known.is_none() && !rows.is_empty();
-        let mut memory =
-            known.filter(|_| !rows.is_empty()).unwrap_or_else(|| Memory { incarnation, ..Memory::default() });
-        memory.reserved = memory.reserved.max(first_counter(memory.incarnation));
+        let mut durable = known
+            .filter(|_| !rows.is_empty())
+            .unwrap_or_else(|| DurableState { incarnation, ..DurableState::default() });
+        durable.reserved = durable.reserved.max(first_counter(durable.incarnation));
         Self {
             id,
             members: founders.clone(),
             is_damaged,
-            last_counter: memory.reserved,
+            last_counter: durable.reserved,
             voting: BTreeMap::new(),
             clients: BTreeMap::new(),
-            since: memory.committed.keys().chain(memory.prepared.keys()).map(|&id| (id, 0)).collect(),
+            since: durable.committed.keys().chain(durable.prepared.keys()).map(|&id| (id, 0)).collect(),
             // At random, so that nodes that start together do not all ask in the same tick.
             now_ticks: rng.random_range(0..AGAIN_TICKS),
-            memory,
+            durable,
         }
     }
 
@@ -549,7 +552,7 @@ impl Protocol for Tpc {
         self.begin(request, ask, deadline_ticks, out);
     }
 
-    fn without_room(_: &Ask) -> Self::Done {
+    fn disk_full_result(_: &Ask) -> Self::Done {
         Err(Failure::NoRoom)
     }
 
@@ -561,7 +564,7 @@ impl Protocol for Tpc {
         }
     }
 
-    fn about(message: &Message, method: &'static str) -> About {
+    fn about(message: &Message, method: &'static str) -> Description {
         message.about(method)
     }
 

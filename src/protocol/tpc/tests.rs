@@ -7,8 +7,8 @@ use rand::SeedableRng;
 
 use super::*;
 use crate::protocol::host::Sender;
-use crate::protocol::recovery::memory::Memory as RecoveryState;
-use crate::protocol::registry::memory::Memory as _;
+use crate::protocol::recovery::state::DurableState as RecoveryState;
+use crate::protocol::registry::state::Persistent as _;
 use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope, Node, members};
 use crate::protocol::{Event, Message as AnyMessage, Record as AnyRecord, registry, wire};
 
@@ -116,7 +116,8 @@ impl TpcCluster {
 
     /// Checks the invariants of all disks together.
     fn check(&mut self) -> Result<(), String> {
-        let states = self.disks.iter().map(|(&id, disk)| (id, Memory::of(&disk.registered.tpc).unwrap())).collect();
+        let states =
+            self.disks.iter().map(|(&id, disk)| (id, DurableState::of(&disk.registered.tpc).unwrap())).collect();
         invariants::check(&states, &mut self.adapter.known)
     }
 }
@@ -128,7 +129,7 @@ fn own(message: &AnyMessage) -> &Message {
 
 /// Starts a node in this incarnation.
 fn start(id: NodeId, members: &Members, incarnation: u64, rows: &Rows, seed: u64) -> Tpc {
-    let life = Life { incarnation, ..Life::default() };
+    let life = BootId { incarnation, ..BootId::default() };
     let recovery = &RecoveryState { life, ..RecoveryState::default() };
     let start = Start { id, founders: members, members, recovery };
     Tpc::new(start, (), rows.clone(), Pcg64Mcg::seed_from_u64(seed))
@@ -171,25 +172,25 @@ fn only_the_loss_of_everything_puts_the_accounts_in_doubt() {
     let id = NodeId::new(8000).unwrap();
     cluster.step(id, |node, out| node.open("A", 5, out)).unwrap().unwrap();
     let start = |incarnation, rows: &Rows| start(id, &cluster.adapter.members, incarnation, rows, 1);
-    let (part, all) = (Life::renewed(0, 7, false), Life::renewed(0, 7, true));
+    let (part, all) = (BootId::renewed(0, 7, false), BootId::renewed(0, 7, true));
     assert!(!start(part, &cluster.disks[&id].registered.tpc).is_damaged);
     assert!(start(all, &cluster.disks[&id].registered.tpc).is_damaged);
     let mut wiped = start(all, &Rows::new());
     assert!(!wiped.is_damaged && wiped.last_counter > 0, "its counters must be new ones");
-    wiped.set_back(1, &mut Out::default());
+    wiped.on_state_loss(1, &mut Out::default());
     assert!(wiped.open("B", 5, &mut Out::default()).is_err());
 }
 
 #[test]
 fn an_old_prepare_is_known_for_one() {
-    let mut memory = Memory::default();
+    let mut durable = DurableState::default();
     let id = |counter| TransactionId { coordinator: NodeId::new(8000).unwrap(), counter };
     for counter in 10..5000 {
-        assert!(!memory.has_ended(id(counter)));
-        memory.apply(&Record::Ended { id: id(counter), commits: counter % 2 == 0 });
-        assert!(memory.has_ended(id(counter)) && memory.has_ended(id(10)));
+        assert!(!durable.has_ended(id(counter)));
+        durable.apply(&Record::Ended { id: id(counter), commits: counter % 2 == 0 });
+        assert!(durable.has_ended(id(counter)) && durable.has_ended(id(10)));
     }
-    assert!(memory.ended.values().map(BTreeMap::len).sum::<usize>() <= 1000);
+    assert!(durable.ended.values().map(BTreeMap::len).sum::<usize>() <= 1000);
 }
 
 #[test]

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Message;
-use crate::protocol::about::About;
+use crate::protocol::description::Description;
 use crate::protocol::types::NodeId;
 
 impl Message {
-    pub(crate) fn about(&self, name: &'static str) -> About {
+    pub(crate) fn about(&self, name: &'static str) -> Description {
         let what = match self {
             Self::Prepare { id, changes } => format!("{id}: {}", listed(changes)),
             Self::Vote { id, refusal: Some(refusal) } => format!("{id}: no, {refusal}"),
@@ -16,7 +16,7 @@ impl Message {
             Self::Commit { id } | Self::Abort { id } => id.to_string(),
             Self::Acknowledge { id } | Self::Inquire { id } => id.to_string(),
         };
-        About::named(name, what)
+        Description::named(name, what)
     }
 }
 

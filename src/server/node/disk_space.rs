@@ -10,14 +10,14 @@ const LOW_BYTES: u64 = 1_000_000_000;
 
 /// The free space on the disk with a node's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Room {
+pub struct FreeSpace {
     /// The bytes that are free for the node.
     pub free: u64,
     /// The bytes of the whole disk.
     pub size: u64,
 }
 
-impl Room {
+impl FreeSpace {
     /// The free space on the disk with this directory.
     ///
     /// # Errors

@@ -6,14 +6,14 @@
 //!
 //! # Full disks
 //!
-//! See also [`crate::protocol::strong::room`].
+//! See also [`crate::protocol::strong::disk_full`].
 //!
 //! - The store has begun to use its reserve: the protocols continue, but refuse clients' writes.
 //! - A save fails in spite of the reserve: the driver loads the state that is on disk again, and tells each client that
 //!   waits what is known of its call. Until there is space again, the node ignores all messages, as if it were down. It
 //!   still answers clients' reads of the state that is on its disk.
 //!
-//! In both cases the driver asks the store once a second whether there is space again. Before it comes to that, [`Room`](super::Room)
+//! In both cases the driver asks the store once a second whether there is space again. Before it comes to that, [`FreeSpace`](super::FreeSpace)
 //! tells that the disk is nearly full.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -26,24 +26,24 @@ use synod_base::{info, warn};
 use super::Transport;
 use super::batch_queue::{BatchQueues, Demand};
 use super::decided_files::{FileWriter, Job, Task};
-use super::input::{Action, Answering, Ending, Input, Reaction, Watch};
+use super::input::{Action, Completion, Input, PeerResponse, Responder, Watch};
 use super::latency::LatencyEstimator;
 use super::reports::Reports;
 use super::snapshot_writer::SnapshotWriter;
-use super::status::{self, Counters, InstanceStatus, MemoryStatus, StrongStatus};
+use super::status::{self, Counters, InstanceStatus, RecoveryStatus, StrongStatus};
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
-use crate::lab::links::Fate;
+use crate::lab::links::FaultAction;
 use crate::lab::trace::Kind;
 use crate::lab::trace::ring::Ring;
-use crate::protocol::about::About;
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::clock::{Clocks, Stamp};
 use crate::protocol::cluster::ClusterId;
 use crate::protocol::delivery::{Arrival, Outgoing};
+use crate::protocol::description::Description;
 use crate::protocol::host::{Host, Sender};
 use crate::protocol::log::Log;
-use crate::protocol::log::memory::Snapshot;
+use crate::protocol::log::state::Snapshot;
 use crate::protocol::method::Topic;
 use crate::protocol::paxos::Proposal;
 use crate::protocol::register::Register;
@@ -88,7 +88,7 @@ pub(crate) struct Driver {
     file_writer: FileWriter,
     snapshot_writer: SnapshotWriter,
     /// The clients whose calls are under way.
-    waiting: BTreeMap<RequestId, Ending>,
+    waiting: BTreeMap<RequestId, Completion>,
     /// How much space the disk has.
     disk_space: DiskSpace,
     watches: Watches,
@@ -216,7 +216,7 @@ impl Driver {
     /// Records the start in the trace.
     pub(super) fn begin(&mut self) {
         let generation = self.host.generation();
-        self.tracer.record(&mut self.clocks, Kind::Start, || About::text(format!("generation {generation}")));
+        self.tracer.record(&mut self.clocks, Kind::Start, || Description::text(format!("generation {generation}")));
     }
 
     /// The time of the next tick, when the next turn must run at the latest.
@@ -257,7 +257,7 @@ impl Driver {
         self.note_usage();
         self.watches.look(&mut self.host, self.now_ticks, due > 0);
         if before / MISSING_TICKS != self.now_ticks / MISSING_TICKS {
-            *self.batch_queues.missing.lock() = MemoryStatus::of(&self.host).missing(&self.host);
+            *self.batch_queues.missing.lock() = RecoveryStatus::of(&self.host).missing(&self.host);
         }
         if due > 0 {
             self.reports.observe(&self.host);
@@ -343,7 +343,7 @@ impl Driver {
             Input::Restart { all, reply } => {
                 // Held and delayed messages belong to the experiment that ends here.
                 self.peers.end_faults();
-                self.tracer.record(&mut self.clocks, Kind::Restart, || About::text("told to restart"));
+                self.tracer.record(&mut self.clocks, Kind::Restart, || Description::text("told to restart"));
                 let restart = if all { Host::restart } else { Host::restart_agreement };
                 restart(&mut self.host, &mut self.out);
                 self.collect(None);
@@ -386,12 +386,12 @@ impl Driver {
     }
 
     /// Starts a client's call under a new request number.
-    fn ask(&mut self, ask: Ask, deadline_ticks: u64, end: Ending) {
+    fn ask(&mut self, ask: Ask, deadline_ticks: u64, end: Completion) {
         self.next_request += 1;
         let request = RequestId(self.next_request);
         if let Ask::Propose(Proposal { instance, value, .. }) = &ask {
             self.counters.proposals += 1;
-            self.tracer.record(&mut self.clocks, Kind::Call, || About::wish(instance, value));
+            self.tracer.record(&mut self.clocks, Kind::Call, || Description::wish(instance, value));
         }
         self.waiting.insert(request, end);
         if !self.host.ask(request, ask, deadline_ticks, &mut self.out) {
@@ -406,7 +406,7 @@ impl Driver {
     }
 
     /// Handles one message, and advances the logical clocks by those of its sender.
-    fn receive(&mut self, arrival: Arrival, reply: Option<Answering<Reaction>>) {
+    fn receive(&mut self, arrival: Arrival, reply: Option<Responder<PeerResponse>>) {
         let Arrival { sender, message, clock } = arrival;
         self.counters.messages_in += 1;
         match &clock {
@@ -447,12 +447,12 @@ impl Driver {
 
     /// Turns the effects of one step into actions. The first message to the caller becomes the answer to its call.
     /// Messages of the node to itself are handled at once.
-    fn collect(&mut self, mut caller: Option<(NodeId, Answering<Reaction>)>) {
+    fn collect(&mut self, mut caller: Option<(NodeId, Responder<PeerResponse>)>) {
         let me = self.host.id();
         let mut own = VecDeque::new();
-        let (generation, clock, fate) = (self.host.generation(), self.clocks.now().clone(), Fate::Passes);
+        let (generation, clock, fate) = (self.host.generation(), self.clocks.now().clone(), FaultAction::Passes);
         let identity = self.host.identity().clone();
-        let mut reaction = Reaction { from: me, identity, generation, clock, message: None, ignored: None, fate };
+        let mut reaction = PeerResponse { from: me, identity, generation, clock, message: None, ignored: None, fate };
         loop {
             for effect in self.out.drain() {
                 match effect {
@@ -508,7 +508,7 @@ impl Driver {
 
     fn notify(
         event: Event,
-        waiting: &mut BTreeMap<RequestId, Ending>,
+        waiting: &mut BTreeMap<RequestId, Completion>,
         counters: &mut Counters,
         actions: &mut Vec<Action>,
     ) {
@@ -624,10 +624,10 @@ impl Driver {
             Action::Send(outgoing) => self.peers.send(outgoing),
             Action::React(to, caller, reaction) => {
                 let fate = self.peers.fate(to);
-                if let (Fate::Lost, Some(message)) = (fate, &reaction.message) {
+                if let (FaultAction::Lost, Some(message)) = (fate, &reaction.message) {
                     self.tracer.lost(self.host.id(), &reaction.clock, to, message);
                 }
-                caller(Reaction { fate, ..reaction });
+                caller(PeerResponse { fate, ..reaction });
             }
             Action::End(end, done) => end(Some(&self.host), done),
             Action::Look(look) => look(&self.host),
@@ -674,7 +674,7 @@ impl Driver {
             members_without_contacts: self.host.members_without_contacts(),
             strong: self.host.strong().map(StrongStatus::of),
             register_quorum: self.host.protocol().map(Register::sizes).map(|sizes| sizes.read.max(sizes.write)),
-            memory: MemoryStatus::of(&self.host),
+            memory: RecoveryStatus::of(&self.host),
             clock: self.clocks.now().clone(),
             commit_stall: TICK * self.commit_stall.ticks,
         }
@@ -687,8 +687,9 @@ impl Driver {
         // The driver relies on this state from now on, so it must be synced.
         self.store.idle()?;
         let durable = self.store.load()?;
-        self.tracer.record(&mut self.clocks, Kind::Restart, || About::text("the disk is full: back to what is on it"));
-        let reached = self.host.lose_room(durable, &mut self.out);
+        self.tracer
+            .record(&mut self.clocks, Kind::Restart, || Description::text("the disk is full: back to what is on it"));
+        let reached = self.host.on_disk_full(durable, &mut self.out);
         self.records.clear();
         self.tasks.clear();
         self.disk_space = DiskSpace::Exhausted { next_try: Instant::now() + DISK_RETRY };
@@ -718,17 +719,25 @@ impl Driver {
     }
 
     /// The answer to a message that this node ignores.
-    fn ignored(&self) -> Reaction {
+    fn ignored(&self) -> PeerResponse {
         let (generation, clock) = (self.host.generation(), self.clocks.now().clone());
         let (from, identity) = (self.host.id(), self.host.identity().clone());
-        Reaction { from, identity, generation, clock, message: None, ignored: Some(IGNORED), fate: Fate::Passes }
+        PeerResponse {
+            from,
+            identity,
+            generation,
+            clock,
+            message: None,
+            ignored: Some(IGNORED),
+            fate: FaultAction::Passes,
+        }
     }
 
     /// Handles an input while nothing can be saved.
     fn step_with_full_disk(&mut self, input: Input) {
         match input {
             Input::Call { reply, .. } => reply(self.ignored()),
-            Input::Ask { ask, end, .. } => end(Some(&self.host), ask.without_room(self.host.id())),
+            Input::Ask { ask, end, .. } => end(Some(&self.host), ask.disk_full_result(self.host.id())),
             Input::Act(act) => act(None)(false),
             Input::Look(look) => look(&self.host),
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
@@ -741,7 +750,7 @@ impl Driver {
 
     /// Refuses clients' writes until the store has space again.
     fn enter_disk_low(&mut self) {
-        self.host.set_short(true);
+        self.host.set_disk_low(true);
         self.disk_space = DiskSpace::Reserve { next_try: Instant::now() + DISK_RETRY };
     }
 
@@ -752,7 +761,7 @@ impl Driver {
             DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } if next_try <= Instant::now() => {
                 if self.store.find_room()? {
                     warn!("there is room again: this node takes writes of clients");
-                    self.host.set_short(false);
+                    self.host.set_disk_low(false);
                     self.disk_space = DiskSpace::Enough;
                 } else if let DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } = &mut self.disk_space
                 {

@@ -5,7 +5,7 @@ use std::sync::mpsc::SyncSender;
 
 use super::decided_files::Task;
 use super::status::Snapshot;
-use crate::lab::links::Fate;
+use crate::lab::links::FaultAction;
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::clock::Stamp;
 use crate::protocol::delivery::{Arrival, Outgoing};
@@ -17,27 +17,27 @@ use crate::protocol::types::{Instance, NodeId};
 use crate::protocol::{Message, Out, Record};
 
 /// Passes an answer to the thread or connection that waits for it. It must not block.
-pub(crate) type Answering<T> = Box<dyn FnOnce(T) + Send>;
+pub(crate) type Responder<T> = Box<dyn FnOnce(T) + Send>;
 /// Passes the result of an [`Ask`] to its client. The host shows the state at that moment; it is absent for
 /// [`Done::Chosen`] when the answer had to wait for the decided files.
-pub(crate) type Ending = Box<dyn FnOnce(Option<&Host>, Done) + Send>;
+pub(crate) type Completion = Box<dyn FnOnce(Option<&Host>, Done) + Send>;
 /// Reads the protocols' state when all of it is saved, and answers the client.
-pub(crate) type Look = Box<dyn FnOnce(&Host) + Send>;
+pub(crate) type ReadFn = Box<dyn FnOnce(&Host) + Send>;
 /// Checks whether the change that a client waits for has happened, and if so answers and returns `true`. The second
 /// argument says that this is the last check: then it answers in any case.
 pub(crate) type Watch = Box<dyn FnMut(&Host, bool) -> bool + Send>;
 /// Changes the protocols at once, or gets `None` if the disk is too full to save the change. The function that it
 /// returns answers the client, and learns whether all effects of the batch were saved.
-pub(crate) type Act = Box<dyn FnOnce(Option<(&mut Host, &mut Out)>) -> Answering<bool> + Send>;
+pub(crate) type MutateFn = Box<dyn FnOnce(Option<(&mut Host, &mut Out)>) -> Responder<bool> + Send>;
 
 /// An input of the driver.
 pub(crate) enum Input {
     /// A client's call that involves other nodes.
-    Ask { ask: Ask, deadline_ticks: u64, end: Ending },
+    Ask { ask: Ask, deadline_ticks: u64, end: Completion },
     /// A client's call that changes only this node.
-    Act(Act),
+    Act(MutateFn),
     /// A client reads this node's state.
-    Look(Look),
+    Look(ReadFn),
     /// A client waits for a change of the topic, at most `deadline_ticks`.
     Watch { topic: Topic, watch: Watch, deadline_ticks: u64 },
     /// A peer's process has ended.
@@ -45,16 +45,16 @@ pub(crate) enum Input {
     /// The state of the snapshot that was due is on disk; `None` if there was no space for it.
     StateWritten(Option<Box<Due>>),
     /// A peer's or a guest's message as a call: the sender waits for this node's answer.
-    Call { sender: Sender, message: Message, clock: Option<Stamp>, reply: Answering<Reaction> },
+    Call { sender: Sender, message: Message, clock: Option<Stamp>, reply: Responder<PeerResponse> },
     /// Messages without a waiting sender: peers' answers to this node's calls, and what this node sent to itself and a
     /// gate released.
     Arrived(Vec<Arrival>),
     /// A batch queue holds a call that the driver can use.
     Waiting,
     /// Forgets the single decisions, or all. `reply` gets the generation, or `None` if the disk is too full to save that.
-    Restart { all: bool, reply: Answering<Option<u64>> },
+    Restart { all: bool, reply: Responder<Option<u64>> },
     /// Deletes the instance `default`. `reply` gets the number of resets, or `None` if the disk is too full to save that.
-    Reset { reply: Answering<Option<u64>> },
+    Reset { reply: Responder<Option<u64>> },
     /// Asks for the node's state, with at most `limit` instances, beginning with `from`.
     Status { from: Option<Instance>, limit: usize, reply: SyncSender<Snapshot> },
     /// The last input: the driver writes what is left, and ends.
@@ -63,7 +63,7 @@ pub(crate) enum Input {
 
 /// What the receiver of a message answers to the sender that waits.
 #[derive(Debug)]
-pub(crate) struct Reaction {
+pub(crate) struct PeerResponse {
     /// The receiver.
     pub(crate) from: NodeId,
     /// Its incarnation, its start and its cluster.
@@ -77,7 +77,7 @@ pub(crate) struct Reaction {
     /// Why the receiver ignored the message, if it did.
     pub(crate) ignored: Option<&'static str>,
     /// Whether the link to the sender passes, delays or loses this answer.
-    pub(crate) fate: Fate,
+    pub(crate) fate: FaultAction,
 }
 
 /// What the driver does after it has stepped the protocols, in order.
@@ -85,15 +85,15 @@ pub(super) enum Action {
     Save(Record),
     Note(Record),
     Send(Outgoing),
-    React(NodeId, Answering<Reaction>, Reaction),
+    React(NodeId, Responder<PeerResponse>, PeerResponse),
     Write(Task),
-    End(Ending, Done),
-    Look(Look),
+    End(Completion, Done),
+    Look(ReadFn),
     Status {
         from: Option<Instance>,
         limit: usize,
         reply: SyncSender<Snapshot>,
     },
     /// Learns whether the batch was saved. Runs after the file writer has handled the batch's decided files.
-    Then(Answering<bool>),
+    Then(Responder<bool>),
 }

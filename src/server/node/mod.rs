@@ -29,7 +29,7 @@ mod tests;
 mod tracer;
 mod watches;
 
-pub use self::disk_space::Room;
+pub use self::disk_space::FreeSpace;
 pub use crate::compat::in_node::*;
 
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::lab::links::Fate;
+use crate::lab::links::FaultAction;
 use crate::protocol::delivery::Outgoing;
 use crate::protocol::types::NodeId;
 use crate::store::StoreError;
@@ -60,7 +60,7 @@ pub(crate) trait Transport: Send + Sync {
     fn round_trip(&self) -> Duration;
 
     /// What the lab does to an answer to this node.
-    fn fate(&self, to: NodeId) -> Fate;
+    fn fate(&self, to: NodeId) -> FaultAction;
 
     /// Ends all faults of the lab, and drops what they held.
     fn end_faults(&self);

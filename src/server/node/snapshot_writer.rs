@@ -11,8 +11,8 @@ use synod_base::warn;
 
 use super::combining_queue::CombiningQueue;
 use super::input::Input;
-use crate::protocol::log::entries::Forgotten;
-use crate::protocol::log::memory::Snapshot;
+use crate::protocol::log::entries::Compacted;
+use crate::protocol::log::state::Snapshot;
 use crate::protocol::strong::snapshots::Due;
 use crate::protocol::types::NodeId;
 use crate::store::{StateWriter, StoreError};
@@ -55,7 +55,7 @@ impl SnapshotWriter {
 
     /// Drops the last copy of an old state, and the entries since: this visits all that has changed, and clients would
     /// wait for it.
-    pub(crate) fn free(&self, old: Option<Snapshot>, entries: Forgotten) {
+    pub(crate) fn free(&self, old: Option<Snapshot>, entries: Compacted) {
         // Without a thread the closure is dropped here, and the copy with it.
         _ = self.spawn(move || drop((old, entries)));
     }

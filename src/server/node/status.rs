@@ -7,13 +7,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::measure::Histogram;
+pub use crate::compat::in_node_status::*;
 use crate::protocol::clock::Stamp;
 use crate::protocol::cluster::Cluster;
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::host::Host;
 use crate::protocol::log::Log;
-use crate::protocol::recovery::Lack;
-use crate::protocol::recovery::memory::{Damage, Part};
+use crate::protocol::recovery::MissingResponses;
+use crate::protocol::recovery::state::{Corruption, Part};
 use crate::protocol::strong::Strong;
 pub use crate::protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
 use crate::protocol::types::{Ballot, Instance, NodeId};
@@ -56,7 +57,7 @@ pub struct Snapshot {
     /// The larger of its read and write quorums; absent in a node without registers.
     pub register_quorum: Option<usize>,
     /// What the node remembers, and what it may have forgotten.
-    pub memory: MemoryStatus,
+    pub memory: RecoveryStatus,
     /// The logical clocks.
     pub clock: Stamp,
     /// How long this node has led with uncommitted entries while its commit index stood still; zero on a follower.
@@ -65,7 +66,7 @@ pub struct Snapshot {
 
 /// What a node remembers, and what it may have forgotten: see [`crate::protocol::recovery`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemoryStatus {
+pub struct RecoveryStatus {
     /// The number of times that the node has lost its memory, or a part of it.
     pub incarnation: u64,
     /// The number of times that the node was started on this memory.
@@ -118,7 +119,7 @@ pub struct DamageRow {
     pub at: String,
 }
 
-impl MemoryStatus {
+impl RecoveryStatus {
     /// Whether the node sent this status. The first release sends none, which decodes as the default value; a later node
     /// never sends that, because it counts its starts.
     #[must_use]
@@ -129,7 +130,7 @@ impl MemoryStatus {
     pub(super) fn of(host: &Host) -> Self {
         let (status, memory) = (host.memory_status(), host.recovery().memory());
         let log = host.strong().map(Strong::log);
-        let row = |(part, Lack { silent, needed }): (Part, Lack)| ForgottenRow {
+        let row = |(part, MissingResponses { silent, needed }): (Part, MissingResponses)| ForgottenRow {
             part: part.to_string(),
             waits_for: silent,
             needed: needed as u64,
@@ -143,7 +144,7 @@ impl MemoryStatus {
         }
         let whole = !status.is_blank && forgotten.is_empty() && gaps.is_empty() && log.is_none_or(Log::votes);
         // Once everything is recovered, only data that an operator gave up is still missing.
-        let damage = memory.damages.iter().filter(|damage| !whole || damage.table == Damage::BY_HAND).cloned();
+        let damage = memory.damages.iter().filter(|damage| !whole || damage.table == Corruption::BY_HAND).cloned();
         Self {
             incarnation: status.life.count(),
             start: status.life.start,
@@ -213,7 +214,7 @@ pub struct InstanceStatus {
     /// The name of the instance.
     pub instance: Instance,
     /// The acceptor's and the learner's state.
-    pub state: Remembered,
+    pub state: InstanceState,
     /// The ballot that this node's proposer is running.
     pub proposing: Option<Ballot>,
 }

@@ -13,7 +13,7 @@ use super::batch_queue::{BatchQueue, BatchQueues};
 use super::combining_queue::CombiningQueue;
 use super::decided_files::FileWriter;
 use super::driver::Driver;
-use super::input::{Ending, Input};
+use super::input::{Completion, Input};
 use super::snapshot_writer::SnapshotWriter;
 use super::{NodeError, Transport};
 use crate::lab::trace::ring::Ring;
@@ -21,7 +21,7 @@ use crate::protocol::Record;
 use crate::protocol::ask::Ask;
 use crate::protocol::durable::Durable;
 use crate::protocol::host::{self, Host};
-use crate::protocol::log::memory::Record as LogRecord;
+use crate::protocol::log::state::Record as LogRecord;
 use crate::protocol::paxos::Proposal;
 use crate::protocol::quorum::Members;
 use crate::protocol::service::command::{Action, Command};
@@ -31,7 +31,7 @@ use crate::protocol::types::{Instance, NodeId, Value};
 use crate::rpc::client::Calling;
 use crate::rpc::peers::Peers;
 use crate::store::decided_files::DecidedFiles;
-use crate::store::memory::Memory;
+use crate::store::memory::MemoryStore;
 use crate::store::{Decision, Store, StoreError};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -45,7 +45,7 @@ enum Mode {
 }
 
 struct Fickle {
-    memory: Memory,
+    memory: MemoryStore,
     mode: Arc<Mutex<Mode>>,
     /// Whether a write failed for lack of disk space, and no space has been found since.
     is_short: bool,
@@ -101,7 +101,7 @@ impl Alone {
     fn start() -> Self {
         let (id, dir) = (NodeId::new(8000).unwrap(), TempDir::new().unwrap());
         let mode = Arc::new(Mutex::new(Mode::Works));
-        let mut store = Fickle { memory: Memory::default(), mode: mode.clone(), is_short: false };
+        let mut store = Fickle { memory: MemoryStore::default(), mode: mode.clone(), is_short: false };
         store.write(&[Record::Log(LogRecord::Prove)], "", true).unwrap();
         let options = host::Options { strong: Some(strong::Options::default()), ..host::Options::default() };
         let host = Host::new(id, Members::new([id]).unwrap(), options, store.load().unwrap(), 1);
@@ -154,7 +154,7 @@ impl Alone {
         let (reply, answer) = sync_channel(1);
         let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
         let command = Command { request: None, time_ms: 0, author: 1, action }.encode();
-        let end: Ending = Box::new(move |_, done| _ = reply.send(done.applied()));
+        let end: Completion = Box::new(move |_, done| _ = reply.send(done.applied()));
         let ask = Ask::Command { command, keyed: false };
         self.wake(self.batch_queues.commands.push(Input::Ask { ask, deadline_ticks: 500, end }));
         answer
@@ -162,7 +162,7 @@ impl Alone {
 
     fn read(&self) -> Result<(), Failure> {
         let (reply, answer) = sync_channel(1);
-        let end: Ending = Box::new(move |_, done| _ = reply.send(done.readable()));
+        let end: Completion = Box::new(move |_, done| _ = reply.send(done.readable()));
         self.wake(self.batch_queues.reads.push(Input::Ask { ask: Ask::Read, deadline_ticks: 500, end }));
         answer.recv().unwrap()
     }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use crate::lab::trace::Kind;
 use crate::lab::trace::MessageId;
 use crate::lab::trace::ring::Ring;
-use crate::protocol::about::About;
 use crate::protocol::ask::Done;
 use crate::protocol::bully::State;
 use crate::protocol::clock::{Clocks, Stamp};
+use crate::protocol::description::Description;
 use crate::protocol::strong::Strong;
 use crate::protocol::types::{Ballot, NodeId};
 use crate::protocol::{Event, Message, Record};
@@ -28,7 +28,7 @@ impl Tracer {
     }
 
     /// Records an event that involves no other node.
-    pub(super) fn record(&self, clocks: &mut Clocks, kind: Kind, about: impl FnOnce() -> About) {
+    pub(super) fn record(&self, clocks: &mut Clocks, kind: Kind, about: impl FnOnce() -> Description) {
         if self.ring.is_on() {
             self.ring.record(kind, &clocks.tick(), about);
         }
@@ -74,7 +74,8 @@ impl Tracer {
             format!("hears {}", if nodes.is_empty() { "nobody".to_owned() } else { nodes.join(", ") })
         };
         let mut record = |name: &'static str, ballot: Option<Ballot>| {
-            self.ring.record(Kind::Tell, &clocks.tick(), || About { ballot, ..About::named(name, hears()) });
+            self.ring
+                .record(Kind::Tell, &clocks.tick(), || Description { ballot, ..Description::named(name, hears()) });
         };
         if before.0 == State::Coordinating && view.0 != State::Coordinating {
             record("StepsDown", before.1);

@@ -192,7 +192,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::protocol::service::reply::Standing;
+    use crate::protocol::service::reply::LockStatus;
 
     #[test]
     fn a_change_concerns_those_who_wait_for_its_topic() {
@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(concerned(&topics, key("ä/bcd")), [0, 2, 3]);
         assert_eq!(concerned(&topics, key("b")), [0]);
         assert_eq!(concerned(&topics, Notice::Board), [4]);
-        let ended = Notice::Lock { name: Arc::from("a"), owner: Arc::from("b"), standing: Standing::Without };
+        let ended = Notice::Lock { name: Arc::from("a"), owner: Arc::from("b"), standing: LockStatus::Without };
         assert_eq!(concerned(&topics, ended.clone()), [5]);
         for (id, topic) in (0..).zip(&waiting) {
             topics.remove(topic, id);

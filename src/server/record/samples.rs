@@ -6,18 +6,18 @@ mod overlays;
 use std::sync::Arc;
 
 use crate::protocol::bully::{Announcement, Answer, Election, Heartbeat, Message as Bully, Rank};
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::eventual::Message as Eventual;
-use crate::protocol::eventual::memory::{Operation, Stamp};
 use crate::protocol::eventual::message::{Ask, Have, Spread, Tell};
+use crate::protocol::eventual::state::{Operation, Stamp};
 use crate::protocol::log::entries::{Command, Entry};
-use crate::protocol::log::members::{Change, Membership, Unchanged};
+use crate::protocol::log::members::{Change, ChangeRefusal, Membership};
 use crate::protocol::log::{Beginning, Holding, Message as Log, Piece};
 use crate::protocol::paxos::{Message as Paxos, learner};
 use crate::protocol::recovery::Message as Recovery;
-use crate::protocol::recovery::memory::{Life, Part};
-use crate::protocol::recovery::message::{self, Inquiry, Page, Told};
-use crate::protocol::register::memory::Held;
+use crate::protocol::recovery::message::{self, Inquiry, InquiryResponse, Page};
+use crate::protocol::recovery::state::{BootId, Part};
+use crate::protocol::register::state::Timestamped;
 use crate::protocol::register::{self, Message as Register, Timestamp};
 use crate::protocol::service::sessions::SessionIds;
 use crate::protocol::strong::Message as Call;
@@ -206,19 +206,20 @@ fn log_pieces() -> Vec<Message> {
 }
 
 fn recovery() -> Vec<Message> {
-    let life = Life { incarnation: 5 << 32, start: 3, nonce: u64::MAX >> 1, progress: 900 };
+    let life = BootId { incarnation: 5 << 32, start: 3, nonce: u64::MAX >> 1, progress: 900 };
     let (incarnation, ballot) = (life.incarnation, ballot());
-    let told = |part, page| Recovery::Told(Told { part, incarnation, after: None, page, referral: None });
-    let held = Held { timestamp: Timestamp { counter: 3, node: node() }, value: value() };
+    let told = |part, page| Recovery::Told(InquiryResponse { part, incarnation, after: None, page, referral: None });
+    let held = Timestamped { timestamp: Timestamp { counter: 3, node: node() }, value: value() };
     let (accepted, decided) = (Some((ballot, value())), Some((ballot, value())));
-    let known = Remembered { promised: Some(ballot), accepted, is_inherited: false, decided };
-    let rows = vec![(Instance::default(), known), ("x".parse().unwrap(), Remembered::default())];
+    let known = InstanceState { promised: Some(ballot), accepted, is_inherited: false, decided };
+    let rows = vec![(Instance::default(), known), ("x".parse().unwrap(), InstanceState::default())];
     let holds = Holding { accepted: Some(ballot), length: 7, committed: 6 };
     let log = message::Log { promised: Some(ballot), holds, hash: u64::MAX - 3, members: members(), previous: None };
     let holds = Holding { accepted: None, length: 0, committed: 0 };
     let no_log = message::Log { promised: None, holds, hash: 0, members: None, previous: None };
     let last = Page::Single { rows: vec![], more: false };
-    let last = Told { part: Part::Single, incarnation, after: Some("x".into()), page: Some(last), referral: None };
+    let last =
+        InquiryResponse { part: Part::Single, incarnation, after: Some("x".into()), page: Some(last), referral: None };
     let referral = Some(Box::new(message::Referral { members: members(), initial: members(), is_unused: false }));
     let messages = [
         Recovery::Blank,
@@ -235,13 +236,13 @@ fn recovery() -> Vec<Message> {
         told(Part::Log, Some(Page::Log(Box::new(no_log)))),
         told(Part::Board, Some(Page::Nothing)),
         told(Part::Overlay, None),
-        Recovery::Told(Told { part: Part::Log, incarnation, after: None, page: None, referral }),
+        Recovery::Told(InquiryResponse { part: Part::Log, incarnation, after: None, page: None, referral }),
     ];
     messages.map(Message::from).into()
 }
 
 fn register() -> Vec<Message> {
-    let held = Held { timestamp: Timestamp { counter: 3, node: node() }, value: value() };
+    let held = Timestamped { timestamp: Timestamp { counter: 3, node: node() }, value: value() };
     let (call, name, timestamp) = (1 << 61, Arc::<str>::from(""), held.timestamp);
     let messages = [
         Register::Held(register::Answer { call, held: None }),
@@ -257,13 +258,13 @@ fn register() -> Vec<Message> {
 fn calls() -> Vec<Message> {
     let (id, node) = (1 << 50, node());
     let reasons = [
-        Unchanged::Member,
-        Unchanged::AddressTaken,
-        Unchanged::NoMember,
-        Unchanged::Last,
-        Unchanged::Full,
-        Unchanged::Busy,
-        Unchanged::Silent,
+        ChangeRefusal::Member,
+        ChangeRefusal::AddressTaken,
+        ChangeRefusal::NoMember,
+        ChangeRefusal::Last,
+        ChangeRefusal::Full,
+        ChangeRefusal::Busy,
+        ChangeRefusal::Silent,
     ];
     let messages = [
         Call::Answer { id, reply: Some(vec![1, 2]) },

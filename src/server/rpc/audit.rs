@@ -24,10 +24,10 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use synod_base::info;
 
-use super::access::Known;
+use super::access::Principal;
 use crate::node::rate_limiter::RateLimiter;
+use crate::protocol::acl::Object;
 use crate::protocol::faults::FaultKind;
-use crate::protocol::rules::Object;
 use crate::xmlrpc::Fault;
 
 /// The target of all lines.
@@ -62,10 +62,10 @@ impl Entry {
 /// An administrator's call that is under way. It gets its line when it ends; if it is dropped before, its outcome is
 /// unknown.
 #[derive(Debug)]
-pub(super) struct Act(Option<Entry>);
+pub(super) struct AuditedCall(Option<Entry>);
 
-impl Act {
-    pub(super) fn new(known: &Known, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Self {
+impl AuditedCall {
+    pub(super) fn new(known: &Principal, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Self {
         Self(Some(entry(known, method, objects)))
     }
 
@@ -82,13 +82,13 @@ impl Act {
     }
 }
 
-impl Drop for Act {
+impl Drop for AuditedCall {
     fn drop(&mut self) {
         self.0.iter().for_each(Entry::write);
     }
 }
 
-fn entry(known: &Known, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Entry {
+fn entry(known: &Principal, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Entry {
     Entry {
         caller: known.name.clone(),
         address: known.from,
@@ -102,17 +102,23 @@ fn entry(known: &Known, method: &'static str, objects: Option<Vec<Object<'_>>>) 
 
 /// The refusals of a node.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals(Mutex<Strangers>);
+pub(crate) struct Refusals(Mutex<UnauthenticatedClients>);
 
 #[derive(Debug, Default)]
-struct Strangers {
+struct UnauthenticatedClients {
     limiter: RateLimiter,
     unlogged: u64,
 }
 
 impl Refusals {
     /// Writes the line of a call that is refused with this fault.
-    pub(super) fn call(&self, known: &Known, method: &'static str, objects: Option<Vec<Object<'_>>>, fault: &Fault) {
+    pub(super) fn call(
+        &self,
+        known: &Principal,
+        method: &'static str,
+        objects: Option<Vec<Object<'_>>>,
+        fault: &Fault,
+    ) {
         self.write(Entry { outcome: "refused", fault: Some(fault.code), ..entry(known, method, objects) });
     }
 
@@ -126,13 +132,13 @@ impl Refusals {
         if entry.caller.is_some() {
             return entry.write();
         }
-        let mut strangers = self.0.lock();
-        if strangers.limiter.allows(Instant::now()) {
-            let unlogged = Some(std::mem::take(&mut strangers.unlogged)).filter(|&count| count > 0);
-            drop(strangers);
+        let mut unauthenticated = self.0.lock();
+        if unauthenticated.limiter.allows(Instant::now()) {
+            let unlogged = Some(std::mem::take(&mut unauthenticated.unlogged)).filter(|&count| count > 0);
+            drop(unauthenticated);
             Entry { unlogged, ..entry }.write();
         } else {
-            strangers.unlogged += 1;
+            unauthenticated.unlogged += 1;
         }
     }
 }

@@ -78,7 +78,7 @@ pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Re
     let Some(expected) = expected else { return Ok(()) };
     let own = match handle.cluster_id() {
         Some(own) => own,
-        None if needs_id(method, handle.place.lab) => while_blocked(|| wait_for_id(handle))?,
+        None if needs_id(method, handle.node_info.lab) => while_blocked(|| wait_for_id(handle))?,
         None => return Ok(()),
     };
     if *own == *expected {
@@ -103,7 +103,7 @@ fn wait_for_id(handle: &Handle) -> Result<Arc<str>, Fault> {
             return Ok(id);
         }
     }
-    let node = handle.place.id;
+    let node = handle.node_info.id;
     Err(UNAVAILABLE
         .fault(format!("unavailable: {node} does not know its cluster's ID yet; nothing was done; ask another node")))
 }

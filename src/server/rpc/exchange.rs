@@ -14,9 +14,9 @@ use super::run::Answer;
 use super::service::reacted;
 use super::wire::Envelope;
 use super::{multicall, system};
-use crate::lab::links::{Fate, Links};
+use crate::lab::links::{FaultAction, Links};
 use crate::lab::trace::ring::Ring;
-use crate::node::input::Reaction;
+use crate::node::input::PeerResponse;
 use crate::protocol::answer;
 use crate::protocol::delivery::Outgoing;
 use crate::protocol::faults::{FAULTS, FaultKind};
@@ -126,18 +126,18 @@ pub(crate) fn answered(asked: Vec<(Message, Outcome)>) -> String {
     string(body)
 }
 
-fn reaction(outcome: Outcome) -> Reaction {
+fn reaction(outcome: Outcome) -> PeerResponse {
     let (message, ignored, fate) = match outcome {
-        Outcome::Says(message) => (Some(message), None, Fate::Passes),
-        Outcome::Silent => (None, None, Fate::Passes),
-        Outcome::Ignores => (None, Some("why"), Fate::Passes),
-        Outcome::Late => (None, None, Fate::Late(Duration::from_millis(250))),
-        Outcome::Lost => (None, None, Fate::Lost),
+        Outcome::Says(message) => (Some(message), None, FaultAction::Passes),
+        Outcome::Silent => (None, None, FaultAction::Passes),
+        Outcome::Ignores => (None, Some("why"), FaultAction::Passes),
+        Outcome::Late => (None, None, FaultAction::Late(Duration::from_millis(250))),
+        Outcome::Lost => (None, None, FaultAction::Lost),
     };
     let generation = if ignored.is_some() { 4 } else { 3 };
     let identity = Arc::new("0.1.4712.90".parse().unwrap());
     let clock = "18 8000:12,8001:5".parse().unwrap();
-    Reaction { from: id(8001), identity, generation, clock, message, ignored, fate }
+    PeerResponse { from: id(8001), identity, generation, clock, message, ignored, fate }
 }
 
 /// The messages that 8000 reads from the answer to the messages `asked`.

@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 
 use super::access::Access;
 use super::audit::Refusals;
-use super::http::Certified;
+use super::http::ServerCertificate;
 use super::peers::Peers;
 use crate::lab::parent::Parent;
 use crate::lab::trace::ring::Ring;
 use crate::node::batch_queue::BatchQueues;
 use crate::node::combining_queue::CombiningQueue;
-use crate::node::input::{Answering, Ending, Input, Look, Reaction, Watch};
+use crate::node::input::{Completion, Input, PeerResponse, ReadFn, Responder, Watch};
 use crate::node::rate_limiter::RateLimiter;
 use crate::node::status::Snapshot;
 use crate::protocol::Out;
@@ -23,7 +23,7 @@ use crate::protocol::ask::Ask;
 use crate::protocol::delivery::Arrival;
 use crate::protocol::host::Host;
 use crate::protocol::method::slots::Slots;
-use crate::protocol::method::{Place, Topic};
+use crate::protocol::method::{NodeInfo, Topic};
 use crate::protocol::types::Instance;
 
 /// A node's identity, its shared parts, and the queues to its driver. Each method hands the driver a request together
@@ -31,7 +31,7 @@ use crate::protocol::types::Instance;
 /// thread that waits for the answer learns of it.
 #[doc(hidden)]
 pub struct Handle {
-    pub(crate) place: Place,
+    pub(crate) node_info: NodeInfo,
     pub(crate) access: Access,
     pub(crate) since: Instant,
     /// The directory of the node's state.
@@ -44,7 +44,7 @@ pub struct Handle {
     pub(crate) inputs: Arc<CombiningQueue>,
     pub(crate) batch_queues: Arc<BatchQueues>,
     /// The certificate that the node shows, if it listens with TLS.
-    pub(crate) tls: Option<Certified>,
+    pub(crate) tls: Option<ServerCertificate>,
     /// The audit log of refused calls.
     pub(crate) refusals: Refusals,
     /// Keeps the lines about slow calls from filling the log.
@@ -96,13 +96,13 @@ impl Handle {
     }
 
     /// Hands over a message of a peer or of a guest. `reply` takes this node's answer.
-    pub(crate) fn message(&self, Arrival { sender, message, clock }: Arrival, reply: Answering<Reaction>) {
+    pub(crate) fn message(&self, Arrival { sender, message, clock }: Arrival, reply: Responder<PeerResponse>) {
         _ = self.inputs.send(Input::Call { sender, message, clock, reply });
     }
 
     /// Starts a call that involves other nodes. The driver runs `end` with its result, or drops `end` when it ends
     /// itself.
-    pub(crate) fn ask(&self, ask: Ask, deadline_ticks: u64, end: Ending) {
+    pub(crate) fn ask(&self, ask: Ask, deadline_ticks: u64, end: Completion) {
         let queue = match ask {
             Ask::Command { .. } => Some(&self.batch_queues.commands),
             Ask::Read | Ask::Renew { .. } => Some(&self.batch_queues.reads),
@@ -120,7 +120,7 @@ impl Handle {
     }
 
     /// Runs `look` on the protocols' state when all of it is saved.
-    pub(crate) fn look(&self, look: Look) {
+    pub(crate) fn look(&self, look: ReadFn) {
         _ = self.inputs.send(Input::Look(look));
     }
 
@@ -129,9 +129,9 @@ impl Handle {
     pub(crate) fn act<T: Send + 'static>(
         &self,
         act: impl FnOnce(&mut Host, &mut Out) -> T + Send + 'static,
-        then: Answering<Option<T>>,
+        then: Responder<Option<T>>,
     ) {
-        let act = move |host: Option<(&mut Host, &mut Out)>| -> Answering<bool> {
+        let act = move |host: Option<(&mut Host, &mut Out)>| -> Responder<bool> {
             let answer = host.map(|(host, out)| act(host, out));
             Box::new(move |saved| then(answer.filter(|_| saved)))
         };
@@ -146,7 +146,7 @@ impl Handle {
         topic: Topic,
         deadline_ticks: u64,
         mut look: impl FnMut(&Host, bool) -> Option<T> + Send + 'static,
-        then: Answering<T>,
+        then: Responder<T>,
     ) {
         let mut then = Some(then);
         let watch = move |host: &Host, last: bool| match look(host, last) {
@@ -168,12 +168,12 @@ impl Handle {
     }
 
     /// Forgets the single decisions, or all. `reply` gets the generation, or `None` if the disk is full.
-    pub(crate) fn restart(&self, all: bool, reply: Answering<Option<u64>>) {
+    pub(crate) fn restart(&self, all: bool, reply: Responder<Option<u64>>) {
         _ = self.inputs.send(Input::Restart { all, reply });
     }
 
     /// Deletes the instance `default`. `reply` gets the number of resets, or `None` if the disk is full.
-    pub(crate) fn reset(&self, reply: Answering<Option<u64>>) {
+    pub(crate) fn reset(&self, reply: Responder<Option<u64>>) {
         _ = self.inputs.send(Input::Reset { reply });
     }
 

@@ -11,13 +11,13 @@ use super::handle::Handle;
 use super::run::stopped;
 use crate::lab::explain::list;
 use crate::lab::gates;
-use crate::lab::links::{MAX_DELAY, Standing};
+use crate::lab::links::{LinkStatus, MAX_DELAY};
 use crate::lab::trace;
 use crate::lab::trace::ring::Row;
-use crate::protocol::about::About;
 use crate::protocol::ask::Ask;
 use crate::protocol::clock::Stamp;
 use crate::protocol::delivery::{Kind, Outgoing};
+use crate::protocol::description::Description;
 use crate::protocol::faults::{BAD_OPTION, NO_LINK, NO_MEMBER};
 use crate::protocol::method::{Caller, MAX_DEADLINE, Method, Plan, method, methods, typed};
 use crate::protocol::paxos::Proposal;
@@ -164,7 +164,7 @@ impl Method for GateList {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<GateRow>>, Fault> {
-        let row = |gate: gates::Standing| GateRow {
+        let row = |gate: gates::GateStatus| GateRow {
             method: gate.kind.name().to_owned(),
             to: gate.to,
             held: gate.held as u64,
@@ -373,8 +373,8 @@ impl LinkGroup {
     }
 }
 
-impl From<Standing> for LinkRow {
-    fn from(link: Standing) -> Self {
+impl From<LinkStatus> for LinkRow {
+    fn from(link: LinkStatus) -> Self {
         Self {
             to: link.to,
             cut: link.cut,
@@ -407,7 +407,7 @@ fn checked(handle: &Handle, to: NodeId, ttl_ms: Option<u32>) -> Result<Duration,
 }
 
 fn is_other(handle: &Handle, to: NodeId) -> Result<(), Fault> {
-    if to == handle.place.id {
+    if to == handle.node_info.id {
         return Err(NO_LINK.fault(format!("{to} is this node, which always hears itself; nothing was done")));
     }
     if !handle.peers.knows(to) {
@@ -430,7 +430,7 @@ impl Method for StartProposal {
         let (instance, value) = (Instance::default(), self.value);
         let (handle, snapshot) = (Arc::clone(handle), handle.status(Some(instance.clone()), 1));
         Ok(Plan::Wait(Box::new(move || {
-            let me = handle.place.id;
+            let me = handle.node_info.id;
             if !snapshot.recv().map_err(|_| stopped())?.founders.contains(&me) {
                 return Err(NO_MEMBER.fault(format!("{me} is not an acceptor, so it cannot propose; nothing was done")));
             }
@@ -478,7 +478,7 @@ impl Method for Trace {
         }
         let page = handle.ring.since(self.since, self.limit as usize);
         Ok(Plan::Answer(Ok(TracePage {
-            node: handle.place.id,
+            node: handle.node_info.id,
             on: handle.ring.is_on(),
             next: page.next,
             last: handle.ring.next(),
@@ -498,7 +498,7 @@ impl Method for TraceMark {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<bool>, Fault> {
-        handle.ring.record(trace::Kind::Note, &Stamp::default(), || About::named("Mark", self.text));
+        handle.ring.record(trace::Kind::Note, &Stamp::default(), || Description::named("Mark", self.text));
         Ok(Plan::Answer(Ok(true)))
     }
 }

@@ -13,15 +13,15 @@ use super::validator1::ValidatorMethods;
 use super::wire::Envelope;
 pub use crate::compat::in_rpc_methods::*;
 use crate::protocol::Message;
+use crate::protocol::acl::Object;
 use crate::protocol::answer::{self, MessageOf};
 use crate::protocol::method::{
-    self, ANY, BALLOT, Caller, Entry, Methods, Parameter, Place, Plan, Role, Runner, Shapes, method, methods,
+    self, ANY, BALLOT, Caller, Entry, Methods, NodeInfo, Parameter, Plan, Role, Runner, Shapes, method, methods,
 };
 use crate::protocol::paxos;
 use crate::protocol::paxos::methods::DecisionMethods;
 use crate::protocol::paxos::wire::CALLS;
 use crate::protocol::registry::methods::ProtocolMethods;
-use crate::protocol::rules::Object;
 use crate::protocol::service::board::methods::BoardMethods;
 use crate::protocol::service::elections::ElectionMethods;
 use crate::protocol::service::endpoints::EndpointMethods;
@@ -127,9 +127,9 @@ trait FromHandle {
     fn of(handle: &Arc<Handle>) -> &Self;
 }
 
-impl FromHandle for Place {
+impl FromHandle for NodeInfo {
     fn of(handle: &Arc<Handle>) -> &Self {
-        &handle.place
+        &handle.node_info
     }
 }
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize, forward_to_deserialize_any};
 
 use super::methods::{self, InOnePass, Method, Request};
 use super::run::{Outcome, cannot_encode};
-use crate::protocol::rules::{Space, Use};
+use crate::protocol::acl::{Space, Use};
 use crate::protocol::service::txn::methods::TxnMethods;
 use crate::xmlrpc::{self, ArrayResponse, Call, Fault, I8, Value};
 

@@ -7,16 +7,16 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
-use super::http::Certified;
+use super::http::ServerCertificate;
 use super::run::stopped;
 use crate::formats::{self, Versions};
 use crate::lab::parent::Request;
-use crate::node::status::{InstanceStatus, MemoryStatus, Snapshot};
+use crate::node::status::{InstanceStatus, RecoveryStatus, Snapshot};
+use crate::protocol::acl::{Object, Rule, Space, Use};
 use crate::protocol::clock::Stamp;
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::faults::{NO_MEMBER, NOT_NOW};
 use crate::protocol::method::{AnswerOptions, Caller, Method, Options, Plan, disk_full, method, methods};
-use crate::protocol::rules::{Object, Rule, Space, Use};
 use crate::protocol::strong::methods::Member;
 use crate::protocol::strong::status::StrongStatus;
 use crate::protocol::types::{Ballot, Instance, NodeId, Value};
@@ -114,7 +114,7 @@ pub struct Status {
     pub register_quorum: Option<u64>,
     /// What the node remembers, and what it may have forgotten.
     #[serde(default)]
-    pub memory: MemoryStatus,
+    pub memory: RecoveryStatus,
     /// The logical clocks.
     pub clock: ClockRow,
     /// The versions of the stored formats that the node reads and writes. Empty before version 0.2.0.
@@ -208,21 +208,21 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         bytes <= STATUS_BYTES
     };
     Status {
-        node: handle.place.id,
-        address: handle.place.address.to_string(),
+        node: handle.node_info.id,
+        address: handle.node_info.address.to_string(),
         members,
         founders: snapshot.founders,
         handoff: snapshot.handoff,
         cluster_id: snapshot.cluster.id.map(|id| id.to_string()),
         initial_members: snapshot.cluster.initial.iter().flat_map(|initial| initial.iter()).collect(),
         members_without_contacts: snapshot.members_without_contacts,
-        mode: if handle.place.lab { "lab" } else { "service" }.to_owned(),
+        mode: if handle.node_info.lab { "lab" } else { "service" }.to_owned(),
         generation: snapshot.generation,
         restarts: snapshot.restarts,
         resets: Some(snapshot.resets),
         uptime_ms: Instant::now().saturating_duration_since(handle.since).as_millis() as u64,
         disk: snapshot.disk.map(str::to_owned),
-        certificate_expiry_s: handle.tls.as_ref().map(Certified::expires_in),
+        certificate_expiry_s: handle.tls.as_ref().map(ServerCertificate::expires_in),
         instances: snapshot.instances.into_iter().map(instance_row).take_while(fits).collect(),
         log: snapshot.strong,
         register_quorum: snapshot.register_quorum.map(|size| size as u64),
@@ -247,7 +247,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
 }
 
 fn instance_row(status: InstanceStatus) -> InstanceRow {
-    let Remembered { promised, accepted, decided, .. } = status.state;
+    let InstanceState { promised, accepted, decided, .. } = status.state;
     let (accepted_ballot, accepted_value) = accepted.unzip();
     let (ballot, value) = decided.unzip();
     let decided = value.is_some();
@@ -295,7 +295,7 @@ impl Method for Restart {
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Restarted>, Fault> {
         let (reply, generation) = sync_channel(1);
         handle.restart(self.options.all, Box::new(move |generation| _ = reply.send(generation)));
-        let me = handle.place.id;
+        let me = handle.node_info.id;
         Ok(Plan::Wait(Box::new(move || {
             let generation = generation.recv().map_err(|_| stopped())?;
             let generation = generation.ok_or_else(|| disk_full(me, "the node was not restarted"))?;
@@ -317,7 +317,7 @@ impl Method for Reset {
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<u64>, Fault> {
         let (reply, resets) = sync_channel(1);
         handle.reset(Box::new(move |resets| _ = reply.send(resets)));
-        let me = handle.place.id;
+        let me = handle.node_info.id;
         Ok(Plan::Wait(Box::new(move || {
             resets.recv().map_err(|_| stopped())?.ok_or_else(|| disk_full(me, "the instance was not reset"))
         })))

@@ -48,14 +48,14 @@ pub(crate) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
 fn operation(method: &Method) -> Json {
     let Shapes { parameters, answer } = (method.shapes)();
     let known = if let Shape::Tuple(known) = parameters { known } else { Vec::new() };
-    let places = method.parameters.iter().flat_map(|parameter| parameter.names().map(move |name| (parameter, name)));
-    let schema_at = |(at, (parameter, name)): (usize, (&'static Parameter, &'static str))| Place {
+    let slots = method.parameters.iter().flat_map(|parameter| parameter.names().map(move |name| (parameter, name)));
+    let schema_at = |(at, (parameter, name)): (usize, (&'static Parameter, &'static str))| ParameterSlot {
         name,
         parameter,
         schema: schema_of(parameter, known.get(at)),
     };
-    let places: Vec<Place> = places.enumerate().map(schema_at).collect();
-    let has_required = places.iter().any(|place| !place.parameter.is_optional);
+    let slots: Vec<ParameterSlot> = slots.enumerate().map(schema_at).collect();
+    let has_required = slots.iter().any(|slot| !slot.parameter.is_optional);
     let returns = method.signatures.first().and_then(|row| row.first()).copied().unwrap_or(ANY);
     let returns = if answer == Shape::Any { schema(returns) } else { schema_of_shape(&answer, true) };
     json!({
@@ -65,7 +65,7 @@ fn operation(method: &Method) -> Json {
         "x-role": method.role,
         "requestBody": {
             "required": has_required,
-            "content": { "application/json": { "schema": { "anyOf": [named(&places), listed(&places)] } } },
+            "content": { "application/json": { "schema": { "anyOf": [named(&slots), listed(&slots)] } } },
         },
         "responses": {
             "200": { "description": "The answer.", "content": { "application/json": { "schema": returns } } },
@@ -75,17 +75,16 @@ fn operation(method: &Method) -> Json {
 }
 
 /// One position in a list of parameters.
-struct Place {
+struct ParameterSlot {
     name: &'static str,
     parameter: &'static Parameter,
     schema: Json,
 }
 
 /// The parameters as an object.
-fn named(places: &[Place]) -> Json {
-    let properties: Map<String, Json> =
-        places.iter().map(|place| (place.name.to_owned(), place.schema.clone())).collect();
-    let required = places.iter().filter(|place| !place.parameter.is_optional).map(|place| place.name);
+fn named(slots: &[ParameterSlot]) -> Json {
+    let properties: Map<String, Json> = slots.iter().map(|slot| (slot.name.to_owned(), slot.schema.clone())).collect();
+    let required = slots.iter().filter(|slot| !slot.parameter.is_optional).map(|slot| slot.name);
     json!({
         "type": "object",
         "properties": properties,
@@ -95,12 +94,12 @@ fn named(places: &[Place]) -> Json {
 }
 
 /// The parameters as an array.
-fn listed(places: &[Place]) -> Json {
-    let required = places.iter().filter(|place| !place.parameter.is_optional).count();
-    let mut list = json!({ "type": "array", "minItems": required, "maxItems": places.len() });
+fn listed(slots: &[ParameterSlot]) -> Json {
+    let required = slots.iter().filter(|slot| !slot.parameter.is_optional).count();
+    let mut list = json!({ "type": "array", "minItems": required, "maxItems": slots.len() });
     // JSON Schema does not allow an empty list here.
-    if !places.is_empty() {
-        list["prefixItems"] = places.iter().map(|place| place.schema.clone()).collect();
+    if !slots.is_empty() {
+        list["prefixItems"] = slots.iter().map(|slot| slot.schema.clone()).collect();
     }
     list
 }

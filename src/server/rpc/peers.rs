@@ -13,7 +13,7 @@ use super::client::{Calling, Traffic};
 use super::connection::{PeerConnection, Reachability, Shared};
 pub use crate::compat::in_rpc_peers::*;
 use crate::lab::gates::Gates;
-use crate::lab::links::{Fate, Late, Links};
+use crate::lab::links::{FaultAction, Late, Links};
 use crate::lab::trace::Kind as Happening;
 use crate::lab::trace::MessageId;
 use crate::lab::trace::ring::Ring;
@@ -159,9 +159,9 @@ impl Peers {
     /// Sends a message over its link, which may lose or delay it.
     fn transmit(&self, outgoing: Outgoing) {
         match self.links().fate(outgoing.to) {
-            Fate::Passes => self.enqueue(outgoing),
-            Fate::Lost => self.befalls(Happening::Lose, &outgoing),
-            Fate::Late(delay) => {
+            FaultAction::Passes => self.enqueue(outgoing),
+            FaultAction::Lost => self.befalls(Happening::Lose, &outgoing),
+            FaultAction::Late(delay) => {
                 let to = outgoing.to;
                 if !self.links().postpone(Late::Leaves(outgoing), delay) {
                     debug!("too much is late: the link to {to} lost a message");
@@ -271,7 +271,7 @@ impl Transport for Peers {
         self.connections.read().iter().filter_map(of).max().unwrap_or_default()
     }
 
-    fn fate(&self, to: NodeId) -> Fate {
+    fn fate(&self, to: NodeId) -> FaultAction {
         self.links().fate(to)
     }
 

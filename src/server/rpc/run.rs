@@ -15,7 +15,7 @@ use serde::Serialize;
 use synod_base::{debug, error, info};
 
 use super::access::Permit;
-use super::audit::Act;
+use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
 use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
 use super::{cluster_id, encoders, size};
@@ -93,7 +93,7 @@ pub(super) struct Recipient {
     /// The client's call, unless it waits for a change: then it takes as long as the client wants.
     call: Option<Timed>,
     /// The call as the audit log has it, if that has it. In a box, because few calls are, and all are moved often.
-    act: Option<Box<Act>>,
+    act: Option<Box<AuditedCall>>,
     /// Checked again before the answer is delivered.
     permit: Option<Box<Permit>>,
     /// Present if the call is part of a multicall.
@@ -157,7 +157,13 @@ impl Recipient {
     }
 
     /// The same recipient, of an answer to this method.
-    fn of(mut self, method: &'static str, act: Option<Act>, permit: Option<Box<Permit>>, share: Option<Share>) -> Self {
+    fn of(
+        mut self,
+        method: &'static str,
+        act: Option<AuditedCall>,
+        permit: Option<Box<Permit>>,
+        share: Option<Share>,
+    ) -> Self {
         self.call = Some(Timed { method, since: Instant::now() });
         self.act = act.map(Box::new);
         self.permit = permit;
@@ -244,7 +250,7 @@ pub(super) struct Start<'a> {
     /// Whether the call ends when its caller has gone.
     pub(super) is_given_up: bool,
     /// The call as the audit log has it, if that has it.
-    pub(super) act: Option<Act>,
+    pub(super) act: Option<AuditedCall>,
     pub(super) permit: Option<Box<Permit>>,
     pub(super) share: Option<Share>,
     pub(super) defer: Defer<'a>,
@@ -283,9 +289,9 @@ fn boxed<A: Answer + 'static>(plan: Plan<A>) -> Plan<Box<dyn Answer>> {
         Plan::Ask { ask, deadline_ticks, then } => {
             Plan::Ask { ask, deadline_ticks, then: Box::new(|host, done| boxed(then(host, done))) }
         }
-        Plan::Act { act, without_room } => Plan::Act {
+        Plan::Act { act, disk_full_result } => Plan::Act {
             act: Box::new(|host, out| outcome(act(host, out))),
-            without_room: Box::new(boxed(*without_room)),
+            disk_full_result: Box::new(boxed(*disk_full_result)),
         },
         Plan::Look(look) => Plan::Look(Box::new(|host| outcome(look(host)))),
         Plan::Watch { topic, ticks, watcher } => Plan::Watch { topic, ticks, watcher: Box::new(BoxedWatcher(watcher)) },
@@ -333,7 +339,7 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
                 Box::new(move |host, done| carry_out(&own, to.step(|| then(host, done)), to)),
             );
         }
-        Plan::Act { act, without_room } => {
+        Plan::Act { act, disk_full_result } => {
             // The result is charged at once, because it is delivered only after all acts of the batch have run.
             let share = to.share.take();
             let act = move |host: &mut _, out: &mut _| match share {
@@ -341,7 +347,7 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
                 Some(share) if share.budget.is_spent() => Err(share.skip().unwrap_or_else(not_started)),
                 Some(share) => share.budget.charge(act(host, out)),
             };
-            let then = move |done: Option<_>| carry_out(&own, done.map_or(*without_room, Plan::Answer), to);
+            let then = move |done: Option<_>| carry_out(&own, done.map_or(*disk_full_result, Plan::Answer), to);
             handle.act(act, Box::new(then));
         }
         Plan::Look(look) => {
@@ -368,7 +374,7 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
                 (Some(To::Connection(deferred, _)), Some(if_gone)) => {
                     let own = Arc::clone(handle);
                     deferred.if_gone(Box::new(move || {
-                        debug!("the caller that waited at {} is gone", own.place.id);
+                        debug!("the caller that waited at {} is gone", own.node_info.id);
                         carry_out(&own, boxed(if_gone()), Recipient::nobody());
                     }));
                 }
@@ -456,7 +462,7 @@ fn wait_and_look(
         }
         if if_gone.lock().is_some() && caller_is_gone() {
             let if_gone = if_gone.lock().take();
-            debug!("the caller that waited at {} is gone", handle.place.id);
+            debug!("the caller that waited at {} is gone", handle.node_info.id);
             if_gone.into_iter().for_each(|plan| carry_out(handle, boxed(plan()), Recipient::nobody()));
             return Err(UNKNOWN.fault("outcome unknown: the caller is gone, and its place in the queue is given up"));
         }

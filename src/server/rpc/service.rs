@@ -8,8 +8,8 @@ use std::time::Instant;
 
 use synod_base::error;
 
-use super::access::{Known, Permit};
-use super::audit::Act;
+use super::access::{Permit, Principal};
+use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
 use super::cluster_id;
 use super::http::{self, Reply, caller_is_a_node};
@@ -19,15 +19,15 @@ use super::multicall::{self, OneCall};
 use super::problem::problem;
 use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, words_of};
 use super::wire;
-use crate::lab::links::Fate;
-use crate::node::input::Reaction;
+use crate::lab::links::FaultAction;
+use crate::node::input::PeerResponse;
 use crate::protocol::Message;
+use crate::protocol::acl;
 use crate::protocol::answer::{self, Answer, Refusal};
 use crate::protocol::delivery::Arrival;
 use crate::protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB};
 use crate::protocol::host::Sender;
 use crate::protocol::method::{MAX_DEADLINE, Role};
-use crate::protocol::rules;
 use crate::protocol::values::check_size;
 use crate::rpc::handle::Handle;
 use crate::xmlrpc::{self, Call, Fault, I8, Limits};
@@ -42,7 +42,7 @@ pub(crate) struct Service {
 }
 
 /// A message that the driver may handle.
-struct Heard {
+struct PeerMessage {
     said: Arrival,
     refusal: Refusal,
     is_peer: bool,
@@ -60,13 +60,13 @@ impl Service {
     }
 
     /// Answers the body of a POST with the body of the response. Errors are XML-RPC faults, too.
-    pub(crate) fn call(&self, body: &[u8], known: &Known) -> Vec<u8> {
+    pub(crate) fn call(&self, body: &[u8], known: &Principal) -> Vec<u8> {
         self.answer(body, known, None, &|| None).body
     }
 
     /// The same, for a caller whose reply can be deferred. Then this returns the placeholder, and the driver sends the
     /// reply. `cluster` is the ID of the cluster that the caller expects.
-    pub(crate) fn answer(&self, body: &[u8], known: &Known, cluster: Option<&str>, defer: Defer<'_>) -> Reply {
+    pub(crate) fn answer(&self, body: &[u8], known: &Principal, cluster: Option<&str>, defer: Defer<'_>) -> Reply {
         let mut out = Vec::with_capacity(512);
         match guarded(&self.panics, || self.answer_into(body, known, cluster, defer, &mut out)) {
             Ok(Some(deferred)) => return deferred,
@@ -80,7 +80,7 @@ impl Service {
     }
 
     /// Answers a call with JSON.
-    pub(crate) fn answer_json(&self, method: &str, request: &http::Request<'_>, known: &Known) -> Reply {
+    pub(crate) fn answer_json(&self, method: &str, request: &http::Request<'_>, known: &Principal) -> Reply {
         if let Some(refusal) = json::refused(request) {
             return refusal;
         }
@@ -114,7 +114,7 @@ impl Service {
     fn answer_into(
         &self,
         body: &[u8],
-        known: &Known,
+        known: &Principal,
         cluster: Option<&str>,
         defer: Defer<'_>,
         out: &mut Vec<u8>,
@@ -142,7 +142,7 @@ impl Service {
         &self,
         method: &Method,
         request: Request,
-        known: &Known,
+        known: &Principal,
         defer: Defer<'_>,
         out: &mut Vec<u8>,
     ) -> Result<Option<Reply>, Fault> {
@@ -160,7 +160,7 @@ impl Service {
     /// first: when the driver has answered that one, it has answered the others, so this thread does not wake for each.
     ///
     /// Only calls that fetch values from other nodes are started in groups, each when the previous one is answered.
-    fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Known) -> impl Iterator<Item = (I8, Outcome)> {
+    fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Principal) -> impl Iterator<Item = (I8, Outcome)> {
         let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), Instant::now());
         let start = |call: Result<OneCall, Fault>, fetches: bool| {
             let OneCall { method, request } = call?;
@@ -206,22 +206,22 @@ impl Service {
 
     /// Checks that the caller may make this call, and that this node serves the method. Every call comes by here: single
     /// ones, those of a multicall and those of the page.
-    fn permit(&self, method: &Method, request: &Request, known: &Known) -> Result<(), Fault> {
+    fn permit(&self, method: &Method, request: &Request, known: &Principal) -> Result<(), Fault> {
         if !known.grant.includes(method.role) {
             let role = format!("{:?}", method.role).to_lowercase();
             let text = format!("forbidden: {} is for the role {role}; nothing was done", method.name);
             return Err(FORBIDDEN.fault(text));
         }
-        if method.lab && !self.handle.place.lab {
+        if method.lab && !self.handle.node_info.lab {
             let text =
-                format!("{} is for lab nodes, and {} was started for service", method.name, self.handle.place.id);
+                format!("{} is for lab nodes, and {} was started for service", method.name, self.handle.node_info.id);
             return Err(NOT_A_LAB.fault(text));
         }
         if matches!(request, Request::Message { envelope: Some(_), .. }) && !known.grant.is_node() {
             return Err(FORBIDDEN.fault("forbidden: only nodes of the cluster speak as such; nothing was done"));
         }
         let (Some(rules), Some(name)) = (&known.rules, &known.name) else { return Ok(()) };
-        rules::check(rules, name, method.name, request.objects().as_deref())
+        acl::check(rules, name, method.name, request.objects().as_deref())
             .map_err(|why| FORBIDDEN.fault(format!("forbidden: {why}; nothing was done")))
     }
 
@@ -229,7 +229,7 @@ impl Service {
         &self,
         method: &Method,
         request: Request,
-        known: &Known,
+        known: &Principal,
         share: Option<Share>,
         defer: Defer<'_>,
     ) -> Result<Started, Fault> {
@@ -238,7 +238,7 @@ impl Service {
         let i8 = request.i8();
         match request {
             Request::Call(call) => {
-                let act = method.is_audited.then(|| Act::new(known, method.name, call.objects()));
+                let act = method.is_audited.then(|| AuditedCall::new(known, method.name, call.objects()));
                 let is_given_up = call.is_given_up();
                 let permit = Permit::new(known, method.role, || call.objects());
                 let start =
@@ -246,7 +246,7 @@ impl Service {
                 Ok(call.start(&self.handle, &known.caller(), start))
             }
             Request::Message { message, envelope } => {
-                let Heard { said, refusal, is_peer } = self.heard(message, envelope)?;
+                let PeerMessage { said, refusal, is_peer } = self.heard(message, envelope)?;
                 if is_peer {
                     caller_is_a_node();
                 }
@@ -266,32 +266,34 @@ impl Service {
     }
 
     /// Checks that this node may handle a message from this sender.
-    fn heard(&self, message: Message, envelope: Option<wire::Envelope>) -> Result<Heard, Fault> {
+    fn heard(&self, message: Message, envelope: Option<wire::Envelope>) -> Result<PeerMessage, Fault> {
         if let Message::Paxos(message) = &message {
             message.value().map_or(Ok(()), |value| check_size(value, "nothing was done"))?;
         }
         let (is_peer, clock) = (envelope.is_some(), envelope.as_ref().and_then(|envelope| envelope.clock.clone()));
         let sender = match envelope {
-            Some(envelope) if envelope.to != self.handle.place.id => {
-                let text = format!("the message is for {}, and this is {}", envelope.to, self.handle.place.id);
+            Some(envelope) if envelope.to != self.handle.node_info.id => {
+                let text = format!("the message is for {}, and this is {}", envelope.to, self.handle.node_info.id);
                 return Err(IGNORED.fault(text));
             }
             Some(envelope) => envelope.into_sender(),
-            None if self.handle.place.lab => Sender::GUEST,
+            None if self.handle.node_info.lab => Sender::GUEST,
             None => {
-                let text =
-                    format!("guests may speak to lab nodes only, and {} was started for service", self.handle.place.id);
+                let text = format!(
+                    "guests may speak to lab nodes only, and {} was started for service",
+                    self.handle.node_info.id
+                );
                 return Err(NOT_A_LAB.fault(text));
             }
         };
         let refusal = answer::refusal(&message);
-        Ok(Heard { said: Arrival { sender, message, clock }, refusal, is_peer })
+        Ok(PeerMessage { said: Arrival { sender, message, clock }, refusal, is_peer })
     }
 }
 
 /// The answer to a message. A guest gets a fault if the message was ignored; a peer gets this node's generation, and
 /// continues.
-pub(super) fn reacted(refusal: Refusal, is_peer: bool, reaction: Reaction) -> Result<Answer, Fault> {
+pub(super) fn reacted(refusal: Refusal, is_peer: bool, reaction: PeerResponse) -> Result<Answer, Fault> {
     if let (None, Some(reason), false) = (&reaction.message, reaction.ignored, is_peer) {
         return Err(IGNORED.fault(format!("ignored: {reason}; nothing was changed")));
     }
@@ -307,10 +309,10 @@ pub(super) fn reacted(refusal: Refusal, is_peer: bool, reaction: Reaction) -> Re
         answer.life = Some(reaction.identity);
         answer.ignored = reaction.ignored.map(str::to_owned);
         match reaction.fate {
-            Fate::Passes => {}
-            Fate::Late(delay) => answer.late_ms = Some(u32::try_from(delay.as_millis()).unwrap_or(u32::MAX)),
+            FaultAction::Passes => {}
+            FaultAction::Late(delay) => answer.late_ms = Some(u32::try_from(delay.as_millis()).unwrap_or(u32::MAX)),
             // Without a generation the peer reads no answer from this.
-            Fate::Lost => answer = Answer::default(),
+            FaultAction::Lost => answer = Answer::default(),
         }
     }
     Ok(answer)

@@ -3,7 +3,7 @@
 use super::lab::LinkRow;
 use super::node::Status;
 use crate::lab::xray::{Acceptor, Cluster, Node, Protocol};
-use crate::protocol::recovery::memory::Part;
+use crate::protocol::recovery::state::Part;
 use crate::protocol::types::{Instance, NodeId};
 
 /// What one node has answered.

@@ -11,7 +11,7 @@ use crate::protocol::cluster::Stored;
 use crate::protocol::durable::Durable;
 use crate::protocol::log::members::{Change, Membership};
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::memory::Record as RecoveryRecord;
+use crate::protocol::recovery::state::Record as RecoveryRecord;
 use crate::protocol::types::NodeId;
 
 /// The file in which the previous release kept the initial members, or the word `joined`.

@@ -28,9 +28,9 @@ use crate::protocol::Record;
 use crate::protocol::durable::Durable;
 use crate::protocol::host::{self, Host};
 use crate::protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS, Membership};
-use crate::protocol::method::{Place, Topic};
+use crate::protocol::method::{NodeInfo, Topic};
 use crate::protocol::paxos;
-use crate::protocol::recovery::Beginning;
+use crate::protocol::recovery::StartContext;
 use crate::protocol::registry;
 use crate::protocol::strong::{self, Strong};
 use crate::protocol::types::NodeId;
@@ -87,7 +87,7 @@ pub struct Settings {
     /// Whether callers without credentials may read the metrics.
     pub open_metrics: bool,
     /// The node's certificate, if it listens with TLS. Clients may call the node by the names in it.
-    pub tls: Option<http::Certified>,
+    pub tls: Option<http::ServerCertificate>,
     /// The address that the node was told to listen on, as `HOST:PORT`: clients may call the node by this name, too.
     pub listen: Option<String>,
     /// Further names by which clients may call the node, without a port: those of a load balancer, for example.
@@ -168,7 +168,7 @@ impl Node {
                 source: io::Error::other(error.to_string()),
             })
         };
-        let beginning = Beginning { is_new: new, joins: join, progress: store.progress(), random: random()? };
+        let beginning = StartContext { is_new: new, joins: join, progress: store.progress(), random: random()? };
         let begins = durable.begin(beginning);
         begins.iter().for_each(|record| durable.apply(record));
         begun.extend(begins);
@@ -198,9 +198,9 @@ impl Node {
         let ways: (_, Arc<dyn Transport>) = (batch_queues.clone(), peers.clone());
         let driver = Driver::new(host, Box::new(store), ways, helpers, (random()?, ring.clone()));
         let since = Instant::now();
-        let place = Place { id, process: random()?, address, lab };
+        let node_info = NodeInfo { id, process: random()?, address, lab };
         let handle = Arc::new(Handle {
-            place,
+            node_info,
             access,
             since,
             data,
@@ -249,7 +249,7 @@ impl Node {
     /// The address that the node listens on.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        self.handle.place.address
+        self.handle.node_info.address
     }
 
     /// Who may call the node.
@@ -270,7 +270,7 @@ impl Node {
         let (sender, over) = sync_channel(1);
         let handle = Arc::clone(&self.handle);
         let wait = move |begun: Option<bool>| {
-            let me = handle.place.id;
+            let me = handle.node_info.id;
             let is_over = move |host: &Host, _: bool| {
                 let leader = host.strong().and_then(Strong::leader);
                 leader.filter(|(leader, _)| *leader != me).map(|_| ())
@@ -353,7 +353,7 @@ fn contacts(id: NodeId, members: &BTreeMap<NodeId, String>, join: bool) -> Resul
 impl Drop for Node {
     fn drop(&mut self) {
         if let Err(error) = self.stop() {
-            error!("node {}: {error}", self.handle.place.id);
+            error!("node {}: {error}", self.handle.node_info.id);
         }
     }
 }

@@ -388,7 +388,7 @@ fn lab(nodes: &Nodes, caller: &Caller, form: &Form) -> Result<Success, Failure> 
         Some("restart") => control::restart(&lab, Scope::Agreement)?.pop().unwrap_or_default(),
         Some("start") => control::start(&lab, node(nodes, form, "node")?)?,
         Some("crash") => match node(nodes, form, "node")? {
-            node if node == nodes.handle.place.id => {
+            node if node == nodes.handle.node_info.id => {
                 return Err(bad_request(
                     "This node serves the page: crash it from another node's page; nothing was done.",
                 ));
@@ -444,7 +444,9 @@ fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
             let heal = |&node: &NodeId| Call::new(node, "lab.link.heal", []);
             (members.iter().map(heal).collect(), "All links are whole.".to_owned())
         }
-        Some("elect") => (vec![Call::new(nodes.handle.place.id, "bully.elect", [])], "An election is held.".to_owned()),
+        Some("elect") => {
+            (vec![Call::new(nodes.handle.node_info.id, "bully.elect", [])], "An election is held.".to_owned())
+        }
         Some(fault @ ("cut" | "delay" | "drop" | "mend")) => {
             let (from, to) = (link("from")?, link("to")?);
             let (method, how, effect) = match fault {

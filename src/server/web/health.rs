@@ -67,7 +67,8 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
     // Reads need no new entry, so they succeed while writes are stuck. Only the leader knows of entries that reach no
     // follower. If it does not report a number, as older releases do not, the read has to suffice.
     let reported = || nodes.fetch(leader, &format!("/readyz?{STALL_QUERY}"))?.trim().parse().ok();
-    let stall = if leader == handle.place.id { commit_stall } else { Duration::from_millis(reported().unwrap_or(0)) };
+    let stall =
+        if leader == handle.node_info.id { commit_stall } else { Duration::from_millis(reported().unwrap_or(0)) };
     if stall >= MAX_COMMIT_STALL {
         return Err(format!("the leader {leader} cannot commit: entries have been pending for {} s", stall.as_secs()));
     }

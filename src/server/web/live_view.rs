@@ -290,7 +290,7 @@ impl LiveView {
         let statuses: BTreeMap<NodeId, Option<Status>> = self.nodes.call_peers(caller, "status", &());
         // A silent node gets no further calls, since each would wait for its timeout.
         let up = statuses.values().flatten().map(|status| status.node);
-        let up: Vec<NodeId> = up.chain([self.nodes.handle.place.id]).collect();
+        let up: Vec<NodeId> = up.chain([self.nodes.handle.node_info.id]).collect();
         let boards = self.nodes.call_each(&up, caller, "board.eventual.status");
         let rings = self.nodes.call_each(&up, caller, "dht.ring");
         let links = self.shows_links(caller).then(|| self.nodes.call_each(&up, caller, "lab.link.list"));
@@ -309,7 +309,7 @@ impl LiveView {
 
     /// Whether this is a lab, and the caller may see its links.
     fn shows_links(&self, caller: &Caller) -> bool {
-        self.nodes.handle.place.lab && caller.known.grant.includes(Role::Admin)
+        self.nodes.handle.node_info.lab && caller.known.grant.includes(Role::Admin)
     }
 }
 

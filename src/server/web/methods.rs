@@ -7,7 +7,7 @@ use crate::rpc::handle::Handle;
 use crate::rpc::methods::{LONG_NUMBERS, METHODS};
 
 pub(super) fn page(handle: &Handle) -> Markup {
-    let (node, address) = (handle.place.id, handle.place.address);
+    let (node, address) = (handle.node_info.id, handle.node_info.address);
     let content = html! {
         h1 { "Methods of node " (node) }
         p { "This is a node of a Synod cluster. It speaks XML-RPC: POST to this address, or, in Python:" }

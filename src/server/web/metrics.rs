@@ -11,10 +11,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::node::Room;
+use crate::node::FreeSpace;
 use crate::node::measure::Histogram;
 use crate::node::status::{Counters, Snapshot};
-use crate::protocol::recovery::memory::Damage;
+use crate::protocol::recovery::state::Corruption;
 use crate::protocol::service::kv::limits::KvUsage;
 use crate::protocol::strong::status::StrongStatus;
 use crate::rpc::access::Counts;
@@ -32,7 +32,7 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
     let snapshot = handle.status(None, 0).recv_timeout(DRIVER_TIMEOUT);
     let snapshot = snapshot.map_err(|_| "the node is stopping, or its driver is stuck")?;
     let mut out = Exposition(String::with_capacity(8 << 10));
-    out.one("synod_server_id", GAUGE, "The node; always 1.", &[("server_id", &handle.place.id)], 1);
+    out.one("synod_server_id", GAUGE, "The node; always 1.", &[("server_id", &handle.node_info.id)], 1);
     let version = env!("CARGO_PKG_VERSION");
     out.one("synod_server_version", GAUGE, "The program; always 1.", &[("server_version", &version)], 1);
     if let Some(log) = &snapshot.strong {
@@ -55,7 +55,7 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
 }
 
 fn server(out: &mut Exposition, handle: &Handle, log: &StrongStatus, counters: &Counters) {
-    let leads = log.leader == Some(handle.place.id);
+    let leads = log.leader == Some(handle.node_info.id);
     for (name, kind, help, value) in [
         ("has_leader", GAUGE, "Whether a leader is known.", u64::from(log.leader.is_some())),
         ("is_leader", GAUGE, "Whether this node leads.", u64::from(leads)),
@@ -84,7 +84,7 @@ fn keys(out: &mut Exposition, KvUsage { limits, used }: KvUsage) {
 fn disk(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     let help = "Whether clients' writes are refused because the disk is full.";
     out.one("synod_disk_full", GAUGE, help, &[], u64::from(snapshot.disk.is_some()));
-    if let Ok(Room { free, size }) = Room::on_disk_of(&handle.data) {
+    if let Ok(FreeSpace { free, size }) = FreeSpace::on_disk_of(&handle.data) {
         out.one("synod_disk_free_bytes", GAUGE, "Room for the node's state.", &[], free);
         out.one("synod_disk_size_bytes", GAUGE, "The size of the disk with the node's state.", &[], size);
     }
@@ -98,7 +98,11 @@ fn network(out: &mut Exposition, handle: &Handle, log: Option<&StrongStatus>) {
     out.family("synod_network_active_peers", GAUGE, "Whether a peer and this node hear each other.");
     for peer in traffic.keys() {
         let hears = log.is_some_and(|log| log.hears.contains(peer));
-        out.sample("synod_network_active_peers", &[("Local", &handle.place.id), ("Remote", peer)], u64::from(hears));
+        out.sample(
+            "synod_network_active_peers",
+            &[("Local", &handle.node_info.id), ("Remote", peer)],
+            u64::from(hears),
+        );
     }
     out.family("synod_network_peer_sent_bytes_total", COUNTER, "Bytes of the calls to a peer.");
     for (peer, traffic) in &traffic {
@@ -132,7 +136,7 @@ fn access(out: &mut Exposition, counts: Counts) {
 
 fn memory(out: &mut Exposition, snapshot: &Snapshot) {
     let memory = &snapshot.memory;
-    let damaged = memory.damage.iter().filter(|row| row.table != Damage::BY_HAND).count() as u64;
+    let damaged = memory.damage.iter().filter(|row| row.table != Corruption::BY_HAND).count() as u64;
     let missing: u64 = memory.gaps.iter().map(|gap| gap.last + 1 - gap.first).sum();
     for (name, kind, help, value) in [
         ("whole", GAUGE, "Whether the node remembers all that it ever promised and took.", u64::from(memory.whole)),

@@ -82,7 +82,7 @@ use crate::protocol::faults::FORBIDDEN;
 use crate::protocol::method::Role;
 use crate::protocol::text::{escape_controls, shell_word};
 use crate::protocol::types::Instance;
-use crate::rpc::access::{Denied, Known};
+use crate::rpc::access::{Denied, Principal};
 use crate::rpc::client::Calling;
 use crate::rpc::cluster_id;
 use crate::rpc::handle::Handle;
@@ -164,7 +164,7 @@ impl http::Service for LocalWeb {
 
 impl Web {
     /// Answers a client that the node knows.
-    fn answer_authenticated(&self, request: &Request<'_>, known: Known) -> Reply {
+    fn answer_authenticated(&self, request: &Request<'_>, known: Principal) -> Reply {
         if request.method == Method::Post && is_for_calls(request.path) {
             let cluster = request.headers.value(cluster_id::HEADER);
             return self.service.answer(request.body, &known, cluster, &|| Some(request.defer()));
@@ -212,7 +212,7 @@ impl Web {
             return refusal(request, 400, "The address has a query that cannot be read.");
         };
         let path = match request.path {
-            "/" if self.nodes.handle.place.lab && caller.known.grant.includes(Role::Admin) => page::STAGE,
+            "/" if self.nodes.handle.node_info.lab && caller.known.grant.includes(Role::Admin) => page::STAGE,
             "/" => page::DASHBOARD,
             path => path,
         };

@@ -19,7 +19,7 @@ use crate::api::Status;
 use crate::control;
 use crate::protocol::faults::NO_MEMBER;
 use crate::protocol::types::{Instance, NodeId};
-use crate::rpc::access::Known;
+use crate::rpc::access::Principal;
 use crate::rpc::client::{CallError, Calling, Client};
 use crate::rpc::handle::Handle;
 use crate::rpc::service::Service;
@@ -33,7 +33,7 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(15);
 /// The user of the page.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
-    pub(super) known: Known,
+    pub(super) known: Principal,
     /// The `Authorization` header for calls to other nodes.
     pub(super) authorization: Option<String>,
 }
@@ -118,7 +118,7 @@ impl Nodes {
         method: &str,
         params: &P,
     ) -> Result<T, CallError> {
-        if node == self.handle.place.id {
+        if node == self.handle.node_info.id {
             return Ok(self.call_local(caller, method, params)?);
         }
         let client =
@@ -155,7 +155,7 @@ impl Nodes {
 
     /// All nodes, including this one.
     pub(super) fn all(&self) -> BTreeSet<NodeId> {
-        self.handle.peers.addresses().into_keys().chain([self.handle.place.id]).collect()
+        self.handle.peers.addresses().into_keys().chain([self.handle.node_info.id]).collect()
     }
 
     /// Runs `ask` for all nodes concurrently, each in its own thread.

@@ -122,7 +122,7 @@ impl Eventual {
         others: &BTreeMap<NodeId, BoardStatus>,
         known: Option<&Self>,
     ) -> Result<Self, Fault> {
-        let me = nodes.handle.place.id;
+        let me = nodes.handle.node_info.id;
         let here: BoardStatus = nodes.call_local(caller, "board.eventual.status", &())?;
         let entries = match known {
             Some(known) if known.nodes.get(&me).is_some_and(|known| known.digest == here.digest) => {

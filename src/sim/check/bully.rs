@@ -18,21 +18,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use super::{Call, Subject, Verdict, Who, ensure};
+use super::{Call, NodeIdentity, Subject, Verdict, ensure};
 use crate::protocol::ask::Ask;
 use crate::protocol::bully::{self, Announcement, Answer, Message, State};
 use crate::protocol::durable::Durable;
 use crate::protocol::host::{Host, Sender};
-use crate::protocol::log::memory::Record as LogRecord;
+use crate::protocol::log::state::Record as LogRecord;
 use crate::protocol::log::{Message as LogMessage, Options as LogOptions};
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::memory::Part;
+use crate::protocol::recovery::state::Part;
 use crate::protocol::service::command::{Action, Command};
 use crate::protocol::strong::{self, Snapshots};
 use crate::protocol::types::{Ballot, NodeId, RequestId};
 use crate::protocol::{Effect, Message as HostMessage, Record};
 use crate::sim::LIVENESS_TICKS;
-use crate::sim::disk::Harmed;
+use crate::sim::disk::DiskFaultEffects;
 use crate::sim::manual::Request;
 use crate::sim::report::Tally;
 
@@ -62,18 +62,18 @@ const KEPT_TICKS: u64 = 10 * SOON_TICKS;
 const C: u64 = 16;
 
 /// An epoch and its generation; each generation is checked separately.
-type Place = (u64, Ballot);
+type EpochKey = (u64, Ballot);
 
 /// The state of the elections in one simulation.
 #[derive(Debug, Clone)]
-pub(crate) struct Watch {
+pub(crate) struct ElectionChecker {
     members: Members,
     options: strong::Options,
     /// In how many of a thousand ticks a client forces an election, and in how many it appends an entry.
     hands: u32,
     entries: u32,
     next_request: u64,
-    epochs: BTreeMap<Place, Epoch>,
+    epochs: BTreeMap<EpochKey, Epoch>,
     nodes: BTreeMap<NodeId, Seen>,
     healing: Option<Healing>,
     tally: Tally,
@@ -93,13 +93,13 @@ struct Epoch {
 /// The last observed state of a node.
 #[derive(Debug, Clone, Default)]
 struct Seen {
-    coordinator: Option<Place>,
+    coordinator: Option<EpochKey>,
     /// The rank that follows from its log.
     rank: (Option<Ballot>, u64),
     /// The epoch that it has promised on disk.
-    promised: Option<Place>,
+    promised: Option<EpochKey>,
     /// The last epoch that it asked for.
-    asked: Option<Place>,
+    asked: Option<EpochKey>,
 }
 
 /// A healed core.
@@ -108,12 +108,12 @@ struct Healing {
     core: BTreeSet<NodeId>,
     ticks: u64,
     /// The epoch of its final coordinator, and since when.
-    kept: Option<(Place, u64)>,
+    kept: Option<(EpochKey, u64)>,
     /// The number of election messages until then.
     messages: u64,
 }
 
-impl Watch {
+impl ElectionChecker {
     pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         let bully = bully::Options { preempt: rng.random_ratio(1, 3), ..bully::Options::default() };
         let options = strong::Options { bully, log: LogOptions::default(), snapshots: Snapshots::default() };
@@ -135,48 +135,48 @@ impl Watch {
     }
 
     /// A node asks others for an epoch: never for the same one in two lives, and each time for a higher one.
-    fn asks(&mut self, who: Who, epoch: Ballot) -> Verdict {
-        let place = (who.generation, epoch);
-        let life = *self.epochs.entry(place).or_default().asked.get_or_insert(who.life);
-        ensure(life == who.life, rule::EPOCHS_GROW, || {
-            format!("{} asks for {epoch}, as it did in its life {life}", who.node)
+    fn asks(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
+        let key = (who.generation, epoch);
+        let starts = *self.epochs.entry(key).or_default().asked.get_or_insert(who.starts);
+        ensure(starts == who.starts, rule::EPOCHS_GROW, || {
+            format!("{} asks for {epoch}, as it did in its life {starts}", who.node)
         })?;
-        let before = self.seen(who.node).asked.replace(place);
-        ensure(before <= Some(place), rule::EPOCHS_GROW, || format!("{} asks for {epoch} after {before:?}", who.node))
+        let before = self.seen(who.node).asked.replace(key);
+        ensure(before <= Some(key), rule::EPOCHS_GROW, || format!("{} asks for {epoch} after {before:?}", who.node))
     }
 
     /// A node learns of a coordinator.
-    fn used(&mut self, node: NodeId, place: Place) -> Verdict {
+    fn used(&mut self, node: NodeId, key: EpochKey) -> Verdict {
         let majority = self.members.majority();
-        let promised = &self.epochs.entry(place).or_default().promised;
+        let promised = &self.epochs.entry(key).or_default().promised;
         ensure(promised.len() >= majority, rule::MAJORITY, || {
-            let (epoch, count) = (place.1, promised.len());
+            let (epoch, count) = (key.1, promised.len());
             format!("{node} recognizes a leader of epoch {epoch}, which has {count} of the {majority} promises needed")
         })
     }
 
     /// A node claims to be the coordinator.
-    fn coordinates(&mut self, who: Who, epoch: Ballot) -> Verdict {
+    fn coordinates(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
         let known = &mut self.epochs.entry((who.generation, epoch)).or_default().coordinator;
-        let known = *known.get_or_insert((who.node, who.life));
-        ensure(known == (who.node, who.life) && epoch.node == who.node, rule::ONE_COORDINATOR, || {
+        let known = *known.get_or_insert((who.node, who.starts));
+        ensure(known == (who.node, who.starts) && epoch.node == who.node, rule::ONE_COORDINATOR, || {
             format!("{} coordinates in {epoch}, and {} did in its life {}", who.node, known.0, known.1)
         })
     }
 
     /// Whether no node has a reason to replace the coordinator of this epoch.
-    fn is_final(&self, place: Place, healing: &Healing) -> bool {
+    fn is_final(&self, key: EpochKey, healing: &Healing) -> bool {
         let core = || healing.core.iter().filter_map(|id| self.nodes.get(id).map(|seen| (*id, seen)));
-        let agreed = core().all(|(_, seen)| seen.coordinator == Some(place));
-        let outbid = self.nodes.values().any(|seen| seen.promised > Some(place));
+        let agreed = core().all(|(_, seen)| seen.coordinator == Some(key));
+        let outbid = self.nodes.values().any(|seen| seen.promised > Some(key));
         let best = core().map(|(id, seen)| (seen.rank, id)).max();
-        let equal = core().all(|(_, seen)| seen.rank.0 == Some(place.1));
-        let by_rank = equal && best.is_some_and(|(_, id)| id == place.1.node);
+        let equal = core().all(|(_, seen)| seen.rank.0 == Some(key.1));
+        let by_rank = equal && best.is_some_and(|(_, id)| id == key.1.node);
         let all = healing.core.len() == self.members.len();
         // Outside the core, forced elections and pre-emption continue, and a node that learns of one becomes a
         // candidate too.
         let restless = self.options.bully.preempt || (self.hands > 0 && !all);
-        agreed && !outbid && healing.core.contains(&place.1.node) && (!restless || (all && by_rank))
+        agreed && !outbid && healing.core.contains(&key.1.node) && (!restless || (all && by_rank))
     }
 
     fn judge_healing(&self, node: NodeId) -> Verdict {
@@ -206,7 +206,7 @@ impl Watch {
     }
 }
 
-impl Subject for Watch {
+impl Subject for ElectionChecker {
     fn strong(&self) -> Option<strong::Options> {
         Some(self.options)
     }
@@ -216,21 +216,21 @@ impl Subject for Watch {
     }
 
     /// Its old promises no longer bind the node, but the others tell it every epoch that a majority had promised.
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: Harmed) {
+    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
         }
         let majority = self.members.majority();
         let own = self.epochs.iter_mut().filter(|((_, epoch), _)| epoch.node == node);
         let (won, vain): (Vec<_>, Vec<_>) = own.partition(|(_, epoch)| epoch.promised.len() >= majority);
-        let asked = won.into_iter().map(|(place, _)| *place).max();
+        let asked = won.into_iter().map(|(key, _)| *key).max();
         vain.into_iter().for_each(|(_, epoch)| epoch.asked = None);
         let promised = disk.log.promised.map(|epoch| (disk.generation, epoch));
         let seen = self.seen(node);
         (seen.asked, seen.promised) = (asked, promised);
     }
 
-    fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let at = members[rng.random_range(0..members.len())];
         if rng.random_ratio(self.hands, 1000) {
             return Some((at, Call::Elect));
@@ -253,11 +253,11 @@ impl Subject for Watch {
         let mut healing = self.healing.take()?;
         healing.core = core.iter().copied().collect();
         healing.ticks += 1;
-        let place = core.first().and_then(|id| self.nodes.get(id)?.coordinator);
-        if let Some(place) = place.filter(|_| healing.kept.is_none() && healing.ticks > LATE_TICKS)
-            && self.is_final(place, &healing)
+        let key = core.first().and_then(|id| self.nodes.get(id)?.coordinator);
+        if let Some(key) = key.filter(|_| healing.kept.is_none() && healing.ticks > LATE_TICKS)
+            && self.is_final(key, &healing)
         {
-            healing.kept = Some((place, healing.ticks));
+            healing.kept = Some((key, healing.ticks));
         }
         self.healing = Some(healing);
         None
@@ -281,13 +281,13 @@ impl Subject for Watch {
         }
     }
 
-    fn heard(&mut self, _: Who, _: Sender, message: &HostMessage) {
+    fn heard(&mut self, _: NodeIdentity, _: Sender, message: &HostMessage) {
         if let HostMessage::Bully(Message::Election(_)) = message {
             self.tally.elections += 1;
         }
     }
 
-    fn emitted(&mut self, who: Who, host: &Host, effect: &Effect) -> Verdict {
+    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let Effect::Send { message: HostMessage::Bully(message), .. } = effect else { return Ok(()) };
         self.weigh(message);
         let acts = match message {
@@ -299,7 +299,7 @@ impl Subject for Watch {
         ensure(!acts || eligible(), rule::ELIGIBLE, || format!("{} says {message:?}", who.node))
     }
 
-    fn stepped(&mut self, who: Who, host: &Host) -> Verdict {
+    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
         let status = strong.bully().status();
         let stands = matches!(status.state, State::Electing | State::Won);
@@ -309,14 +309,14 @@ impl Subject for Watch {
         ensure(leads.is_none() || leads == coordinates, rule::LEADS, || {
             format!("{} leads {leads:?} and coordinates {coordinates:?}", who.node)
         })?;
-        let place = status.epoch.map(|epoch| (who.generation, epoch));
+        let key = status.epoch.map(|epoch| (who.generation, epoch));
         let seen = self.seen(who.node);
         seen.rank = strong.log().memory().rank();
-        let news = std::mem::replace(&mut seen.coordinator, place) != place;
-        match place {
+        let news = std::mem::replace(&mut seen.coordinator, key) != key;
+        match key {
             // The coordinator's own promise may still be on its way to disk, but no other node knows of it.
             Some(_) if news && coordinates.is_some() => self.tally.epochs += 1,
-            Some(place) if news => self.used(who.node, place)?,
+            Some(key) if news => self.used(who.node, key)?,
             _ => {}
         }
         self.judge_healing(who.node)
@@ -330,15 +330,15 @@ impl Subject for Watch {
             else {
                 continue;
             };
-            let place = (*generation, *epoch);
-            self.epochs.entry(place).or_default().promised.insert(node);
-            let before = self.seen(node).promised.replace(place);
-            ensure(before <= Some(place), rule::EPOCHS_GROW, || format!("{node} promises {place:?} after {before:?}"))?;
+            let key = (*generation, *epoch);
+            self.epochs.entry(key).or_default().promised.insert(node);
+            let before = self.seen(node).promised.replace(key);
+            ensure(before <= Some(key), rule::EPOCHS_GROW, || format!("{node} promises {key:?} after {before:?}"))?;
         }
         Ok(())
     }
 
-    fn sent(&mut self, who: Who, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let epoch = match message {
             HostMessage::Log(LogMessage::Prepare { epoch }) => {
                 self.asks(who, *epoch)?;
@@ -362,7 +362,7 @@ impl Subject for Watch {
         self.seen(node).coordinator = None;
     }
 
-    fn recovered(&mut self, who: Who, host: &Host) -> Verdict {
+    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let promised = host.strong().and_then(|strong| strong.log().memory().promised);
         let promised = promised.map(|epoch| (who.generation, epoch));
         let saved = self.seen(who.node).promised.filter(|(generation, _)| *generation == who.generation);

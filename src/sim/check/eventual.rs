@@ -7,19 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use super::{BoardCall, Call, Subject, Verdict, Who, ensure};
+use super::{BoardCall, Call, NodeIdentity, Subject, Verdict, ensure};
 use crate::protocol::clock::VectorClock;
 use crate::protocol::durable::Durable;
-use crate::protocol::eventual::memory::{Memory, Operation, Stamp};
 use crate::protocol::eventual::message::Have;
+use crate::protocol::eventual::state::{DurableState, Operation, Stamp};
 use crate::protocol::eventual::{Eventual, Message, Options};
 use crate::protocol::host::Host;
-use crate::protocol::recovery::memory::{Part, Record as Memories};
-use crate::protocol::registry::memory::Memory as _;
+use crate::protocol::recovery::state::{Part, Record as Memories};
+use crate::protocol::registry::state::Persistent as _;
 use crate::protocol::registry::{self, Registered};
 use crate::protocol::types::NodeId;
 use crate::protocol::{Effect, Message as HostMessage, Record};
-use crate::sim::disk::Harmed;
+use crate::sim::disk::DiskFaultEffects;
 use crate::sim::manual::Request;
 use crate::sim::report::Tally;
 
@@ -43,7 +43,7 @@ pub(crate) struct Boards {
     /// Whether the members change, through a log beside the boards.
     changes: bool,
     /// In how many of a thousand ticks a client makes a call.
-    haste: u32,
+    call_rate: u32,
     /// The percentage of these calls that delete.
     deletes: u32,
     texts: u64,
@@ -53,7 +53,7 @@ pub(crate) struct Boards {
     /// By generation: the operation of each stamp.
     operations: BTreeMap<u64, BTreeMap<Stamp, Operation>>,
     /// The durable state of each disk, and its generation.
-    shelves: BTreeMap<NodeId, (u64, Memory)>,
+    stored_states: BTreeMap<NodeId, (u64, DurableState)>,
     /// What a node had covered when it learned that it had forgotten something; it may have announced that earlier in
     /// the same batch.
     covered: BTreeMap<NodeId, VectorClock>,
@@ -81,13 +81,13 @@ impl Boards {
         Self {
             options,
             changes: false,
-            haste: rng.random_range(20..=300),
+            call_rate: rng.random_range(20..=300),
             deletes: rng.random_range(5..=40),
             texts: 0,
             goals: 0,
             written: BTreeMap::new(),
             operations: BTreeMap::new(),
-            shelves: BTreeMap::new(),
+            stored_states: BTreeMap::new(),
             covered: BTreeMap::new(),
             deleted: BTreeMap::new(),
             untold: BTreeSet::new(),
@@ -108,7 +108,7 @@ impl Boards {
     }
 
     /// A node sends an operation: it must be the only one with its stamp, and come from a client.
-    fn told(&mut self, who: Who, operation: &Operation) -> Verdict {
+    fn check_sent(&mut self, who: NodeIdentity, operation: &Operation) -> Verdict {
         let known = self.operations.entry(who.generation).or_default();
         let first = known.entry(operation.stamp).or_insert_with(|| operation.clone());
         let again = self.used_again.contains(&(who.generation, operation.stamp));
@@ -121,7 +121,7 @@ impl Boards {
     }
 
     /// The receivers of an operation may rely on it, so it must be durable.
-    fn is_saved(&self, who: Who, have: &Have, disk: &Durable) -> Verdict {
+    fn is_saved(&self, who: NodeIdentity, have: &Have, disk: &Durable) -> Verdict {
         let (versions, forgotten) = (&disk.registered.eventual.versions, &disk.registered.eventual.forgotten);
         let covered = self.covered.get(&who.node).is_some_and(|before| before.covers_all(&have.versions));
         let is_so = covered || versions.covers_all(&have.versions);
@@ -130,8 +130,8 @@ impl Boards {
         })
     }
 
-    fn shelf(&mut self, node: NodeId) -> &mut (u64, Memory) {
-        self.shelves.entry(node).or_insert_with(|| (1, Memory::default()))
+    fn stored_state(&mut self, node: NodeId) -> &mut (u64, DurableState) {
+        self.stored_states.entry(node).or_insert_with(|| (1, DurableState::default()))
     }
 }
 
@@ -145,12 +145,12 @@ impl Subject for Boards {
     }
 
     /// Operations that the node had sent to no one are lost with the disk, and need not be recovered.
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: Harmed) {
+    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
         }
-        let others: Vec<&Memory> =
-            self.shelves.iter().filter(|(of, _)| **of != node).map(|(_, (_, memory))| memory).collect();
+        let others: Vec<&DurableState> =
+            self.stored_states.iter().filter(|(of, _)| **of != node).map(|(_, (_, memory))| memory).collect();
         let own = self.operations.iter().flat_map(|(generation, known)| {
             known.keys().filter(|stamp| stamp.server == node).map(move |stamp| (*generation, *stamp))
         });
@@ -160,7 +160,7 @@ impl Subject for Boards {
         if !harmed.noticed {
             self.set_back.insert(node);
         }
-        self.shelves.insert(node, (disk.generation, disk.registered.eventual.clone()));
+        self.stored_states.insert(node, (disk.generation, disk.registered.eventual.clone()));
     }
 
     /// Boards are tested with disk losses only if there is no log beside them.
@@ -168,8 +168,8 @@ impl Subject for Boards {
         !self.changes
     }
 
-    fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
-        if !rng.random_ratio(self.haste, 1000) {
+    fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+        if !rng.random_ratio(self.call_rate, 1000) {
             return None;
         }
         let (at, kind, pick) = (members[rng.random_range(0..members.len())], rng.random_range(0..100), rng.random());
@@ -237,13 +237,13 @@ impl Subject for Boards {
         Ok(())
     }
 
-    fn called(&mut self, who: Who, call: &Call) {
+    fn called(&mut self, who: NodeIdentity, call: &Call) {
         let Call::Board(BoardCall::Post { text } | BoardCall::Modify { text, .. }) = call else { return };
         self.tally.proposals += 1;
         self.written.entry(who.generation).or_default().insert(text.clone());
     }
 
-    fn emitted(&mut self, who: Who, host: &Host, effect: &Effect) -> Verdict {
+    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let Effect::Send { message: HostMessage::Registered(registry::Message::Eventual(message)), .. } = effect else {
             return Ok(());
         };
@@ -260,16 +260,16 @@ impl Subject for Boards {
         })
     }
 
-    fn sent(&mut self, who: Who, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Eventual(message)) = message else { return Ok(()) };
         match message {
             Message::Spread(spread) => {
                 self.is_saved(who, &spread.have, disk)?;
-                self.told(who, &spread.operation)
+                self.check_sent(who, &spread.operation)
             }
             Message::Tell(tell) => {
                 self.is_saved(who, &tell.have, disk)?;
-                tell.operations.iter().try_for_each(|operation| self.told(who, operation))
+                tell.operations.iter().try_for_each(|operation| self.check_sent(who, operation))
             }
             Message::Have(have) => self.is_saved(who, have, disk),
             Message::Ask(ask) => self.is_saved(who, &ask.have, disk),
@@ -282,17 +282,17 @@ impl Subject for Boards {
             match record {
                 Record::Recovery(Memories::Renew { .. } | Memories::Found) => _ = self.set_back.remove(&node),
                 Record::Recovery(Memories::Forget { parts }) if parts.contains(&Part::Board) => {
-                    let (_, shelf) = self.shelf(node);
-                    let covered = shelf.versions.clone();
-                    shelf.forget();
-                    let generation = self.shelf(node).0;
+                    let (_, stored_state) = self.stored_state(node);
+                    let covered = stored_state.versions.clone();
+                    stored_state.forget();
+                    let generation = self.stored_state(node).0;
                     // With its version vector the node has forgotten which tombstones were removed, until the others
                     // tell it.
                     self.deleted.remove(&(node, generation));
                     self.covered.insert(node, covered);
                 }
                 Record::Generation { generation, .. } => {
-                    self.shelves.insert(node, (*generation, Memory::default()));
+                    self.stored_states.insert(node, (*generation, DurableState::default()));
                 }
                 record => {
                     let Some(record) = Eventual::saved(record) else { continue };
@@ -304,10 +304,10 @@ impl Subject for Boards {
                     let deletes = record.put.iter().filter(|operation| operation.text.is_none());
                     let gone = deletes.map(|operation| operation.id).chain(record.gone.iter().copied());
                     self.deleted.entry((node, *generation)).or_default().extend(gone);
-                    let (_, shelf) = self.shelf(node);
-                    let falls = !record.versions.covers_all(&shelf.versions);
-                    let (before, after) = (shelf.versions.clone(), record.versions.clone());
-                    shelf.apply(record);
+                    let (_, stored_state) = self.stored_state(node);
+                    let falls = !record.versions.covers_all(&stored_state.versions);
+                    let (before, after) = (stored_state.versions.clone(), record.versions.clone());
+                    stored_state.apply(record);
                     ensure(!falls, rule::FALLS, || format!("{node} covered {before}, and covers {after}"))?;
                 }
             }
@@ -315,7 +315,7 @@ impl Subject for Boards {
         Ok(())
     }
 
-    fn stepped(&mut self, who: Who, host: &Host) -> Verdict {
+    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
         for id in self.deleted.get(&(who.node, who.generation)).into_iter().flatten() {
             ensure(board.board().text(*id).is_none(), rule::GONE, || {
@@ -325,12 +325,12 @@ impl Subject for Boards {
         Ok(())
     }
 
-    fn recovered(&mut self, who: Who, host: &Host) -> Verdict {
+    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
-        let (generation, shelf) = self.shelf(who.node);
-        let same = *generation != who.generation || board.board().memory() == shelf;
+        let (generation, stored_state) = self.stored_state(who.node);
+        let same = *generation != who.generation || board.board().memory() == stored_state;
         ensure(same, rule::KEPT, || {
-            format!("{} comes back with {:?}, and had saved {shelf:?}", who.node, board.board().memory())
+            format!("{} comes back with {:?}, and had saved {stored_state:?}", who.node, board.board().memory())
         })?;
         self.stepped(who, host)
     }

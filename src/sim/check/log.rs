@@ -29,6 +29,7 @@ mod expiry;
 mod grants;
 mod ledger;
 mod members;
+mod operation;
 mod options;
 mod quorums;
 mod readers;
@@ -37,39 +38,38 @@ mod rule;
 mod shadows;
 mod transactions;
 mod watchers;
-mod wish;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
-use super::{Call, Subject, Verdict, Who, ensure};
+use super::{Call, NodeIdentity, Subject, Verdict, ensure};
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::durable::Durable;
 use crate::protocol::host::{Host, Sender};
 use crate::protocol::log::Message;
-use crate::protocol::log::memory::{Memory, Record as LogRecord};
+use crate::protocol::log::state::{DurableState, Record as LogRecord};
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::memory::{Part, Record as Memories};
+use crate::protocol::recovery::state::{Part, Record as Memories};
 use crate::protocol::service::command::{Action, Command};
 use crate::protocol::service::reply::Reply;
 use crate::protocol::strong;
 use crate::protocol::types::{Ballot, NodeId, RequestId};
 use crate::protocol::{Effect, Event, Message as HostMessage, Record};
-use crate::sim::disk::Harmed;
+use crate::sim::disk::DiskFaultEffects;
 use crate::sim::manual::Request;
 use crate::sim::report::Tally;
 use clients::Clients;
 pub(crate) use clients::manual::written;
 use expiry::Expiry;
-use ledger::{Ledger, Shelf};
+use ledger::{Ledger, StoredLog};
 use members::Changes;
 use readers::Readers;
 
 /// The state of the logs in one simulation.
 #[derive(Debug, Clone)]
-pub(crate) struct Watch {
+pub(crate) struct LogChecker {
     members: Members,
     options: strong::Options,
     /// Whether the cluster is not new, so that every node may vote at once.
@@ -83,19 +83,19 @@ pub(crate) struct Watch {
     /// Nodes that do not know yet that their disk was rolled back. The others do, and ignore their votes.
     rolled_back: BTreeSet<NodeId>,
     /// What nodes had in a generation before their disk was harmed, until they vote again.
-    had: BTreeMap<(NodeId, u64), quorums::Had>,
+    had: BTreeMap<(NodeId, u64), quorums::LostState>,
     /// The durable state of each disk, and its generation.
-    shelves: BTreeMap<NodeId, (u64, Shelf)>,
+    stored_logs: BTreeMap<NodeId, (u64, StoredLog)>,
     ledgers: BTreeMap<u64, Ledger>,
     /// By generation.
     expiries: BTreeMap<u64, Expiry>,
     /// The last observed state of each node.
-    seen: BTreeMap<NodeId, Look>,
+    seen: BTreeMap<NodeId, Fingerprint>,
 }
 
 /// The values that show whether a node has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Look {
+struct Fingerprint {
     generation: u64,
     epochs: (Option<Ballot>, Option<Ballot>, Option<Ballot>),
     slots: (u64, u64, u64, u64),
@@ -103,11 +103,11 @@ struct Look {
     saved: u64,
 }
 
-impl Watch {
+impl LogChecker {
     pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         let options = options::draw(rng);
         let founded = rng.random_range(0..4) > 0;
-        let shelves = members.iter().map(|node| (node, (1, Shelf::default()))).collect();
+        let stored_logs = members.iter().map(|node| (node, (1, StoredLog::default()))).collect();
         let clients = Clients::new(rng);
         let (had, ledgers, seen) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let (changes, readers, rolled_back) = (None, None, BTreeSet::new());
@@ -122,7 +122,7 @@ impl Watch {
             transfers,
             rolled_back,
             had,
-            shelves,
+            stored_logs,
             ledgers,
             expiries: BTreeMap::new(),
             seen,
@@ -132,7 +132,7 @@ impl Watch {
     /// Lets the members change, if there is a generator to decide how; `ids` are all nodes.
     pub(crate) fn changing(mut self, ids: &[NodeId], rng: Option<Pcg64Mcg>) -> Self {
         for node in ids {
-            self.shelves.entry(*node).or_insert_with(|| (1, Shelf::default()));
+            self.stored_logs.entry(*node).or_insert_with(|| (1, StoredLog::default()));
         }
         self.readers = rng.clone().map(|mut rng| Readers::new(ids.to_vec(), Pcg64Mcg::seed_from_u64(rng.random())));
         self.changes = rng.map(|rng| Changes::new(ids.to_vec(), rng));
@@ -149,8 +149,9 @@ impl Watch {
     fn memberships(&self, generation: u64, nodes: &[NodeId]) -> Vec<&Members> {
         let ledger = self.ledgers.get(&generation);
         let chosen = ledger.map_or(0, Ledger::chosen);
-        let shelves = nodes.iter().filter_map(|node| self.shelves.get(node)).filter(|(its, _)| *its == generation);
-        let open = shelves.filter_map(|(_, shelf)| shelf.members()).filter(|(slot, _)| *slot > chosen);
+        let stored_logs =
+            nodes.iter().filter_map(|node| self.stored_logs.get(node)).filter(|(its, _)| *its == generation);
+        let open = stored_logs.filter_map(|(_, stored_log)| stored_log.members()).filter(|(slot, _)| *slot > chosen);
         let settled =
             [ledger.map_or(&self.members, Ledger::members)].into_iter().chain(ledger.and_then(Ledger::previous));
         settled.chain(open.map(|(_, members)| members)).collect()
@@ -158,7 +159,7 @@ impl Watch {
 
     /// Whether a node's vote counts, by the state of its disk.
     fn may_vote(&self, node: NodeId) -> bool {
-        self.shelves.get(&node).is_some_and(|(_, shelf)| shelf.proven && shelf.is_whole())
+        self.stored_logs.get(&node).is_some_and(|(_, stored_log)| stored_log.proven && stored_log.is_whole())
     }
 
     /// Whether these nodes have a majority in every membership that may matter.
@@ -174,19 +175,22 @@ impl Watch {
     }
 
     /// The durable state of a node, unless its disk has moved on to another generation.
-    fn shelf(&self, who: Who) -> Option<&Shelf> {
-        self.shelves.get(&who.node).filter(|(generation, _)| *generation == who.generation).map(|(_, shelf)| shelf)
+    fn stored_log(&self, who: NodeIdentity) -> Option<&StoredLog> {
+        self.stored_logs
+            .get(&who.node)
+            .filter(|(generation, _)| *generation == who.generation)
+            .map(|(_, stored_log)| stored_log)
     }
 
-    fn shelf_of(&mut self, node: NodeId) -> &mut Shelf {
-        &mut self.shelves.entry(node).or_insert_with(|| (1, Shelf::default())).1
+    fn stored_log_mut(&mut self, node: NodeId) -> &mut StoredLog {
+        &mut self.stored_logs.entry(node).or_insert_with(|| (1, StoredLog::default())).1
     }
 
     /// A record of a node's log has become durable.
     fn logged(&mut self, node: NodeId, generation: u64, record: &LogRecord) -> Verdict {
-        let (_, mut shelf) = self.shelves.remove(&node).unwrap_or_default();
-        let taken = self.ledger(generation).take(node, &mut shelf, record);
-        self.shelves.insert(node, (generation, shelf));
+        let (_, mut stored_log) = self.stored_logs.remove(&node).unwrap_or_default();
+        let taken = self.ledger(generation).take(node, &mut stored_log, record);
+        self.stored_logs.insert(node, (generation, stored_log));
         taken?;
         if !matches!(record, LogRecord::Append { .. } | LogRecord::Commit { .. }) {
             self.check_regained(node, generation)?;
@@ -196,32 +200,33 @@ impl Watch {
     }
 
     /// The receivers of a promise may rely on it, so it must be durable.
-    fn promised(&self, who: Who, epoch: Ballot) -> Verdict {
-        let Some(shelf) = self.shelf(who) else { return Ok(()) };
-        ensure(shelf.promised >= Some(epoch), rule::SAVED_FIRST, || {
-            format!("{} tells of a promise of {epoch} with {:?} on disk", who.node, shelf.promised)
+    fn promised(&self, who: NodeIdentity, epoch: Ballot) -> Verdict {
+        let Some(stored_log) = self.stored_log(who) else { return Ok(()) };
+        ensure(stored_log.promised >= Some(epoch), rule::SAVED_FIRST, || {
+            format!("{} tells of a promise of {epoch} with {:?} on disk", who.node, stored_log.promised)
         })
     }
 
     /// The same for an acceptance.
-    fn accepted(&self, who: Who, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
-        let Some(had) = self.shelf(who).map(|shelf| shelf.reportable(is_vote)) else { return Ok(()) };
+    fn accepted(&self, who: NodeIdentity, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
+        let Some(had) = self.stored_log(who).map(|stored_log| stored_log.reportable(is_vote)) else { return Ok(()) };
         ensure(had >= (epoch, length), rule::SAVED_FIRST, || {
             format!("{} tells that it has {length} of {epoch:?} with {had:?} on disk", who.node)
         })
     }
 
     /// A leader uses these members, perhaps before it has saved them.
-    fn observe(&mut self, who: Who, epoch: Ballot, slot: u64, members: &Members) -> Verdict {
+    fn observe(&mut self, who: NodeIdentity, epoch: Ballot, slot: u64, members: &Members) -> Verdict {
         if !self.ledger(who.generation).observe(epoch, slot, members) {
             return Ok(());
         }
         let ledger = self.ledgers.get_mut(&who.generation);
-        let shelves = self.shelves.iter().filter(|(_, (generation, _))| *generation == who.generation);
-        let shelf =
-            shelves.filter(|(_, (_, shelf))| shelf.accepted == Some(epoch)).max_by_key(|(_, (_, s))| s.length());
-        if let (Some(ledger), Some((node, (_, shelf)))) = (ledger, shelf) {
-            ledger.accepted(*node, shelf)?;
+        let stored_logs = self.stored_logs.iter().filter(|(_, (generation, _))| *generation == who.generation);
+        let stored_log = stored_logs
+            .filter(|(_, (_, stored_log))| stored_log.accepted == Some(epoch))
+            .max_by_key(|(_, (_, s))| s.length());
+        if let (Some(ledger), Some((node, (_, stored_log)))) = (ledger, stored_log) {
+            ledger.accepted(*node, stored_log)?;
         }
         self.take_news(who.generation)
     }
@@ -250,7 +255,7 @@ impl Watch {
         })
     }
 
-    fn said(&mut self, who: Who, message: &Message, disk: &Durable) -> Verdict {
+    fn said(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
         match message {
             Message::Prepare { epoch } | Message::Confirmed { epoch, .. } => self.promised(who, *epoch),
             Message::Reject { promised, .. } => self.promised(who, *promised),
@@ -259,7 +264,7 @@ impl Watch {
                 self.accepted(who, holds.accepted, holds.length, *votes)?;
                 // A vote from before a loss, marked by its incarnation, is based on what was saved then.
                 let has_forgotten = who.incarnation < disk.recovery.life.incarnation;
-                let proven = has_forgotten || self.shelf(who).is_none_or(|shelf| shelf.proven);
+                let proven = has_forgotten || self.stored_log(who).is_none_or(|stored_log| stored_log.proven);
                 ensure(proven || !votes, rule::SAVED_FIRST, || format!("{} votes without a memory", who.node))?;
                 if *votes {
                     self.ledger(who.generation).voted(who.node, *epoch, (holds.accepted, holds.length));
@@ -281,17 +286,17 @@ impl Watch {
     }
 
     /// Entries that a node copied from others become its own acceptance once it reports them to the leader.
-    fn votes_for(&mut self, who: Who, epoch: Ballot, length: u64) -> Verdict {
+    fn votes_for(&mut self, who: NodeIdentity, epoch: Ballot, length: u64) -> Verdict {
         if self.ledger(who.generation).reached_in(epoch, who.node) >= length {
             return Ok(());
         }
-        let Some(mut shelf) = self.shelf(who).cloned() else { return Ok(()) };
-        shelf.truncate(length);
-        self.ledger(who.generation).accepted(who.node, &shelf)
+        let Some(mut stored_log) = self.stored_log(who).cloned() else { return Ok(()) };
+        stored_log.truncate(length);
+        self.ledger(who.generation).accepted(who.node, &stored_log)
     }
 
     /// Compares the answer that a node got with what is chosen.
-    fn replied(&mut self, who: Who, request: RequestId, reply: &Reply) -> Verdict {
+    fn replied(&mut self, who: NodeIdentity, request: RequestId, reply: &Reply) -> Verdict {
         let Some(ledger) = self.ledgers.get_mut(&who.generation) else { return Ok(()) };
         // If the client has given up the call, it may have repeated it and get the answer elsewhere.
         let Some(key) = self.clients.key_of(request) else { return Ok(()) };
@@ -317,23 +322,29 @@ impl Watch {
 
     /// When no record waits for the disk, a node's state must equal its disk's, and what it considers committed must be
     /// chosen.
-    fn looked_at(&self, who: Who, memory: &Memory, leads: bool) -> Verdict {
-        let Some(shelf) = self.shelf(who) else {
+    fn looked_at(&self, who: NodeIdentity, memory: &DurableState, leads: bool) -> Verdict {
+        let Some(stored_log) = self.stored_log(who) else {
             return ensure(false, rule::DURABLE, || format!("{} is in a generation that its disk knows not", who.node));
         };
-        let kept = (shelf.promised, shelf.accepted, shelf.proven, shelf.length(), Some(shelf.last_hash()));
+        let kept = (
+            stored_log.promised,
+            stored_log.accepted,
+            stored_log.proven,
+            stored_log.length(),
+            Some(stored_log.last_hash()),
+        );
         // A leader saves its newest entries at the end of the batch.
-        let ends = if leads { memory.length().min(shelf.length()) } else { memory.length() };
+        let ends = if leads { memory.length().min(stored_log.length()) } else { memory.length() };
         let held = (memory.promised, memory.accepted, memory.proven, ends, memory.entries.hash_at(ends));
         ensure(kept == held, rule::DURABLE, || format!("{} holds {held:?}, and its disk {kept:?}", who.node))?;
         let covered = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let held = memory.members_at(ends.max(covered)).map(|members| members.members());
-        let kept = shelf.members().map(|(_, members)| members);
+        let kept = stored_log.members().map(|(_, members)| members);
         ensure(kept == held, rule::DURABLE, || format!("{} goes by {held:?}, and its disk {kept:?}", who.node))
     }
 }
 
-impl Subject for Watch {
+impl Subject for LogChecker {
     fn set_time(&mut self, now_ms: u64) {
         self.clients.now_ms = now_ms;
     }
@@ -352,8 +363,8 @@ impl Subject for Watch {
 
     /// By the present members, in the newest generation and in that of these nodes.
     fn can_go_on(&self, core: &[NodeId]) -> bool {
-        let generation = |node| self.shelves.get(node).map(|(generation, _)| *generation);
-        let newest = [core.iter().filter_map(generation).max(), self.shelves.keys().filter_map(generation).max()];
+        let generation = |node| self.stored_logs.get(node).map(|(generation, _)| *generation);
+        let newest = [core.iter().filter_map(generation).max(), self.stored_logs.keys().filter_map(generation).max()];
         let mut newest = newest.into_iter().flatten();
         self.changes.is_none()
             || newest.all(|generation| self.form_majority(generation, core, |node| self.may_vote(node)))
@@ -362,15 +373,15 @@ impl Subject for Watch {
     /// If members change, all other members must remember everything, because the membership decides which of them the
     /// node asks.
     fn may_forget(&self, node: NodeId) -> bool {
-        let Some((generation, _)) = self.shelves.get(&node).filter(|_| self.changes.is_some()) else { return true };
-        let nodes: Vec<NodeId> = self.shelves.keys().copied().collect();
+        let Some((generation, _)) = self.stored_logs.get(&node).filter(|_| self.changes.is_some()) else { return true };
+        let nodes: Vec<NodeId> = self.stored_logs.keys().copied().collect();
         let members = self.memberships(*generation, &nodes);
         members.into_iter().all(|members| members.len() > 1 && members.others(node).all(|other| self.may_vote(other)))
     }
 
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: Harmed) {
+    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         self.note_had(node);
-        self.shelves.insert(node, (disk.generation, Shelf::of(&disk.log)));
+        self.stored_logs.insert(node, (disk.generation, StoredLog::of(&disk.log)));
         if harmed.forgot {
             self.rolled_back.extend((!harmed.noticed && disk.log.proven).then_some(node));
             self.changes.iter_mut().for_each(|changes| changes.lost(node));
@@ -378,11 +389,11 @@ impl Subject for Watch {
         }
     }
 
-    fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let known = self.newest_members().clone();
-        let change = self.changes.as_mut().and_then(|changes| changes.wish(&known));
-        let read = self.readers.as_mut().and_then(Readers::wish).filter(|_| change.is_none());
-        change.or(read).or_else(|| self.clients.wish(members, rng))
+        let change = self.changes.as_mut().and_then(|changes| changes.next_call(&known));
+        let read = self.readers.as_mut().and_then(Readers::next_call).filter(|_| change.is_none());
+        change.or(read).or_else(|| self.clients.next_call(members, rng))
     }
 
     fn healed(&mut self) {
@@ -393,7 +404,8 @@ impl Subject for Watch {
     fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let goal = self.clients.goal();
         // Not the newest generation of all: one may have ended with the disk of the only node that lived in it.
-        let generation = core.iter().filter_map(|node| self.shelves.get(node)).map(|(generation, _)| generation).max();
+        let generation =
+            core.iter().filter_map(|node| self.stored_logs.get(node)).map(|(generation, _)| generation).max();
         let newest = generation.and_then(|generation| self.ledgers.get(generation)?.replay.last_request("goal"));
         self.clients.urge(core, newest.is_some_and(|(last, _)| *last >= goal), rng)
     }
@@ -457,15 +469,15 @@ impl Subject for Watch {
         }
     }
 
-    fn called(&mut self, who: Who, call: &Call) {
+    fn called(&mut self, who: NodeIdentity, call: &Call) {
         self.clients.called(who, call);
     }
 
-    fn heard(&mut self, _: Who, _: Sender, message: &HostMessage) {
+    fn heard(&mut self, _: NodeIdentity, _: Sender, message: &HostMessage) {
         self.transfers += u64::from(matches!(message, HostMessage::Log(Message::Lead { .. })));
     }
 
-    fn emitted(&mut self, who: Who, host: &Host, effect: &Effect) -> Verdict {
+    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         match (effect, host.strong()) {
             (Effect::Notify(Event::Done { request, done: Done::Readable(Ok(())) }), Some(strong)) => {
                 let mut readers = self.readers.iter_mut();
@@ -476,7 +488,7 @@ impl Subject for Watch {
         }
     }
 
-    fn stepped(&mut self, who: Who, host: &Host) -> Verdict {
+    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
         self.expiries.entry(who.generation).or_default().stepped(who, strong, self.clients.now_ms)?;
         let memory = strong.log().memory();
@@ -490,12 +502,12 @@ impl Subject for Watch {
         })
     }
 
-    fn rested(&mut self, who: Who, host: &Host) -> Verdict {
+    fn rested(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
         let (log, memory) = (strong.log(), strong.log().memory());
         let snapshot = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
-        let saved = self.shelf(who).map_or(0, Shelf::last_hash);
-        let look = Look {
+        let saved = self.stored_log(who).map_or(0, StoredLog::last_hash);
+        let look = Fingerprint {
             generation: who.generation,
             epochs: (memory.promised, memory.accepted, log.leads()),
             slots: (memory.length(), memory.committed, strong.applied(), snapshot),
@@ -514,7 +526,7 @@ impl Subject for Watch {
         ensure(ledger.replay.hash_at(applied) == Some(hash), rule::STATE, || {
             format!("{} has {hash:016x} after slot {applied}, not {:016x?}", who.node, ledger.replay.hash_at(applied))
         })?;
-        log.leads().map_or(Ok(()), |epoch| ledger.leads(who.node, who.life, epoch))
+        log.leads().map_or(Ok(()), |epoch| ledger.leads(who.node, who.starts, epoch))
     }
 
     fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
@@ -524,13 +536,13 @@ impl Subject for Watch {
                 // All promises that a node of a new cluster made before it knew that now count: see `Durable::apply`.
                 Record::Recovery(Memories::Found) => self.logged(node, *generation, &LogRecord::Prove)?,
                 Record::Recovery(Memories::Forget { parts }) if parts.contains(&Part::Log) => {
-                    self.shelf_of(node).proven = false;
+                    self.stored_log_mut(node).proven = false;
                     self.rolled_back.remove(&node);
                     self.ledgers.values_mut().for_each(|ledger| ledger.lost(node));
                 }
                 Record::Generation { generation, .. } => {
-                    let proven = self.shelf_of(node).proven;
-                    self.shelves.insert(node, (*generation, Shelf::empty(proven)));
+                    let proven = self.stored_log_mut(node).proven;
+                    self.stored_logs.insert(node, (*generation, StoredLog::empty(proven)));
                 }
                 _ => {}
             }
@@ -538,7 +550,7 @@ impl Subject for Watch {
         Ok(())
     }
 
-    fn sent(&mut self, who: Who, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         match message {
             HostMessage::Log(message) => self.said(who, message, disk),
             HostMessage::Strong(strong::Message::ReadAt { slot: Some(slot), .. }) => {
@@ -548,7 +560,7 @@ impl Subject for Watch {
         }
     }
 
-    fn told(&mut self, who: Who, event: &Event, _disk: &Durable) -> Verdict {
+    fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         let Event::Done { request, done } = event else { return Ok(()) };
         match done {
             Done::Applied { result, entry } => {
@@ -580,10 +592,11 @@ impl Subject for Watch {
         self.clients.crashed(node);
     }
 
-    fn recovered(&mut self, who: Who, host: &Host) -> Verdict {
-        let (Some(strong), Some(shelf)) = (host.strong(), self.shelf(who)) else { return Ok(()) };
+    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+        let (Some(strong), Some(stored_log)) = (host.strong(), self.stored_log(who)) else { return Ok(()) };
         let memory = strong.log().memory();
-        let kept = (shelf.promised, shelf.accepted, shelf.proven, shelf.length(), shelf.last_hash());
+        let kept =
+            (stored_log.promised, stored_log.accepted, stored_log.proven, stored_log.length(), stored_log.last_hash());
         let entries = &memory.entries;
         let held = (memory.promised, memory.accepted, memory.proven, entries.length(), entries.last_hash());
         ensure(kept == held, rule::KEPT, || format!("{} comes back with {held:?}, and had saved {kept:?}", who.node))

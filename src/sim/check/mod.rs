@@ -1,6 +1,6 @@
 //! Checks a run: for each protocol there is a [`Subject`], which acts as its clients and knows its invariants.
 //!
-//! The world reports every event to every subject, through the hooks below; a subject that returns [`Broken`] ends the
+//! The world reports every event to every subject, through the hooks below; a subject that returns [`BrokenInvariant`] ends the
 //! run. A subject knows more than any node: all messages, all disks, and every life of every node.
 
 /// Names the invariants that hold after every step, and lists them in `ALL`.
@@ -25,21 +25,21 @@ use std::sync::Arc;
 
 use rand_pcg::Pcg64Mcg;
 
-use super::disk::Harmed;
+use super::disk::DiskFaultEffects;
 use super::manual::Request;
 use super::report::Tally;
 use crate::history::{self, History, check_alone};
 use crate::protocol::ask::Ask;
 use crate::protocol::durable::Durable;
 use crate::protocol::host::{Host, Sender};
-use crate::protocol::recovery::memory::Part;
+use crate::protocol::recovery::state::Part;
 use crate::protocol::service::command::Command;
 use crate::protocol::types::{Instance, NodeId, RequestId};
 use crate::protocol::{self, Effect, Event, Message, Record, registry, strong};
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Broken {
+pub(super) struct BrokenInvariant {
     /// Its name, the same every time.
     pub(super) rule: String,
     /// The node that violated it, and how.
@@ -47,11 +47,11 @@ pub(super) struct Broken {
 }
 
 /// The result of a hook.
-pub(super) type Verdict = Result<(), Broken>;
+pub(super) type Verdict = Result<(), BrokenInvariant>;
 
 /// Checks a condition; `what` is called only if it fails.
 pub(super) fn ensure(holds: bool, rule: &str, what: impl FnOnce() -> String) -> Verdict {
-    if holds { Ok(()) } else { Err(Broken { rule: rule.to_owned(), what: what() }) }
+    if holds { Ok(()) } else { Err(BrokenInvariant { rule: rule.to_owned(), what: what() }) }
 }
 
 /// Formats a ballot or a value for messages.
@@ -133,10 +133,10 @@ impl fmt::Display for Call {
 
 /// A node, with its life, generation and incarnation.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Who {
+pub(super) struct NodeIdentity {
     pub(super) node: NodeId,
     /// The number of the node's starts.
-    pub(super) life: u64,
+    pub(super) starts: u64,
     /// The generation at the reported step.
     pub(super) generation: u64,
     /// The incarnation at that step; the node may have lost its memory before the disk released the message.
@@ -150,7 +150,7 @@ pub(super) struct Subjects {
     /// Whether the run goes on after a violation, without further checks.
     goes_on: bool,
     /// The first violation of such a run.
-    pub(super) broken: Option<Broken>,
+    pub(super) broken: Option<BrokenInvariant>,
 }
 
 impl Subjects {
@@ -257,11 +257,11 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     }
 
     /// A node starts with a harmed disk, which now contains this.
-    fn lost(&mut self, _node: NodeId, _disk: &Durable, _harmed: Harmed) {}
+    fn lost(&mut self, _node: NodeId, _disk: &Durable, _harmed: DiskFaultEffects) {}
 
     /// The storm phase: returns the call that a client makes in this tick, if any, and its node. The call must depend
     /// on nothing but the generator, so that a run with fewer faults has the same clients.
-    fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
+    fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
     /// A core is healed; from now on `urge` selects the calls.
     fn healed(&mut self);
@@ -276,23 +276,23 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     fn turned_away(&mut self, _call: &Call) {}
 
     /// A call reaches a node.
-    fn called(&mut self, _who: Who, _call: &Call) {}
+    fn called(&mut self, _who: NodeIdentity, _call: &Call) {}
 
     /// A message reaches a node, which has not processed it yet.
-    fn heard(&mut self, _who: Who, _sender: Sender, _message: &Message) {}
+    fn heard(&mut self, _who: NodeIdentity, _sender: Sender, _message: &Message) {}
 
     /// A step has produced this effect, which is not carried out yet.
-    fn emitted(&mut self, _who: Who, _host: &Host, _effect: &Effect) -> Verdict {
+    fn emitted(&mut self, _who: NodeIdentity, _host: &Host, _effect: &Effect) -> Verdict {
         Ok(())
     }
 
     /// A node has taken a step.
-    fn stepped(&mut self, _who: Who, _host: &Host) -> Verdict {
+    fn stepped(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
         Ok(())
     }
 
     /// No effect of a node waits for its disk, or for anything else.
-    fn rested(&mut self, _who: Who, _host: &Host) -> Verdict {
+    fn rested(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
         Ok(())
     }
 
@@ -302,21 +302,21 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     }
 
     /// A message leaves a node for another, or reaches the node itself after a delay; `disk` is the durable state.
-    fn sent(&mut self, _who: Who, _message: &Message, _disk: &Durable) -> Verdict {
+    fn sent(&mut self, _who: NodeIdentity, _message: &Message, _disk: &Durable) -> Verdict {
         Ok(())
     }
 
     /// The node reports an event to its driver; `disk` is the durable state.
-    fn told(&mut self, _who: Who, _event: &Event, _disk: &Durable) -> Verdict {
+    fn on_event(&mut self, _who: NodeIdentity, _event: &Event, _disk: &Durable) -> Verdict {
         Ok(())
     }
 
     /// A client gets the answer to its call.
     fn answered(
         &mut self,
-        _who: Who,
+        _who: NodeIdentity,
         _instance: &Instance,
-        _known: Option<&protocol::durable::Remembered>,
+        _known: Option<&protocol::durable::InstanceState>,
         _disk: &Durable,
     ) -> Verdict {
         Ok(())
@@ -326,7 +326,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     fn crashed(&mut self, _node: NodeId) {}
 
     /// A node has restarted from its disk.
-    fn recovered(&mut self, _who: Who, _host: &Host) -> Verdict {
+    fn recovered(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
         Ok(())
     }
 

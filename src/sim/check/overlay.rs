@@ -14,30 +14,31 @@
 //! that of a sorted map of its points; and exactly the owners of each key hold it, in the newest version that any disk
 //! ever stored.
 
-mod calm;
 mod ledger;
+mod quiescence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use super::{Call, MANUAL_TICKS, Subject, Verdict, Who, ensure};
+use super::{Call, MANUAL_TICKS, NodeIdentity, Subject, Verdict, ensure};
 use crate::protocol::ask::Ask as AnyAsk;
 use crate::protocol::durable::Durable;
 use crate::protocol::host::{Host, Sender};
 use crate::protocol::overlay::{
-    Answer, Ask, Call as KeyCall, Failure, Key, MAX_HOPS, Message, Options, Overlay, Stamp, Which, chord, flood, index,
+    Answer, Ask, Call as KeyCall, Failure, Key, MAX_HOPS, Message, Options, Overlay, OverlayKind, Stamp, chord, flood,
+    index,
 };
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::memory::Part;
+use crate::protocol::recovery::state::Part;
 use crate::protocol::registry::{self, Registered};
 use crate::protocol::types::{NodeId, RequestId, Value};
 use crate::protocol::{Effect, Event, Message as HostMessage, Record};
 use crate::sim::manual::Request;
 use crate::sim::report::Tally;
-use calm::Sweep;
 use ledger::Ledger;
+use quiescence::Sweep;
 
 /// The names of the invariants.
 mod rule {
@@ -62,7 +63,7 @@ const LATE_TICKS: u64 = 400;
 
 /// The state of the overlays in one simulation.
 #[derive(Debug, Clone)]
-pub(crate) struct Watch {
+pub(crate) struct OverlayChecker {
     options: Options,
     members: Members,
     /// In how many of a thousand ticks a client makes a call, and how many of a thousand calls concern membership.
@@ -82,7 +83,7 @@ pub(crate) struct Watch {
 struct Open {
     node: NodeId,
     /// `None` for a call about membership.
-    what: Option<(Which, KeyCall)>,
+    what: Option<(OverlayKind, KeyCall)>,
     /// The latest tick for the answer.
     until: u64,
 }
@@ -90,7 +91,7 @@ struct Open {
 /// The call that set a value.
 #[derive(Debug, Clone)]
 struct Origin {
-    which: Which,
+    which: OverlayKind,
     key: Key,
     generation: u64,
     /// Whether the client was told that the value was not set.
@@ -105,9 +106,9 @@ fn is_removed(at: usize) -> bool {
     at >= KEYS / 2
 }
 
-const ALL: [Which; 3] = [Which::Dht, Which::Flood, Which::Index];
+const ALL: [OverlayKind; 3] = [OverlayKind::Dht, OverlayKind::Flood, OverlayKind::Index];
 
-impl Watch {
+impl OverlayChecker {
     pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         let chord = chord::Options {
             virtual_nodes: [1, 2, 4][rng.random_range(0..3)],
@@ -139,7 +140,7 @@ impl Watch {
         KeyCall::Set { key, value: Value::new(&format!("<int>{}</int>", self.next_request)) }
     }
 
-    fn answered(&mut self, who: Who, request: RequestId, result: &Result<Answer, Failure>) -> Verdict {
+    fn answered(&mut self, who: NodeIdentity, request: RequestId, result: &Result<Answer, Failure>) -> Verdict {
         let open = self.open.remove(&request).filter(|open| open.node == who.node);
         ensure(open.is_some(), rule::ONCE, || format!("{} answers call {}: {result:?}", who.node, request.0))?;
         self.sweeps.iter_mut().for_each(|sweep| sweep.answered(who.generation, request, result, &self.ledger));
@@ -167,7 +168,7 @@ impl Watch {
         }
     }
 
-    fn done(&self, who: Who, which: Which, call: &KeyCall, answer: &Answer) -> Verdict {
+    fn done(&self, who: NodeIdentity, which: OverlayKind, call: &KeyCall, answer: &Answer) -> Verdict {
         let about = || format!("{}, asked for {call:?} of {which:?}, answers {answer:?}", who.node);
         let key = call.key();
         match (call, &answer.value) {
@@ -180,11 +181,11 @@ impl Watch {
                 ensure(!origin.is_some_and(|origin| origin.refused), rule::DEFINITE, about)
             }
             (KeyCall::Set { value, .. }, _) => match which {
-                Which::Dht => {
+                OverlayKind::Dht => {
                     let keepers = self.ledger.keepers(who.generation, key, value);
                     ensure(keepers >= answer.copies && keepers > 0, rule::COPIES, about)
                 }
-                Which::Flood | Which::Index => {
+                OverlayKind::Flood | OverlayKind::Index => {
                     let saved = self.ledger.has_saved(who.generation, which, who.node, value);
                     ensure(saved, rule::SAVED_FIRST, about)
                 }
@@ -201,7 +202,7 @@ impl Tally {
     }
 }
 
-impl Subject for Watch {
+impl Subject for OverlayChecker {
     fn registry(&self) -> registry::Options {
         registry::Options { overlay: Some(self.options), ..Default::default() }
     }
@@ -223,7 +224,7 @@ impl Subject for Watch {
         false
     }
 
-    fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let at = members[rng.random_range(0..members.len())];
         let (which, key) = (ALL[rng.random_range(0..3)], rng.random_range(0..KEYS));
@@ -264,10 +265,10 @@ impl Subject for Watch {
             return Err(format!("{} has not answered {:?}: {}", open.node, open.what, rule::ANSWERED));
         }
         self.sweeps.iter().try_for_each(Sweep::settled)?;
-        calm::is_in_order(core, self.options, &self.ledger)
+        quiescence::is_in_order(core, self.options, &self.ledger)
     }
 
-    fn called(&mut self, who: Who, call: &Call) {
+    fn called(&mut self, who: NodeIdentity, call: &Call) {
         let Call::Ask { request, ask, deadline_ticks } = call else { return };
         let what = match ask {
             AnyAsk::Registered(registry::Ask::Overlay(Ask::Key(which, call))) => {
@@ -279,13 +280,13 @@ impl Subject for Watch {
         self.open.insert(*request, Open { node: who.node, what, until: self.ticks + deadline_ticks });
     }
 
-    fn heard(&mut self, who: Who, _: Sender, message: &HostMessage) {
+    fn heard(&mut self, who: NodeIdentity, _: Sender, message: &HostMessage) {
         if let HostMessage::Registered(registry::Message::Overlay(message)) = message {
             self.ledger.heard(who, message);
         }
     }
 
-    fn emitted(&mut self, who: Who, _: &Host, effect: &Effect) -> Verdict {
+    fn emitted(&mut self, who: NodeIdentity, _: &Host, effect: &Effect) -> Verdict {
         let Effect::Save(record) = effect else { return Ok(()) };
         Overlay::saved(record).map_or(Ok(()), |record| self.ledger.emitted(who, record))
     }
@@ -299,13 +300,13 @@ impl Subject for Watch {
         Ok(())
     }
 
-    fn sent(&mut self, who: Who, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Overlay(message)) = message else { return Ok(()) };
         let held = (disk.generation == who.generation).then_some(&disk.registered.overlay);
         self.ledger.sent(who, message, held)
     }
 
-    fn told(&mut self, who: Who, event: &Event, _: &Durable) -> Verdict {
+    fn on_event(&mut self, who: NodeIdentity, event: &Event, _: &Durable) -> Verdict {
         let Event::Done { request, done } = event else { return Ok(()) };
         done.clone().of::<Overlay>().map_or(Ok(()), |result| self.answered(who, *request, &result))
     }
@@ -315,7 +316,7 @@ impl Subject for Watch {
         self.ledger.crashed(node);
     }
 
-    fn recovered(&mut self, who: Who, host: &Host) -> Verdict {
+    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         if let Some(overlay) = host.protocol() {
             self.ledger.recovered(who, overlay);
         }
@@ -329,8 +330,8 @@ impl Subject for Watch {
     fn call_for(&mut self, _: NodeId, request: &Request) -> Option<Call> {
         let id = self.request();
         let ask = match request {
-            Request::Set(key) => Ask::Key(Which::Dht, self.set(Key::new(key)?)),
-            Request::Get(key) => Ask::Key(Which::Dht, KeyCall::Get { key: Key::new(key)? }),
+            Request::Set(key) => Ask::Key(OverlayKind::Dht, self.set(Key::new(key)?)),
+            Request::Get(key) => Ask::Key(OverlayKind::Dht, KeyCall::Get { key: Key::new(key)? }),
             Request::Leave | Request::Join => Ask::Ring { joins: *request == Request::Join },
             _ => return None,
         };

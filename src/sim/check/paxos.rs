@@ -9,17 +9,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use self::instance::{Held, Watched};
-use super::{Call, Subject, Verdict, Who, ensure, shown};
+use self::instance::{Held, InstanceRecord};
+use super::{Call, NodeIdentity, Subject, Verdict, ensure, shown};
 use crate::protocol::ask::{Ask, Done};
-use crate::protocol::durable::{Durable, Remembered};
+use crate::protocol::durable::{Durable, InstanceState};
 use crate::protocol::host::{Host, Sender};
 use crate::protocol::paxos::{Message, Outcome, Proposal};
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::memory::{Part, Record as Memories};
+use crate::protocol::recovery::state::{Part, Record as Memories};
 use crate::protocol::types::{Ballot, Instance, NodeId, RequestId, Value};
 use crate::protocol::{Effect, Event, Message as HostMessage, Record};
-use crate::sim::disk::Harmed;
+use crate::sim::disk::DiskFaultEffects;
 use crate::sim::manual::Request;
 use crate::sim::report::Tally;
 
@@ -46,7 +46,7 @@ mod rule {
 /// Limits the instances of a run, so that every node has room for all.
 const MOST_TURNS: u64 = 20;
 
-type Place = (u64, Instance);
+type InstanceKey = (u64, Instance);
 
 /// The state of all instances in one simulation.
 #[derive(Debug, Clone)]
@@ -54,15 +54,15 @@ pub(crate) struct Paxos {
     members: Members,
     /// In how many of a thousand ticks a client proposes, how many instances are used at a time, and how many proposals
     /// each such set gets. One instance gives long conflicts, four give many short ones.
-    haste: u32,
+    call_rate: u32,
     width: u64,
     turn: u64,
     wishes: u64,
-    places: BTreeMap<Place, Watched>,
+    instance_records: BTreeMap<InstanceKey, InstanceRecord>,
     /// What binds each node in a generation, by instance.
     nodes: BTreeMap<(NodeId, u64), BTreeMap<Instance, Held>>,
     /// The waiting clients, each with its node.
-    requests: BTreeMap<RequestId, (NodeId, Place, Value)>,
+    requests: BTreeMap<RequestId, (NodeId, InstanceKey, Value)>,
     next_request: u64,
     /// The instance that a healed core must decide, and its client.
     goal: Instance,
@@ -80,11 +80,11 @@ impl Paxos {
     pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         Self {
             members,
-            haste: rng.random_range(20..=400),
+            call_rate: rng.random_range(20..=400),
             width: rng.random_range(1..=4),
             turn: rng.random_range(4..=40),
             wishes: 0,
-            places: BTreeMap::new(),
+            instance_records: BTreeMap::new(),
             nodes: BTreeMap::new(),
             requests: BTreeMap::new(),
             next_request: 0,
@@ -98,8 +98,8 @@ impl Paxos {
         }
     }
 
-    fn place(&mut self, generation: u64, instance: &Instance) -> &mut Watched {
-        self.places.entry((generation, instance.clone())).or_default()
+    fn instance_record(&mut self, generation: u64, instance: &Instance) -> &mut InstanceRecord {
+        self.instance_records.entry((generation, instance.clone())).or_default()
     }
 
     fn held(&mut self, node: NodeId, generation: u64, instance: &Instance) -> &mut Held {
@@ -114,7 +114,7 @@ impl Paxos {
     /// A node considers a value chosen, or says so.
     fn decided(&mut self, node: NodeId, generation: u64, instance: &Instance, value: &Value) -> Verdict {
         let majority = self.members.majority();
-        let watched = self.place(generation, instance);
+        let watched = self.instance_record(generation, instance);
         if watched.chosen.is_none() {
             watched.chosen_by_word(value, majority)?;
         }
@@ -125,26 +125,26 @@ impl Paxos {
     }
 
     /// A node starts a ballot.
-    fn proposing(&mut self, who: Who, host: &Host, instance: &Instance, ballot: Ballot) -> Verdict {
+    fn proposing(&mut self, who: NodeIdentity, host: &Host, instance: &Instance, ballot: Ballot) -> Verdict {
         self.tally.ballots += 1;
         if self.unaware.contains(&who.node) {
             return Ok(());
         }
         let accepted = host.paxos().remembered(instance).and_then(|state| state.accepted.clone());
-        let run = self.place(who.generation, instance).ballots.entry(ballot).or_default();
+        let run = self.instance_record(who.generation, instance).ballots.entry(ballot).or_default();
         let node = who.node;
         ensure(ballot.node == node, rule::ONE_OWNER, || format!("{node} runs ballot {ballot}"))?;
-        ensure(run.started_in != Some(who.life), rule::ONE_USE, || {
+        ensure(run.started_in != Some(who.starts), rule::ONE_USE, || {
             format!("{node} starts ballot {ballot} twice in one life")
         })?;
         ensure(!run.is_out, rule::ONE_USE, || format!("{node} uses {ballot} again, which others have heard of"))?;
-        run.started_in = Some(who.life);
+        run.started_in = Some(who.starts);
         run.promises = BTreeMap::from([(node, accepted)]);
         Ok(())
     }
 
     /// The receivers of a promise may rely on it, so it must be on disk; from now on it binds the node.
-    fn tell(&mut self, who: Who, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
+    fn tell(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
         let saved = on_disk(disk, who, instance).map(|state| state.and_then(|state| state.promised));
         ensure(saved.is_none_or(|saved| saved >= Some(ballot)), rule::SAVED_FIRST, || {
             format!("{instance}: {} tells of a promise of {ballot} with {} on disk", who.node, shown(saved.flatten()))
@@ -155,8 +155,8 @@ impl Paxos {
     }
 
     /// The same for an acceptance.
-    fn tell_accepted(&mut self, who: Who, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
-        let accepted = |state: &Remembered| state.accepted.as_ref().map(|(ballot, _)| *ballot);
+    fn tell_accepted(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
+        let accepted = |state: &InstanceState| state.accepted.as_ref().map(|(ballot, _)| *ballot);
         let saved = on_disk(disk, who, instance).map(|state| state.and_then(accepted));
         ensure(saved.is_none_or(|saved| saved >= Some(ballot)), rule::SAVED_FIRST, || {
             format!("{instance}: {} tells that it accepted {ballot} with {} on disk", who.node, shown(saved.flatten()))
@@ -164,7 +164,7 @@ impl Paxos {
         self.tell(who, instance, ballot, disk)
     }
 
-    fn outcome(&mut self, who: Who, request: RequestId, outcome: &Outcome) -> Verdict {
+    fn outcome(&mut self, who: NodeIdentity, request: RequestId, outcome: &Outcome) -> Verdict {
         let Some((_, (generation, instance), proposed)) = self.requests.remove(&request) else {
             return ensure(false, rule::ANSWER, || format!("{request:?} was answered twice"));
         };
@@ -183,7 +183,7 @@ impl Paxos {
             | Outcome::NoRoom
             | Outcome::NoMember => {
                 self.tally.answered_refused += 1;
-                let watched = self.place(generation, &instance);
+                let watched = self.instance_record(generation, &instance);
                 ensure(watched.chosen.as_ref() != Some(&proposed), rule::ANSWER, || {
                     format!("{instance}: {proposed} is chosen, and its client was told {outcome:?}")
                 })?;
@@ -202,8 +202,8 @@ impl Subject for Paxos {
     fn parts(&self) -> &'static [Part] {
         &[Part::Single]
     }
-    fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
-        if !rng.random_ratio(self.haste, 1000) {
+    fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+        if !rng.random_ratio(self.call_rate, 1000) {
             return None;
         }
         let at = members[rng.random_range(0..members.len())];
@@ -271,15 +271,15 @@ impl Subject for Paxos {
         Ok(())
     }
 
-    fn called(&mut self, who: Who, call: &Call) {
+    fn called(&mut self, who: NodeIdentity, call: &Call) {
         if let Call::Ask { request, ask: Ask::Propose(Proposal { instance, value, .. }), .. } = call {
             self.tally.proposals += 1;
-            self.place(who.generation, instance).proposed.insert(value.clone());
+            self.instance_record(who.generation, instance).proposed.insert(value.clone());
             self.requests.insert(*request, (who.node, (who.generation, instance.clone()), value.clone()));
         }
     }
 
-    fn heard(&mut self, who: Who, sender: Sender, message: &HostMessage) {
+    fn heard(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         let HostMessage::Paxos(Message::Promise { instance, ballot, accepted }) = message else { return };
         // A promise that contains the same ballot or a later one answers a duplicated Prepare.
         if sender.generation != Some(who.generation)
@@ -287,24 +287,24 @@ impl Subject for Paxos {
         {
             return;
         }
-        let run = self.place(who.generation, instance).ballots.entry(*ballot).or_default();
-        if ballot.node == who.node && run.started_in == Some(who.life) && run.value.is_none() {
+        let run = self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default();
+        if ballot.node == who.node && run.started_in == Some(who.starts) && run.value.is_none() {
             run.promises.entry(sender.from).or_insert_with(|| accepted.clone());
         }
     }
 
-    fn emitted(&mut self, who: Who, host: &Host, effect: &Effect) -> Verdict {
+    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         match effect {
             Effect::Notify(Event::Proposing { instance, ballot }) => self.proposing(who, host, instance, *ballot),
             Effect::Send { message: HostMessage::Paxos(Message::Accept { instance, ballot, value }), .. } => {
                 let majority = self.members.majority();
-                self.place(who.generation, instance).accept(who.node, *ballot, value, majority)
+                self.instance_record(who.generation, instance).accept(who.node, *ballot, value, majority)
             }
             _ => Ok(()),
         }
     }
 
-    fn stepped(&mut self, who: Who, host: &Host) -> Verdict {
+    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let all_held = self.nodes.entry((who.node, who.generation)).or_default();
         let instances = host.paxos().instances();
         // Both lists have the same order, so one pass compares them.
@@ -349,7 +349,7 @@ impl Subject for Paxos {
                     if held.saved_acceptance.as_ref().is_none_or(|(saved, _)| saved < ballot) {
                         held.saved_acceptance = Some((*ballot, value.clone()));
                     }
-                    self.place(*generation, instance).accepted(node, *ballot, value, majority)?;
+                    self.instance_record(*generation, instance).accepted(node, *ballot, value, majority)?;
                 }
                 Record::Decide { instance, value, .. } => {
                     self.held(node, *generation, instance).saved_decision = true;
@@ -371,11 +371,11 @@ impl Subject for Paxos {
         Ok(())
     }
 
-    fn sent(&mut self, who: Who, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Paxos(message) = message else { return Ok(()) };
         match message {
             Message::Prepare { instance, ballot } => {
-                self.place(who.generation, instance).ballots.entry(*ballot).or_default().is_out = true;
+                self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default().is_out = true;
                 self.tell(who, instance, *ballot, disk)
             }
             Message::Promise { instance, ballot, accepted } => {
@@ -400,7 +400,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn told(&mut self, who: Who, event: &Event, _disk: &Durable) -> Verdict {
+    fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         match event {
             Event::Done { request, done: Done::Chosen(outcome) } => self.outcome(who, *request, outcome),
             Event::Decided { instance, value, .. } => self.decided(who.node, who.generation, instance, value),
@@ -408,7 +408,13 @@ impl Subject for Paxos {
         }
     }
 
-    fn answered(&mut self, who: Who, instance: &Instance, known: Option<&Remembered>, disk: &Durable) -> Verdict {
+    fn answered(
+        &mut self,
+        who: NodeIdentity,
+        instance: &Instance,
+        known: Option<&InstanceState>,
+        disk: &Durable,
+    ) -> Verdict {
         let Some((_, value)) = known.and_then(|known| known.decided.as_ref()) else { return Ok(()) };
         let saved = on_disk(disk, who, instance);
         ensure(saved.is_none_or(|state| state.is_some_and(|state| state.decided.is_some())), rule::ANSWER, || {
@@ -420,7 +426,7 @@ impl Subject for Paxos {
 
     /// Its promises and acceptances no longer bind the node, unless they belong to a chosen value. Ballots that have
     /// sent Accept count as used; others may be started again, by their own promises.
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: Harmed) {
+    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
         }
@@ -430,7 +436,7 @@ impl Subject for Paxos {
             self.unaware.insert(node);
         }
         self.generations.insert(node, disk.generation);
-        for run in self.places.values_mut().flat_map(|watched| watched.ballots.iter_mut()) {
+        for run in self.instance_records.values_mut().flat_map(|watched| watched.ballots.iter_mut()) {
             let (ballot, run) = run;
             run.accepted_by.remove(&node);
             if ballot.node == node && run.value.is_none() {
@@ -445,7 +451,7 @@ impl Subject for Paxos {
         self.requests.retain(|_, (at, _, _)| *at != node);
     }
 
-    fn recovered(&mut self, who: Who, host: &Host) -> Verdict {
+    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let kept = self.generations.get(&who.node).copied().unwrap_or(1);
         ensure(kept <= who.generation, rule::GENERATION_FALLS, || {
             format!("{} had saved generation {kept}, and comes back in {}", who.node, who.generation)
@@ -488,11 +494,11 @@ impl Subject for Paxos {
 
     fn count(&self, tally: &mut Tally) {
         *tally += self.tally;
-        tally.chosen += self.places.values().filter(|watched| watched.chosen.is_some()).count() as u64;
+        tally.chosen += self.instance_records.values().filter(|watched| watched.chosen.is_some()).count() as u64;
     }
 }
 
 /// The state of an instance on disk; `None` if the disk has moved on to another generation.
-fn on_disk<'a>(disk: &'a Durable, who: Who, instance: &Instance) -> Option<Option<&'a Remembered>> {
+fn on_disk<'a>(disk: &'a Durable, who: NodeIdentity, instance: &Instance) -> Option<Option<&'a InstanceState>> {
     (disk.generation == who.generation).then(|| disk.instances.get(instance))
 }

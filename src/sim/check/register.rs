@@ -9,19 +9,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use super::{Call, MANUAL_TICKS, Subject, Verdict, Who, ensure, is_linearizable, shown};
+use super::{Call, MANUAL_TICKS, NodeIdentity, Subject, Verdict, ensure, is_linearizable, shown};
 use crate::history::{Answer, Event as Seen, Op};
 use crate::protocol::ask::Ask as AnyAsk;
 use crate::protocol::durable::Durable;
 use crate::protocol::host::Host;
-use crate::protocol::recovery::memory::Part;
-use crate::protocol::register::memory::{Held, Memory};
+use crate::protocol::recovery::state::Part;
+use crate::protocol::register::state::{DurableState, Timestamped};
 use crate::protocol::register::{Ask, Done, Failure, Message, Register, Timestamp};
-use crate::protocol::registry::memory::Memory as _;
+use crate::protocol::registry::state::Persistent as _;
 use crate::protocol::registry::{self, Registered};
 use crate::protocol::types::{NodeId, RequestId, Value};
 use crate::protocol::{Event, Message as HostMessage, Record};
-use crate::sim::disk::Harmed;
+use crate::sim::disk::DiskFaultEffects;
 use crate::sim::manual::Request;
 use crate::sim::report::Tally;
 
@@ -53,7 +53,7 @@ struct Open {
 /// The state of the registers in one simulation.
 #[derive(Debug, Clone)]
 pub(crate) struct Registers {
-    haste: u32,
+    call_rate: u32,
     names: u32,
     processes: u64,
     ticks: u64,
@@ -66,7 +66,7 @@ pub(crate) struct Registers {
     written: BTreeSet<(u64, Value)>,
     /// By generation and name: the highest timestamp of a call that has ended.
     ended: BTreeMap<(u64, String), Timestamp>,
-    shelves: BTreeMap<NodeId, (u64, Memory)>,
+    stored_states: BTreeMap<NodeId, (u64, DurableState)>,
     /// Whether the present core has written, and then read.
     goal: (bool, bool),
     seen: Vec<Seen>,
@@ -76,7 +76,7 @@ pub(crate) struct Registers {
 impl Registers {
     pub(crate) fn new(rng: &mut Pcg64Mcg) -> Self {
         Self {
-            haste: rng.random_range(20..=400),
+            call_rate: rng.random_range(20..=400),
             names: rng.random_range(1..=3),
             processes: rng.random_range(2..=5),
             ticks: 0,
@@ -86,7 +86,7 @@ impl Registers {
             values: BTreeMap::new(),
             written: BTreeSet::new(),
             ended: BTreeMap::new(),
-            shelves: BTreeMap::new(),
+            stored_states: BTreeMap::new(),
             goal: (false, false),
             seen: Vec::new(),
             tally: Tally::default(),
@@ -107,7 +107,7 @@ impl Registers {
     }
 
     /// A node sends a value: it must be the only one with its timestamp, and come from a client.
-    fn told(&mut self, who: Who, name: &str, held: &Held) -> Verdict {
+    fn check_sent(&mut self, who: NodeIdentity, name: &str, held: &Timestamped) -> Verdict {
         let key = (who.generation, name.to_owned(), held.timestamp);
         let first = self.values.entry(key).or_insert_with(|| held.value.clone());
         let written = self.written.contains(&(who.generation, held.value.clone()));
@@ -117,7 +117,7 @@ impl Registers {
     }
 
     /// The receivers may rely on this value, so the register on disk must hold it or a higher one.
-    fn is_saved(who: Who, name: Option<&str>, timestamp: Timestamp, disk: &Durable) -> Verdict {
+    fn is_saved(who: NodeIdentity, name: Option<&str>, timestamp: Timestamp, disk: &Durable) -> Verdict {
         let registers = &disk.registered.register.registers;
         let saved = match name {
             Some(name) => registers.get(name).is_some_and(|held| held.timestamp >= timestamp),
@@ -138,7 +138,7 @@ impl Registers {
         });
     }
 
-    fn finished(&mut self, who: Who, request: RequestId, result: &Result<Done, Failure>) -> Verdict {
+    fn finished(&mut self, who: NodeIdentity, request: RequestId, result: &Result<Done, Failure>) -> Verdict {
         let Some(open) = self.open.remove(&request) else { return Ok(()) };
         let timestamp = match result {
             Ok(Done::Written(timestamp)) => Some(*timestamp),
@@ -191,9 +191,9 @@ impl Subject for Registers {
         &[Part::Register]
     }
 
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: Harmed) {
+    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if harmed.forgot {
-            self.shelves.insert(node, (disk.generation, disk.registered.register.clone()));
+            self.stored_states.insert(node, (disk.generation, disk.registered.register.clone()));
         }
     }
 
@@ -201,9 +201,9 @@ impl Subject for Registers {
         registry::Options { register: Some(Default::default()), ..Default::default() }
     }
 
-    fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
-        if !rng.random_ratio(self.haste, 1000) {
+        if !rng.random_ratio(self.call_rate, 1000) {
             return None;
         }
         let (at, process) = (members[rng.random_range(0..members.len())], rng.random_range(0..self.processes));
@@ -240,7 +240,7 @@ impl Subject for Registers {
         }
     }
 
-    fn called(&mut self, who: Who, call: &Call) {
+    fn called(&mut self, who: NodeIdentity, call: &Call) {
         let Call::Ask { request, ask: AnyAsk::Registered(registry::Ask::Register(Ask { name, value })), .. } = call
         else {
             return;
@@ -258,12 +258,12 @@ impl Subject for Registers {
         }
     }
 
-    fn sent(&mut self, who: Who, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Register(message)) = message else { return Ok(()) };
         match message {
             Message::Store(store) => {
                 Self::is_saved(who, Some(&store.name), store.held.timestamp, disk)?;
-                self.told(who, &store.name, &store.held)
+                self.check_sent(who, &store.name, &store.held)
             }
             Message::Held(answer) => match &answer.held {
                 Some(held) => Self::is_saved(who, None, held.timestamp, disk),
@@ -276,15 +276,16 @@ impl Subject for Registers {
 
     fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
-            let (_, shelf) = self.shelves.entry(node).or_insert_with(|| (*generation, Memory::default()));
+            let (_, stored_state) =
+                self.stored_states.entry(node).or_insert_with(|| (*generation, DurableState::default()));
             match record {
                 Record::Generation { generation, .. } => {
-                    self.shelves.insert(node, (*generation, Memory::default()));
+                    self.stored_states.insert(node, (*generation, DurableState::default()));
                 }
                 record => {
                     let Some(record) = Register::saved(record) else { continue };
-                    let before = shelf.registers.get(&record.name).map(|held| held.timestamp);
-                    shelf.apply(record);
+                    let before = stored_state.registers.get(&record.name).map(|held| held.timestamp);
+                    stored_state.apply(record);
                     ensure(before < Some(record.held.timestamp), rule::RISES, || {
                         format!("{node} held {before:?} of '{}', and holds {}", record.name, record.held.timestamp)
                     })?;
@@ -294,7 +295,7 @@ impl Subject for Registers {
         Ok(())
     }
 
-    fn told(&mut self, who: Who, event: &Event, _disk: &Durable) -> Verdict {
+    fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         let Event::Done { request, done } = event else { return Ok(()) };
         done.clone().of::<Register>().map_or(Ok(()), |result| self.finished(who, *request, &result))
     }
@@ -308,13 +309,14 @@ impl Subject for Registers {
         }
     }
 
-    fn recovered(&mut self, who: Who, host: &Host) -> Verdict {
-        let (Some(register), Some((generation, shelf))) = (host.protocol::<Register>(), self.shelves.get(&who.node))
+    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+        let (Some(register), Some((generation, stored_state))) =
+            (host.protocol::<Register>(), self.stored_states.get(&who.node))
         else {
             return Ok(());
         };
-        ensure(*generation != who.generation || register.memory() == shelf, rule::KEPT, || {
-            format!("{} comes back with {:?}, and had saved {shelf:?}", who.node, register.memory())
+        ensure(*generation != who.generation || register.memory() == stored_state, rule::KEPT, || {
+            format!("{} comes back with {:?}, and had saved {stored_state:?}", who.node, register.memory())
         })
     }
 

@@ -9,15 +9,15 @@ use std::sync::Arc;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use super::{Call, MANUAL_TICKS, Subject, Verdict, Who, ensure};
+use super::{Call, MANUAL_TICKS, NodeIdentity, Subject, Verdict, ensure};
 use crate::protocol::ask::Ask as AnyAsk;
 use crate::protocol::durable::Durable;
 use crate::protocol::host::Host;
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::memory::Part;
-use crate::protocol::registry::memory::{Memory as _, Rows};
+use crate::protocol::recovery::state::Part;
+use crate::protocol::registry::state::{Persistent as _, Rows};
 use crate::protocol::registry::{self, Registered};
-use crate::protocol::tpc::memory::Memory;
+use crate::protocol::tpc::state::DurableState;
 use crate::protocol::tpc::{Ask, Done, Failure, Message, Tpc, TransactionId, invariants};
 use crate::protocol::types::{NodeId, RequestId};
 use crate::protocol::{Event, Message as HostMessage, Record};
@@ -45,7 +45,7 @@ const GOAL_TICKS: u64 = 200;
 #[derive(Debug, Clone)]
 pub(crate) struct Transfers {
     members: Members,
-    haste: u32,
+    call_rate: u32,
     requests: u64,
     ticks: u64,
     /// By node: the generation, and the rows on its disk.
@@ -65,7 +65,7 @@ pub(crate) struct Transfers {
 impl Transfers {
     pub(crate) fn new(members: Members, rng: &mut Pcg64Mcg) -> Self {
         Self {
-            haste: rng.random_range(20..=400),
+            call_rate: rng.random_range(20..=400),
             requests: 0,
             ticks: 0,
             disks: members.iter().map(|id| (id, (1, Rows::new()))).collect(),
@@ -93,7 +93,7 @@ impl Transfers {
     }
 
     /// Whether the coordinator has saved that a transaction commits. It forgets that when all have acknowledged it.
-    fn has_decided(&self, who: Who, id: TransactionId, disk: &Durable) -> bool {
+    fn has_decided(&self, who: NodeIdentity, id: TransactionId, disk: &Durable) -> bool {
         on(disk).committed.contains_key(&id) || self.decided.contains(&(who.generation, id))
     }
 
@@ -102,7 +102,8 @@ impl Transfers {
         if self.disks.values().any(|(other, _)| *other != generation) {
             return Ok(());
         }
-        let memories = self.disks.iter().map(|(&id, (_, rows))| Some((id, Memory::of(rows)?))).collect::<Option<_>>();
+        let memories =
+            self.disks.iter().map(|(&id, (_, rows))| Some((id, DurableState::of(rows)?))).collect::<Option<_>>();
         let known = self.known.entry(generation).or_default();
         let result =
             memories.map_or_else(|| Err("a row cannot be read".to_owned()), |all| invariants::check(&all, known));
@@ -111,8 +112,8 @@ impl Transfers {
 }
 
 /// What a disk holds of the accounts; nothing if a row cannot be read.
-fn on(disk: &Durable) -> Memory {
-    Memory::of(&disk.registered.tpc).unwrap_or_default()
+fn on(disk: &Durable) -> DurableState {
+    DurableState::of(&disk.registered.tpc).unwrap_or_default()
 }
 
 impl Subject for Transfers {
@@ -133,9 +134,9 @@ impl Subject for Transfers {
         core.len() == self.members.iter().count()
     }
 
-    fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
-        if !rng.random_ratio(self.haste, 1000) {
+        if !rng.random_ratio(self.call_rate, 1000) {
             return None;
         }
         let mut any = || (members[rng.random_range(0..members.len())], ["A", "B"][rng.random_range(0..2)]);
@@ -175,7 +176,7 @@ impl Subject for Transfers {
         waits.map_or(Ok(()), |(node, pending)| Err(format!("{node} still waits: {pending:?}")))
     }
 
-    fn called(&mut self, _: Who, call: &Call) {
+    fn called(&mut self, _: NodeIdentity, call: &Call) {
         self.tally.commands += u64::from(matches!(call, Call::Ask { .. }));
     }
 
@@ -187,7 +188,7 @@ impl Subject for Transfers {
                     let Some(change) = Tpc::saved(record) else { continue };
                     if let Some((_, rows)) = self.disks.get_mut(&node) {
                         rows.apply(change);
-                        let committed = Memory::of(rows).unwrap_or_default().committed;
+                        let committed = DurableState::of(rows).unwrap_or_default().committed;
                         self.decided.extend(committed.into_keys().map(|id| (*generation, id)));
                     }
                     self.look(*generation)?;
@@ -197,7 +198,7 @@ impl Subject for Transfers {
         Ok(())
     }
 
-    fn sent(&mut self, who: Who, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Tpc(message)) = message else { return Ok(()) };
         let holds = |id| on(disk).prepared.contains_key(&id) || on(disk).has_ended(id);
         let is_saved = match *message {
@@ -210,7 +211,7 @@ impl Subject for Transfers {
         })
     }
 
-    fn told(&mut self, who: Who, event: &Event, disk: &Durable) -> Verdict {
+    fn on_event(&mut self, who: NodeIdentity, event: &Event, disk: &Durable) -> Verdict {
         let Event::Done { request, done } = event else { return Ok(()) };
         match done.clone().of::<Tpc>() {
             Some(Ok(Done { id, .. })) => {
@@ -232,12 +233,12 @@ impl Subject for Transfers {
         }
     }
 
-    fn recovered(&mut self, who: Who, host: &Host) -> Verdict {
+    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let (Some(tpc), Some((generation, rows))) = (host.protocol::<Tpc>(), self.disks.get(&who.node)) else {
             return Ok(());
         };
         let is_kept =
-            *generation != who.generation || rows.is_empty() || Memory::of(rows).as_ref() == Some(tpc.memory());
+            *generation != who.generation || rows.is_empty() || DurableState::of(rows).as_ref() == Some(tpc.memory());
         ensure(is_kept, rule::KEPT, || format!("{} comes back with {:?}, and had {rows:?}", who.node, tpc.memory()))
     }
 

@@ -28,10 +28,10 @@
 mod cells;
 mod choice;
 mod file;
+mod narration;
 mod search;
 mod state;
 mod view;
-mod words;
 
 pub use choice::{Choice, Handling, MessageName, Request};
 pub use search::{Found, Goal};
@@ -120,7 +120,8 @@ impl Session {
     #[must_use]
     pub fn new(setup: Setup) -> Self {
         let state = State::new(setup);
-        let root = Step { sentence: words::beginning(&setup), copy: Some(Box::new(state.clone())), ..Step::default() };
+        let root =
+            Step { sentence: narration::beginning(&setup), copy: Some(Box::new(state.clone())), ..Step::default() };
         Self { steps: vec![root], branch: vec![0], position: 0, state }
     }
 
@@ -149,7 +150,7 @@ impl Session {
         let (before, mut state) = (&self.steps[self.branch[self.position]], self.state.clone());
         let mut events = state.apply(&choice)?;
         events.drain(..events.len().saturating_sub(MAX_EVENTS));
-        words::name_clients(&choice, &mut events);
+        narration::name_clients(&choice, &mut events);
         if events.iter().any(|event| event.is(Kind::Tell, "Answered")) {
             state.world.check_history();
         }
@@ -157,8 +158,8 @@ impl Session {
         let cost = before.cost + 1 + state.world.steps().saturating_sub(self.state.world.steps());
         let copies = cost >= COPY_AFTER || is_broken != before.is_broken || matches!(choice, Choice::Replay(_));
         self.steps.push(Step {
-            sentence: words::sentence(&self.state, &choice),
-            effects: words::effects(&self.state, &state, &choice, &events),
+            sentence: narration::sentence(&self.state, &choice),
+            effects: narration::effects(&self.state, &state, &choice, &events),
             choice: Some(choice),
             children: Vec::new(),
             events,

@@ -121,7 +121,7 @@ impl State {
                 let other = other.map(|other| self.known(other)).transpose()?;
                 self.world.cut(self.known(node)?, other);
             }
-            Choice::Heal => self.world.mend(),
+            Choice::Heal => self.world.heal_partitions(),
             Choice::Tick(ticks) => (0..ticks).for_each(|_| self.world.tick_all()),
             Choice::Wait => self.wait(),
             Choice::Settle => self.settle(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::cells::cells;
-use super::{Goal, MAX_EVENTS, Request, Session, words};
+use super::{Goal, MAX_EVENTS, Request, Session, narration};
 use crate::lab::diagram::{Picture, Scope};
 use crate::lab::trace::{Event, Header, Kind, Trace};
 use crate::protocol::types::{Instance, NodeId};
@@ -118,7 +118,7 @@ impl Session {
             name: name.to_string(),
             from: flight.from.number(),
             to: flight.to.number(),
-            text: words::message(&flight.message),
+            text: narration::message(&flight.message),
             delayed: flight.is_delayed,
             routine: flight.is_routine,
         });

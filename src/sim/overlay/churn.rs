@@ -5,6 +5,7 @@ use rand::seq::SliceRandom;
 
 use super::net::Outcome;
 use super::run::{KEYS, Run, has_value, name};
+pub use crate::compat::in_overlay_churn::*;
 use crate::protocol::overlay::Call;
 use crate::protocol::overlay::chord::{Chord, PERIOD_TICKS, Phase};
 use crate::protocol::types::{NodeId, RequestId};
@@ -39,7 +40,7 @@ pub struct Churn {
 
 /// What happened to the keys when many nodes failed at once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Blow {
+pub struct MassFailure {
     /// Nodes that crashed.
     pub gone: u32,
     /// Keys that had been set.
@@ -147,7 +148,7 @@ impl Run<'_, Chord> {
     }
 
     /// Crashes a fifth of the nodes at once.
-    pub(super) fn lose_at_once(&mut self, nodes: u32) -> Blow {
+    pub(super) fn lose_at_once(&mut self, nodes: u32) -> MassFailure {
         let mut up = self.up();
         up.shuffle(&mut self.rng);
         let gone = (nodes * PERCENT).div_ceil(100);
@@ -158,7 +159,7 @@ impl Run<'_, Chord> {
         let found_at_once = found(self.look_up_in_ring());
         self.ticks((since + MEND_ROUNDS * PERIOD_TICKS).saturating_sub(self.net.now()));
         let found_later = found(self.look_up_in_ring());
-        Blow { gone, keys: KEYS as usize, without_copy, found_at_once, found_later }
+        MassFailure { gone, keys: KEYS as usize, without_copy, found_at_once, found_later }
     }
 
     fn without_copy(&self) -> usize {

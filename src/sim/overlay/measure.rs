@@ -10,7 +10,7 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
-use super::churn::{self, Blow, Churn};
+use super::churn::{self, Churn, MassFailure};
 use super::net::{Net, Outcome, id};
 use super::run::{CONTACTS, KEYS, Run, name};
 use crate::protocol::overlay::chord::Chord;
@@ -94,7 +94,7 @@ pub struct Figures {
     /// A fifth of the nodes replaced one after the other.
     pub churn: Churn,
     /// A fifth of the nodes crashed at once.
-    pub blow: Blow,
+    pub blow: MassFailure,
     /// The number of protocol messages delivered.
     pub delivered: u64,
 }

@@ -8,7 +8,7 @@ use std::io::Write as _;
 use comfy_table::{Table, presets};
 use rayon::prelude::*;
 
-use super::weak;
+use super::leaderless;
 use crate::Protocol;
 use crate::mutants::{Finder, Mutant, failure};
 
@@ -169,8 +169,8 @@ fn seeds_find_the_mutants_of_the_overlays() {
 fn seeds_find_the_mutants_of_the_board_and_the_registers() {
     let fails = |mutant| {
         let check = || {
-            weak::seeds_of_the_board();
-            weak::seeds_of_the_registers();
+            leaderless::seeds_of_the_board();
+            leaderless::seeds_of_the_registers();
             Ok(())
         };
         failure(mutant, check).is_some()

@@ -1,11 +1,11 @@
 //! Planted defects: the simulation finds them, and the shrinker reduces the runs.
 
-use super::super::check::{Broken, Call, Subject, Verdict, Who};
+use super::super::check::{BrokenInvariant, Call, NodeIdentity, Subject, Verdict};
 use super::super::shrink::{Shrunk, shrink_with};
 use super::*;
 use crate::protocol::durable::Durable;
 use crate::protocol::host::Host;
-use crate::protocol::recovery::memory::Part;
+use crate::protocol::recovery::state::Part;
 use crate::protocol::types::NodeId;
 use crate::protocol::{Event, Message, paxos};
 use rand_pcg::Pcg64Mcg;
@@ -23,7 +23,7 @@ impl Subject for Planted {
         &[]
     }
 
-    fn wish(&mut self, _members: &[NodeId], _rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_call(&mut self, _members: &[NodeId], _rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         None
     }
 
@@ -37,18 +37,18 @@ impl Subject for Planted {
         Ok(())
     }
 
-    fn told(&mut self, _who: Who, event: &Event, _disk: &Durable) -> Verdict {
+    fn on_event(&mut self, _who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         self.decided |= matches!(event, Event::Decided { .. });
         Ok(())
     }
 
-    fn sent(&mut self, who: Who, message: &Message, _disk: &Durable) -> Verdict {
+    fn sent(&mut self, who: NodeIdentity, message: &Message, _disk: &Durable) -> Verdict {
         let promises = matches!(message, Message::Paxos(paxos::Message::Promise { .. }));
         if !promises || !self.decided || self.crashes.get(&who.node).is_none_or(|&crashes| crashes < 2) {
             return Ok(());
         }
         assert!(!self.panics, "planted");
-        Err(Broken { rule: "planted".to_owned(), what: who.node.to_string() })
+        Err(BrokenInvariant { rule: "planted".to_owned(), what: who.node.to_string() })
     }
 
     fn crashed(&mut self, node: NodeId) {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{Event, Input, World, index, members};
-use crate::protocol::about::About as Details;
+use crate::protocol::description::Description as Details;
 use crate::protocol::host::Host;
 use crate::protocol::recovery::Identity;
 use crate::protocol::types::{Ballot, NodeId};
 use crate::protocol::{Message, log, paxos};
-use crate::sim::check::{Broken, Call, Verdict, ensure};
+use crate::sim::check::{BrokenInvariant, Call, Verdict, ensure};
 use crate::sim::manual::Request;
 use crate::sim::network::Network;
 use crate::sim::trace::{self, About, Kind};
@@ -218,7 +218,7 @@ impl World {
     }
 
     /// The first invariant that was violated.
-    pub(crate) const fn broken(&self) -> Option<&Broken> {
+    pub(crate) const fn broken(&self) -> Option<&BrokenInvariant> {
         self.subjects.broken.as_ref()
     }
 
@@ -312,7 +312,7 @@ impl World {
         self.note(None, Kind::Cut, || About::text(text));
     }
 
-    pub(crate) fn mend(&mut self) {
+    pub(crate) fn heal_partitions(&mut self) {
         self.network = Network::new(self.ids.len(), || 0);
         self.note(None, Kind::Mend, || About::text("all links work again"));
     }

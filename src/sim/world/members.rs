@@ -31,7 +31,7 @@ pub(super) fn draw(seed: u64, protocol: Protocol) -> Option<(u32, Pcg64Mcg)> {
 impl World {
     /// The length of the storm in steps. For the eventual board it is longer if members change, because the log and its
     /// elections use most of the steps.
-    pub(super) const fn storm(&self) -> u64 {
+    pub(super) const fn fault_phase_steps(&self) -> u64 {
         match self.options.protocol {
             Protocol::Eventual if self.changes => 4 * self.options.steps,
             _ => self.options.steps,

@@ -14,7 +14,7 @@ impl World {
         for at in 0..self.nodes.len() {
             self.start(at)?;
         }
-        while self.steps < self.storm() {
+        while self.steps < self.fault_phase_steps() {
             self.happen()?;
         }
         let sound: Vec<usize> = (0..self.nodes.len()).collect();
@@ -28,7 +28,7 @@ impl World {
         // core.
         let votes =
             |&at: &usize| !self.nodes[at].disk.is_impaired() && self.nodes[at].disk.durable().log.gaps.is_empty();
-        let harmless = |&at: &usize| !self.nodes[at].disk.is_harmed();
+        let harmless = |&at: &usize| !self.nodes[at].disk.is_corrupt();
         let needs_all = self.subjects.iter().any(|subject| subject.needs_all());
         let few = needs_all || !core.iter().all(votes) || !core.iter().all(harmless);
         if few || (self.changes && !self.can_go_on(&core)) {
@@ -52,7 +52,7 @@ impl World {
         for at in self.core.clone() {
             self.start(at)?;
             self.resume(at)?;
-            self.set_short(at, false);
+            self.set_disk_low(at, false);
         }
         self.subjects.iter_mut().for_each(|subject| subject.healed());
         let (since, mut deadline) = (self.now, self.now + LIVENESS_TICKS);

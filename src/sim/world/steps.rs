@@ -7,14 +7,14 @@ use std::sync::Arc;
 use rand::RngExt;
 
 use super::{Event, Input, Pending, Replicated, TICK_MS, TRANSFER_TICKS, World};
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::eventual::Eventual;
 use crate::protocol::host::{Host, Sender};
 use crate::protocol::recovery::Identity;
 use crate::protocol::tpc::Tpc;
 use crate::protocol::types::{Instance, NodeId};
 use crate::protocol::{Effect, Out};
-use crate::sim::check::{BoardCall, Broken, Call, Verdict, Who};
+use crate::sim::check::{BoardCall, BrokenInvariant, Call, NodeIdentity, Verdict};
 use crate::sim::faults::Fault;
 use crate::sim::trace::{About, Kind};
 
@@ -38,11 +38,11 @@ impl World {
         if node.pending.is_empty() {
             return self.rest(at);
         }
-        if let Some(mut fortune) = self.strikes(Fault::Sync, Some(at)) {
+        if let Some(mut fault_rng) = self.strikes(Fault::Sync, Some(at)) {
             self.tally.count(Fault::Sync);
-            let life = self.nodes[at].life;
+            let starts = self.nodes[at].starts;
             self.nodes[at].flushing = true;
-            self.queue.push(self.now + fortune.within(1..=4), Event::Flush { at, life });
+            self.queue.push(self.now + fault_rng.within(1..=4), Event::Flush { at, starts });
             return Ok(());
         }
         self.flush(at)
@@ -91,7 +91,7 @@ impl World {
 
     /// Processes the effects of a step, and the node's messages to itself. Returns the number of effects. The first
     /// message to the caller travels in the response to its call.
-    fn absorb(&mut self, at: usize, mut caller: Option<NodeId>, out: &mut Out) -> Result<u64, Broken> {
+    fn absorb(&mut self, at: usize, mut caller: Option<NodeId>, out: &mut Out) -> Result<u64, BrokenInvariant> {
         let mut effects = 0;
         let mut own = VecDeque::new();
         loop {
@@ -133,7 +133,7 @@ impl World {
         at: usize,
         input: Input,
         out: &mut Out,
-    ) -> Result<Option<(Instance, Option<Remembered>)>, Broken> {
+    ) -> Result<Option<(Instance, Option<InstanceState>)>, BrokenInvariant> {
         let who = self.who(at);
         let note = |world: &mut Self, kind, about: &dyn Fn() -> About| world.note(Some(at), kind, about);
         match &input {
@@ -198,12 +198,12 @@ impl World {
         Sender { from: self.ids[from], generation: Some(generation), identity: Some(identity.clone()) }
     }
 
-    pub(super) fn who(&self, at: usize) -> Who {
+    pub(super) fn who(&self, at: usize) -> NodeIdentity {
         let node = &self.nodes[at];
         let host = node.host.as_ref();
         let (generation, incarnation) =
             host.map_or((0, 0), |host| (host.generation(), host.identity().life.incarnation));
-        Who { node: node.id, life: node.life, generation, incarnation }
+        NodeIdentity { node: node.id, starts: node.starts, generation, incarnation }
     }
 
     /// Completes a batch like the driver: the effects before the first record that must be synced leave; then the disk
@@ -212,15 +212,15 @@ impl World {
         let node = &mut self.nodes[at];
         node.flushing = false;
         let pending = std::mem::take(&mut node.pending);
-        let (id, life) = (node.id, node.life);
+        let (id, starts) = (node.id, node.starts);
         let saves = pending.iter().any(|(_, pending)| matches!(pending, Pending::Effect(Effect::Save(_))));
-        if saves && let Some(mut fortune) = self.strikes(Fault::Full, Some(at)) {
+        if saves && let Some(mut fault_rng) = self.strikes(Fault::Full, Some(at)) {
             self.tally.count(Fault::Full);
-            if fortune.is_one_of(2) {
-                return self.lose_room(at, pending, fortune);
+            if fault_rng.is_one_of(2) {
+                return self.on_disk_full(at, pending, fault_rng);
             }
-            self.set_short(at, true);
-            self.queue.push(self.now + fortune.within(1..=600), Event::Room { at, life });
+            self.set_disk_low(at, true);
+            self.queue.push(self.now + fault_rng.within(1..=600), Event::Room { at, starts });
         }
         let node = &mut self.nodes[at];
         for (_, pending) in &pending {
@@ -229,11 +229,11 @@ impl World {
             }
         }
         let mut crash = self.strikes(Fault::Crash, Some(at));
-        let crash_at = crash.as_mut().map(|fortune| fortune.within(0..=(pending.len() as u64).saturating_sub(1)));
+        let crash_at = crash.as_mut().map(|fault_rng| fault_rng.within(0..=(pending.len() as u64).saturating_sub(1)));
         let mut synced = false;
         for (number, (speaker, pending)) in (0_u64..).zip(pending) {
-            if let (Some(fortune), true) = (crash, crash_at == Some(number)) {
-                return self.crash(at, fortune);
+            if let (Some(fault_rng), true) = (crash, crash_at == Some(number)) {
+                return self.crash(at, fault_rng);
             }
             let who = speaker.who;
             match pending {
@@ -252,7 +252,7 @@ impl World {
                 Pending::Effect(Effect::Send { to, message }) => self.send(at, speaker, to, message)?,
                 Pending::Effect(Effect::Notify(event)) => {
                     let disk = self.nodes[at].disk.durable();
-                    self.subjects.check(|subject| subject.told(who, &event, disk))?;
+                    self.subjects.check(|subject| subject.on_event(who, &event, disk))?;
                 }
                 Pending::Answer(instance, known) => {
                     let disk = self.nodes[at].disk.durable();

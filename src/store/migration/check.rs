@@ -4,7 +4,7 @@ use rusqlite::{Connection, OptionalExtension};
 
 use super::Migration;
 use crate::protocol::log::entries::Command;
-use crate::protocol::log::memory::Memory;
+use crate::protocol::log::state::DurableState;
 use crate::protocol::service::Services;
 use crate::protocol::service::kv::limits::KvUsed;
 use crate::protocol::service::reply::Position;
@@ -71,7 +71,7 @@ pub(super) fn objection(
 }
 
 /// The first entry after the snapshot that takes the keys beyond these limits.
-fn refused_write(log: &Memory, most: KvUsed) -> Option<u64> {
+fn refused_write(log: &DurableState, most: KvUsed) -> Option<u64> {
     let (mut services, after) =
         log.snapshot.as_ref().map_or_else(|| (Services::default(), 0), |it| (it.state.clone(), it.slot));
     (after + 1..=log.length()).find(|&slot| {
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_write_beyond_the_old_limits_is_found() {
-        let (mut log, epoch) = (Memory::default(), Ballot { round: 1, node: NodeId::new(1).unwrap() });
+        let (mut log, epoch) = (DurableState::default(), Ballot { round: 1, node: NodeId::new(1).unwrap() });
         for (key, value) in [("a", "1"), ("b", "2"), ("a", "long"), ("a", "3")] {
             let action = Action::KvPut { key, value, fence: None };
             let command = ServiceCommand { request: None, time_ms: 0, author: 1, action }.encode();

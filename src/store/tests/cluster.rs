@@ -15,10 +15,10 @@ use super::*;
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::eventual::Eventual;
 use crate::protocol::host::{Host, Options, Sender};
-use crate::protocol::overlay::{self, Key, Overlay, Which};
+use crate::protocol::overlay::{self, Key, Overlay, OverlayKind};
 use crate::protocol::paxos::{Outcome, Proposal};
 use crate::protocol::quorum::Members;
-use crate::protocol::recovery::{Beginning, Identity};
+use crate::protocol::recovery::{Identity, StartContext};
 use crate::protocol::register::{self, Register};
 use crate::protocol::service::command::{Action, Command as Call};
 use crate::protocol::strong::{self, Snapshots};
@@ -35,7 +35,7 @@ const RESTLESS: usize = 200_000;
 
 /// The answer to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum ClientResponse {
     /// The value, if there is one.
     Value(Option<String>),
     /// No usable answer.
@@ -91,7 +91,7 @@ impl Cluster {
             let mut store = Sqlite::open(dir, id)?;
             let mut durable = store.load()?;
             let random = u64::from(id.number()) * 1_000_003 + store.progress();
-            let how = Beginning { is_new, joins: false, progress: store.progress(), random };
+            let how = StartContext { is_new, joins: false, progress: store.progress(), random };
             let begin = durable.begin(how);
             store.write(&begin, "now", true)?;
             begin.iter().for_each(|record| durable.apply(record));
@@ -210,61 +210,61 @@ impl Cluster {
     }
 
     /// Proposes a value; returns what is chosen in the instance.
-    pub(super) fn propose(&mut self, at: usize, instance: &str, value: &str) -> Told {
+    pub(super) fn propose(&mut self, at: usize, instance: &str, value: &str) -> ClientResponse {
         let (instance, value) = (instance.parse().unwrap(), Value::new(value));
         match self.call(at, Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None })) {
-            Done::Chosen(Outcome::Chosen { value, .. }) => Told::Value(Some(value.as_str().to_owned())),
-            done => Told::Refused(format!("{done:?}")),
+            Done::Chosen(Outcome::Chosen { value, .. }) => ClientResponse::Value(Some(value.as_str().to_owned())),
+            done => ClientResponse::Refused(format!("{done:?}")),
         }
     }
 
     /// Writes a key of the replicated key-value store.
-    pub(super) fn put(&mut self, key: &str, value: &str) -> Told {
+    pub(super) fn put(&mut self, key: &str, value: &str) -> ClientResponse {
         let command = Call { request: None, time_ms: 0, author: 0, action: Action::KvPut { key, value, fence: None } };
         match self.call(self.leader(), Ask::Command { command: command.encode(), keyed: false }) {
-            Done::Applied { result: Ok(_), .. } => Told::Value(None),
-            done => Told::Refused(format!("{done:?}")),
+            Done::Applied { result: Ok(_), .. } => ClientResponse::Value(None),
+            done => ClientResponse::Refused(format!("{done:?}")),
         }
     }
 
     /// Reads a key of the replicated key-value store.
-    pub(super) fn get(&mut self, at: usize, key: &str) -> Told {
+    pub(super) fn get(&mut self, at: usize, key: &str) -> ClientResponse {
         match self.call(at, Ask::Read) {
             Done::Readable(Ok(())) => {
                 let services = self.nodes[at].host.strong().unwrap().services();
-                Told::Value(services.kv_get(key).map(|entry| entry.value.as_str().to_owned()))
+                ClientResponse::Value(services.kv_get(key).map(|entry| entry.value.as_str().to_owned()))
             }
-            done => Told::Refused(format!("{done:?}")),
+            done => ClientResponse::Refused(format!("{done:?}")),
         }
     }
 
     /// Writes a register, or reads it without a value.
-    pub(super) fn register(&mut self, at: usize, name: &str, value: Option<&str>) -> Told {
+    pub(super) fn register(&mut self, at: usize, name: &str, value: Option<&str>) -> ClientResponse {
         let ask = register::Ask { name: name.to_owned(), value: value.map(Value::new) };
         match self.call(at, ask.into()).of::<Register>().unwrap() {
-            Ok(register::Done::Read(held)) => Told::Value(held.map(|held| held.value.as_str().to_owned())),
-            Ok(register::Done::Written(_)) => Told::Value(None),
-            Err(failure) => Told::Refused(format!("{failure:?}")),
+            Ok(register::Done::Read(held)) => ClientResponse::Value(held.map(|held| held.value.as_str().to_owned())),
+            Ok(register::Done::Written(_)) => ClientResponse::Value(None),
+            Err(failure) => ClientResponse::Refused(format!("{failure:?}")),
         }
     }
 
     /// Writes a key of the hash table, or reads it without a value.
-    pub(super) fn seek(&mut self, at: usize, key: &str, value: Option<&str>) -> Told {
+    pub(super) fn seek(&mut self, at: usize, key: &str, value: Option<&str>) -> ClientResponse {
         let key = Key::new(key).unwrap();
         let call = match value {
             Some(value) => overlay::Call::Set { key, value: Value::new(value) },
             None => overlay::Call::Get { key },
         };
-        match self.call(at, overlay::Ask::Key(Which::Dht, call).into()).of::<Overlay>().unwrap() {
-            Ok(answer) => Told::Value(answer.value.map(|value| value.as_str().to_owned())),
-            Err(failure) => Told::Refused(format!("{failure:?}")),
+        match self.call(at, overlay::Ask::Key(OverlayKind::Dht, call).into()).of::<Overlay>().unwrap() {
+            Ok(answer) => ClientResponse::Value(answer.value.map(|value| value.as_str().to_owned())),
+            Err(failure) => ClientResponse::Refused(format!("{failure:?}")),
         }
     }
 
-    pub(super) fn post(&mut self, at: usize, text: &str) -> Told {
+    pub(super) fn post(&mut self, at: usize, text: &str) -> ClientResponse {
         let posted = self.step(at, |host, out| host.protocol_mut::<Eventual>().unwrap().post(text, out).map(|_| ()));
         self.deliver();
-        posted.map_or_else(|refusal| Told::Refused(refusal.to_string()), |()| Told::Value(None))
+        posted.map_or_else(|refusal| ClientResponse::Refused(refusal.to_string()), |()| ClientResponse::Value(None))
     }
 
     /// The texts on a node's eventual board.
@@ -339,8 +339,8 @@ impl Beds {
     }
 }
 
-fn is_done(told: Told, what: &str) {
-    assert!(matches!(told, Told::Value(_)), "{what}: {told:?}");
+fn is_done(told: ClientResponse, what: &str) {
+    assert!(matches!(told, ClientResponse::Value(_)), "{what}: {told:?}");
 }
 
 fn write(cluster: &mut Cluster, written: &mut Written, time: usize) {
@@ -378,10 +378,10 @@ pub(super) enum End {
 /// Reads everything, writes everything, and reads it again. A wrong result is an error.
 fn read_and_write(cluster: &mut Cluster, beds: &Beds) -> Result<Vec<String>, String> {
     let mut refused = Vec::new();
-    let mut look = |what: String, told: Told, expected: Option<&String>| match told {
-        Told::Value(found) if found.as_ref() == expected => Ok(()),
-        Told::Value(found) => Err(format!("{what}: {found:?} and not {expected:?}")),
-        Told::Refused(why) => {
+    let mut look = |what: String, told: ClientResponse, expected: Option<&String>| match told {
+        ClientResponse::Value(found) if found.as_ref() == expected => Ok(()),
+        ClientResponse::Value(found) => Err(format!("{what}: {found:?} and not {expected:?}")),
+        ClientResponse::Refused(why) => {
             refused.push(format!("{what}: {why}"));
             Ok(())
         }
@@ -407,21 +407,21 @@ fn read_and_write(cluster: &mut Cluster, beds: &Beds) -> Result<Vec<String>, Str
                 let value = format!("<string>new {number}</string>");
                 let (instance, name, key) =
                     (format!("new {number}"), format!("register {number}"), format!("key {number}"));
-                if let Told::Value(found) = cluster.propose(at, &instance, &value) {
-                    look(instance.clone(), Told::Value(found), Some(&value))?;
+                if let ClientResponse::Value(found) = cluster.propose(at, &instance, &value) {
+                    look(instance.clone(), ClientResponse::Value(found), Some(&value))?;
                     written.chosen.insert(instance, value.clone());
                 }
                 // A refused write may have taken effect.
                 match cluster.register(at, &name, Some(&value)) {
-                    Told::Value(_) => _ = written.registers.insert(name, value.clone()),
-                    Told::Refused(_) => _ = written.registers.remove(&name),
+                    ClientResponse::Value(_) => _ = written.registers.insert(name, value.clone()),
+                    ClientResponse::Refused(_) => _ = written.registers.remove(&name),
                 }
                 match cluster.put(&key, &value) {
-                    Told::Value(_) => _ = written.keys.insert(key, value),
-                    Told::Refused(_) => _ = written.keys.remove(&key),
+                    ClientResponse::Value(_) => _ = written.keys.insert(key, value),
+                    ClientResponse::Refused(_) => _ = written.keys.remove(&key),
                 }
                 let post = format!("new post {number}");
-                if cluster.post(at, &post) == Told::Value(None) {
+                if cluster.post(at, &post) == ClientResponse::Value(None) {
                     written.posts.insert(post);
                 }
             }

@@ -7,9 +7,9 @@ use tempfile::TempDir;
 
 use super::super::sqlite::Sqlite;
 use super::*;
-use crate::protocol::log::memory::Record as LogRecord;
-use crate::protocol::overlay::{Item, Key, Record as Overlay, Shelf, Stamp, Version};
-use crate::protocol::recovery::memory::{Heard, Life};
+use crate::protocol::log::state::Record as LogRecord;
+use crate::protocol::overlay::{Item, Key, Namespace, Record as Overlay, Stamp, Version};
+use crate::protocol::recovery::state::{BootId, PeerState};
 
 mod files;
 
@@ -47,15 +47,15 @@ fn records(time: u64) -> Vec<Vec<Record>> {
         let version = Version { stamp: stamp(counter), value: Some(value("item")) };
         Record::from(Overlay::Hold { shelf, item: Item { key: Key::new(&key).unwrap(), version } })
     };
-    batches.extend((0..8).map(|at| vec![hold(Shelf::Dht, format!("key {at}"), time)]));
+    batches.extend((0..8).map(|at| vec![hold(Namespace::Dht, format!("key {at}"), time)]));
     batches.push(vec![
-        hold(Shelf::Flood, "mine".to_owned(), time),
-        Overlay::Reserve { shelf: Shelf::Dht, upto: 1000 * time }.into(),
+        hold(Namespace::Flood, "mine".to_owned(), time),
+        Overlay::Reserve { shelf: Namespace::Dht, upto: 1000 * time }.into(),
         Overlay::Membership { joined: time == 1 }.into(),
     ]);
     let posts = |first: u64, count: u64| {
         use crate::protocol::eventual::Eventual;
-        use crate::protocol::eventual::memory::{Operation, Record as Board, Stamp};
+        use crate::protocol::eventual::state::{Operation, Record as Board, Stamp};
         let operation = |clock| {
             let stamp = Stamp { clock: first + clock, server: id(8000) };
             Operation { id: stamp, stamp, text: Some(format!("post {clock} {}", "y".repeat(200)).into()) }
@@ -67,22 +67,22 @@ fn records(time: u64) -> Vec<Vec<Record>> {
     };
     batches.push(vec![posts(100 * time, 20)]);
     for at in 0..8 {
-        use crate::protocol::register::memory::{Held, Record as Write};
+        use crate::protocol::register::state::{Record as Write, Timestamped};
         use crate::protocol::register::{Register, Timestamp};
-        let held = Held { timestamp: Timestamp { counter: time, node: id(8001) }, value: value("held") };
+        let held = Timestamped { timestamp: Timestamp { counter: time, node: id(8001) }, value: value("held") };
         batches.push(vec![Register::to_save(Write { name: format!("register {at}").into(), held })]);
     }
-    let life = Life { incarnation: 7 << 32, start: time, nonce: u64::MAX - time, progress: 10 * time };
+    let life = BootId { incarnation: 7 << 32, start: time, nonce: u64::MAX - time, progress: 10 * time };
     batches.push(vec![Record::Recovery(Recovery::Start { life }), Record::Recovery(Recovery::Found)]);
     for node in [8001, 8002] {
-        let heard = Heard { life, progress: time };
+        let heard = PeerState { life, progress: time };
         batches.push(vec![Record::Recovery(Recovery::Hear { node: id(node), heard })]);
     }
     batches
 }
 
 /// The log's batches of one period: an epoch, rows of entries of half a page each, and a snapshot.
-fn log_records(time: u64, log: &log::memory::Memory) -> Vec<Vec<Record>> {
+fn log_records(time: u64, log: &log::state::DurableState) -> Vec<Vec<Record>> {
     let epoch = Ballot { round: time, node: id(8000) };
     let after = log.length() - log.length().min(1);
     let mut hash = log.entries.hash_at(after).unwrap();
@@ -204,7 +204,7 @@ impl Bed {
             let kept = theirs.entries.base().max(mine.entries.base());
             assert!(mine.snapshot == theirs.snapshot || mine.entries.base() == 0, "{what}");
             assert!(mine.entries.base() <= theirs.entries.base().max(theirs.snapshot.as_ref().unwrap().slot), "{what}");
-            let page = |log: &log::memory::Memory| log.entries.page(kept, usize::MAX, usize::MAX);
+            let page = |log: &log::state::DurableState| log.entries.page(kept, usize::MAX, usize::MAX);
             assert_eq!(page(mine), page(theirs), "{what}");
         }
         if knows(Part::Log) {

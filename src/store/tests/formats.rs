@@ -156,12 +156,12 @@ fn records(format: i64) -> Vec<Record> {
     ];
     records.extend(changed_members());
     if format == 2
-        && let Some(Record::Log(log::memory::Record::Compact { snapshot, .. })) = records.last_mut()
+        && let Some(Record::Log(log::state::Record::Compact { snapshot, .. })) = records.last_mut()
     {
         // Format 2 knew only the founding members.
         snapshot.members = None;
     }
-    records.push(Record::Log(log::memory::Record::Prove));
+    records.push(Record::Log(log::state::Record::Prove));
     records
 }
 

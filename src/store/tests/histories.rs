@@ -3,12 +3,12 @@
 use proptest::prelude::*;
 use tempfile::TempDir;
 
-use super::super::memory::Memory;
+use super::super::memory::MemoryStore;
 use super::super::sqlite::Sqlite;
 use super::*;
 use crate::protocol::log::entries::Entries;
-use crate::protocol::log::memory::Record as LogRecord;
-use crate::protocol::recovery::memory::{Heard, Life};
+use crate::protocol::log::state::Record as LogRecord;
+use crate::protocol::recovery::state::{BootId, PeerState};
 
 /// The next record that a node with this memory may write; `kind` and `size` select it.
 fn next(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
@@ -56,14 +56,14 @@ fn next(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
         }
         10 => LogRecord::Prove,
         11 => {
-            let life = Life { incarnation: u64::MAX - number, start: number, nonce: 7, progress: 9 };
+            let life = BootId { incarnation: u64::MAX - number, start: number, nonce: 7, progress: 9 };
             let record = match size % 6 {
                 0 => Recovery::Start { life },
                 1 => Recovery::Found,
                 2 => Recovery::Forget { parts: [Part::ALL[usize::from(size / 6 % 5)]].into() },
                 3 => Recovery::Renew { incarnation: u64::MAX },
                 4 => Recovery::Recover { part: Part::ALL[usize::from(size / 6 % 5)] },
-                _ => Recovery::Hear { node: id(1 + u32::from(size)), heard: Heard { life, progress: number } },
+                _ => Recovery::Hear { node: id(1 + u32::from(size)), heard: PeerState { life, progress: number } },
             };
             return Some(Record::Recovery(record));
         }
@@ -96,7 +96,7 @@ proptest! {
         choices in prop::collection::vec(any::<(u8, u8, bool)>(), 0..80), batch in 1..6_usize, restarts in any::<u16>()
     ) {
         let dir = TempDir::new().unwrap();
-        let mut memory = Memory::default();
+        let mut memory = MemoryStore::default();
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
         for (at, choices) in choices.chunks(batch).enumerate() {
             let mut state = memory.load().unwrap();
@@ -141,7 +141,7 @@ proptest! {
 #[test]
 fn any_wal_truncation_recovers_consistent_state() {
     let dir = TempDir::new().unwrap();
-    let mut memory = Memory::default();
+    let mut memory = MemoryStore::default();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
     store.load().unwrap();
     let mut states = vec![memory.load().unwrap()];

@@ -11,9 +11,9 @@ use rusqlite::types::ValueRef;
 
 use super::super::schema::{self, int, text};
 use super::*;
-use crate::protocol::log::memory::Record as LogRecord;
-use crate::protocol::overlay::{Item, Key, Record as Overlay, Shelf, Stamp, Version};
-use crate::protocol::recovery::memory::{Heard, Life};
+use crate::protocol::log::state::Record as LogRecord;
+use crate::protocol::overlay::{Item, Key, Namespace, Record as Overlay, Stamp, Version};
+use crate::protocol::recovery::state::{BootId, PeerState};
 use synod_testkit::golden;
 
 const AT: &str = "2026-11-20 09:44:00";
@@ -27,20 +27,20 @@ fn overlay_records() -> Vec<Record> {
         Item { key: Key::new(key).unwrap(), version: Version { stamp, value: value.map(Value::new) } }
     };
     let records = [
-        Overlay::Hold { shelf: Shelf::Dht, item: item("a", 2, Some("<int>2</int>")) },
-        Overlay::Hold { shelf: Shelf::Directory, item: item("c", 7, None) },
+        Overlay::Hold { shelf: Namespace::Dht, item: item("a", 2, Some("<int>2</int>")) },
+        Overlay::Hold { shelf: Namespace::Directory, item: item("c", 7, None) },
         Overlay::Membership { joined: false },
-        Overlay::Reserve { shelf: Shelf::Dht, upto: 1000 },
+        Overlay::Reserve { shelf: Namespace::Dht, upto: 1000 },
     ];
     records.map(Record::from).into()
 }
 
 fn recovery_records() -> Vec<Record> {
-    let life = Life { incarnation: 5 << 32, start: 3, nonce: u64::MAX, progress: 900 };
+    let life = BootId { incarnation: 5 << 32, start: 3, nonce: u64::MAX, progress: 900 };
     let records = [
         Recovery::Start { life },
         Recovery::Found,
-        Recovery::Hear { node: id(8001), heard: Heard { life, progress: 1000 } },
+        Recovery::Hear { node: id(8001), heard: PeerState { life, progress: 1000 } },
         Recovery::Forget { parts: [Part::Register].into() },
         Recovery::Mark { what: "given up by hand".to_owned(), at: AT.to_owned() },
     ];
@@ -66,7 +66,7 @@ fn records() -> Vec<Record> {
 /// Writes a database with rows in all tables. One table describes a lost entry at the end of the log, so the test loses
 /// one.
 fn write(dir: &Path) {
-    let (mut memory, mut store) = (Memory::default(), Sqlite::open(dir, id(8000)).unwrap());
+    let (mut memory, mut store) = (MemoryStore::default(), Sqlite::open(dir, id(8000)).unwrap());
     memory.write(&records(), AT, true).unwrap();
     store.write(&records(), AT, true).unwrap();
     assert_eq!(store.load().unwrap(), memory.load().unwrap());

@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::super::entry_salvage::{self, Run};
 use super::*;
 use crate::protocol::log::entries::{Entries, encode};
-use crate::protocol::log::memory::{Memory as Log, Record as LogRecord};
+use crate::protocol::log::state::{DurableState as Log, Record as LogRecord};
 use crate::protocol::quorum::Members;
 
 /// The fields of an encoded entry.

@@ -3,10 +3,10 @@
 use super::damage::Bed;
 use super::*;
 use crate::protocol::log::entries::Entries;
-use crate::protocol::log::memory::Record as LogRecord;
+use crate::protocol::log::state::Record as LogRecord;
 use crate::protocol::service::Services;
+use crate::protocol::service::chunks::FilePosition;
 use crate::protocol::service::command::{Action, Command as ServiceCommand};
-use crate::protocol::service::pieces::Place;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::snapshot::Builder;
 
@@ -158,7 +158,7 @@ fn a_state_whose_parts_came_before_is_written_quickly() {
     write(&mut store, LogRecord::Install { epoch, snapshot: snapshot.clone(), entries: Vec::new() });
     let all = std::fs::metadata(newest().1).unwrap().len();
     let mut whole = Vec::new();
-    state.write(&Services::default(), Place::default(), &mut whole).unwrap();
+    state.write(&Services::default(), FilePosition::default(), &mut whole).unwrap();
     let (whole, rest) = (whole.len() as u64, all - parts);
     assert!(lengths.len() > 10 && all < 2 * whole && rest + parts / 2 < whole, "{lengths:?}, {rest} of {whole}");
     let copy = killed(dir.path());

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::style::class_of;
 use super::symbols::{self, path, rect, text};
 use super::{escaped, width_of};
-use crate::lab::diagram::{Arrow, Fate, Mark, Picture, Row, Shape};
+use crate::lab::diagram::{Arrow, Delivery, Mark, Picture, Row, Shape};
 
 /// The height of the lanes' names.
 pub(super) const NAMES: f64 = 34.0;
@@ -145,8 +145,8 @@ impl<'a> Column<'a> {
         for arrow in arrows.iter().filter(|arrow| arrow.from != arrow.to) {
             let points_right = arrow.from < arrow.to;
             let short = match arrow.fate {
-                Fate::Arrives if row.own() == Some(arrow.to) => symbols::OWN,
-                Fate::Arrives => 0.0,
+                Delivery::Arrives if row.own() == Some(arrow.to) => symbols::OWN,
+                Delivery::Arrives => 0.0,
                 _ => 16.0,
             };
             let before = |distance: f64| point(self.x(arrow.to) + if points_right { -distance } else { distance });

@@ -1,7 +1,7 @@
 //! The symbols of a picture as SVG elements, in the colour of the enclosing group.
 
 use crate::lab::diagram::legend::Symbol;
-use crate::lab::diagram::{Fate, Mark};
+use crate::lab::diagram::{Delivery, Mark};
 
 /// The distances from the left and from the top.
 pub(super) type Point = (f64, f64);
@@ -51,18 +51,18 @@ pub(super) fn own(at: Point) -> String {
     circle("solid", at, OWN) + &path("line inverse", at, "m-4.5 0l3 3.5l6 -7")
 }
 
-pub(super) fn shaft(from: Point, (x, y): Point, fate: Fate) -> String {
-    let class = if matches!(fate, Fate::Held | Fate::Open) { "line waits" } else { "line shaft" };
+pub(super) fn shaft(from: Point, (x, y): Point, fate: Delivery) -> String {
+    let class = if matches!(fate, Delivery::Held | Delivery::Open) { "line waits" } else { "line shaft" };
     path(class, from, &format!("L{x:.1} {y:.1}"))
 }
 
 /// The end of a message that comes from a point.
-pub(super) fn head(from: Point, at: Point, fate: Fate) -> String {
+pub(super) fn head(from: Point, at: Point, fate: Delivery) -> String {
     let class = match fate {
-        Fate::Lost => return path("line cross", at, "m-5 -5l10 10m0 -10l-10 10"),
-        Fate::Held => return path("hollow gate", at, "m-3.5 -7h7v14h-7z"),
-        Fate::Arrives => "solid",
-        Fate::Open => "hollow",
+        Delivery::Lost => return path("line cross", at, "m-5 -5l10 10m0 -10l-10 10"),
+        Delivery::Held => return path("hollow gate", at, "m-3.5 -7h7v14h-7z"),
+        Delivery::Arrives => "solid",
+        Delivery::Open => "hollow",
     };
     let (dy, dx) = (at.1 - from.1).atan2(at.0 - from.0).sin_cos();
     let corner = |side: f64| format!("L{:.1} {:.1}", at.0 - dx * 12.0 - dy * side, at.1 - dy * 12.0 + dx * side);

@@ -27,7 +27,7 @@ use crate::protocol::log::{self, Message as LogMessage};
 use crate::protocol::recovery::Identity;
 use crate::protocol::strong::{self, Strong};
 use crate::protocol::{Effect, Event, Message as HostMessage};
-use crate::testing::explore::{self, Given, Messages, State as World3, Subject, World};
+use crate::testing::explore::{self, ExternalInput, Messages, State as World3, Subject, World};
 
 /// A moment, in ticks: the time a candidate waits for answers.
 const MOMENT: u64 = 6;
@@ -181,7 +181,7 @@ pub(crate) struct Shown {
 
 impl Subject for Elector {
     type Input = Input;
-    type Told = ();
+    type Response = ();
     type Shown = Shown;
 
     fn start(id: NodeId, durable: Durable) -> Self {
@@ -228,7 +228,7 @@ impl Subject for Elector {
         }
     }
 
-    fn told(_: Event) -> Option<()> {
+    fn response(_: Event) -> Option<()> {
         None
     }
 
@@ -437,7 +437,7 @@ fn carried_out(from: NodeId, durable: &mut Durable, mut out: Out) -> Vec<(NodeId
 fn three(first: fn(NodeId) -> (Elector, Durable), inputs: &[(u32, Input, u8)]) -> World<Elector> {
     let mut world = World::new([8000, 8001, 8002].map(node).to_vec());
     world.first = first;
-    let given = |(to, input, times): &(u32, Input, u8)| Given {
+    let given = |(to, input, times): &(u32, Input, u8)| ExternalInput {
         to: node(*to),
         input: input.clone(),
         times: *times,

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::protocol::durable::Durable;
-use crate::protocol::eventual::memory::Operation;
+use crate::protocol::eventual::state::Operation;
 use crate::protocol::eventual::{self, Eventual, Message as Eve};
 use crate::protocol::host::{Host, Options};
 use crate::protocol::quorum::Members;
-use crate::protocol::register::memory::Held;
+use crate::protocol::register::state::Timestamped;
 use crate::protocol::register::{Done, Failure, Message as Reg, Register};
 use crate::protocol::registry::{self, Message as Any, Steps};
 use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope, members};
@@ -136,7 +136,7 @@ fn operation(Operation { id, stamp, text }: &Operation) -> String {
     }
 }
 
-fn held(held: Option<&Held>) -> String {
+fn held(held: Option<&Timestamped>) -> String {
     held.map_or_else(|| "nothing".to_owned(), |held| format!("{} of {}", held.value, held.timestamp))
 }
 

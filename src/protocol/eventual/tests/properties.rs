@@ -10,9 +10,9 @@ use super::adapter::BoardCluster;
 use crate::protocol::clock::VectorClock;
 use crate::protocol::eventual::Options;
 use crate::protocol::eventual::board::Board;
-use crate::protocol::eventual::memory::{Memory, Operation, Stamp};
+use crate::protocol::eventual::state::{DurableState, Operation, Stamp};
 use crate::protocol::quorum::Members;
-use crate::protocol::registry::memory::Memory as _;
+use crate::protocol::registry::state::Persistent as _;
 use crate::protocol::types::NodeId;
 
 fn node(number: u8) -> NodeId {
@@ -34,16 +34,16 @@ fn history(choices: &[(u8, u8, u8)]) -> Vec<Operation> {
     operations
 }
 
-fn merged<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Memory {
-    let mut board = Board::new(Memory::default());
+fn merged<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> DurableState {
+    let mut board = Board::new(DurableState::default());
     operations.into_iter().for_each(|operation| board.put(operation, false));
     let record = board.take_record();
-    let mut memory = Memory::default();
-    record.iter().for_each(|record| memory.apply(record));
-    assert_eq!(memory, *board.memory(), "what was saved is what is there");
-    assert_eq!(Board::new(memory.clone()).digest(), board.digest(), "the digest does not hang on the order");
+    let mut durable = DurableState::default();
+    record.iter().for_each(|record| durable.apply(record));
+    assert_eq!(durable, *board.memory(), "what was saved is what is there");
+    assert_eq!(Board::new(durable.clone()).digest(), board.digest(), "the digest does not hang on the order");
     // The number of changes does depend on the order.
-    Memory { changes: 0, ..memory }
+    DurableState { changes: 0, ..durable }
 }
 
 proptest! {

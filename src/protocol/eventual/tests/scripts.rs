@@ -5,11 +5,11 @@ use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, separated, w
 use super::adapter::BoardCluster;
 use crate::protocol::Out;
 use crate::protocol::durable::Durable;
-use crate::protocol::eventual::memory::{Operation, Stamp};
 use crate::protocol::eventual::message::{Have, Spread};
+use crate::protocol::eventual::state::{Operation, Stamp};
 use crate::protocol::eventual::{Eventual, Message, Options, Refusal};
 use crate::protocol::quorum::Members;
-use crate::protocol::register::Sizes;
+use crate::protocol::register::QuorumSizes;
 use crate::protocol::types::{NodeId, Value};
 
 synod_testkit::scripts! { BoardCluster::of(3, Options::default()), "eventual":
@@ -99,7 +99,7 @@ impl Interpreter for BoardCluster {
             }
             // sizes 8000 1 1 [service=true]
             "sizes" => {
-                let (at, sizes) = (pos(args)?, Sizes { read: pos(args)?, write: pos(args)? });
+                let (at, sizes) = (pos(args)?, QuorumSizes { read: pos(args)?, write: pos(args)? });
                 let allow_all = !key(args, "service")?.unwrap_or(false);
                 if let Err(error) = self.call(at, |registers, _, _| registers.set_sizes(sizes, allow_all)) {
                     self.print(&format!("{at} refuses: {error}"));

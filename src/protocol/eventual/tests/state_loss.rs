@@ -3,7 +3,7 @@
 use super::adapter::BoardCluster;
 use crate::protocol::eventual::Options;
 use crate::protocol::eventual::RENEWED_LEAP;
-use crate::protocol::registry::Losses;
+use crate::protocol::registry::Recoverable;
 use crate::protocol::types::NodeId;
 
 fn three_nodes() -> (BoardCluster, [NodeId; 3]) {
@@ -30,7 +30,7 @@ fn what_a_node_took_before_it_knew_that_it_had_forgotten_reaches_all() {
     let (mut world, [one, two, three]) = three_nodes();
     world.partition(&[one], &[two, three]);
     world.act(one, |board, out| board.post("before", out)).unwrap();
-    world.act(one, |board, out| board.set_back(1, out));
+    world.act(one, |board, out| board.on_state_loss(1, out));
     world.heal();
     while world.board(one).is_newcomer() {
         world.run(1);
@@ -44,7 +44,7 @@ fn what_a_node_took_before_it_knew_that_it_had_forgotten_reaches_all() {
 #[test]
 fn a_node_that_crashes_after_it_was_told_uses_no_lost_stamp() {
     let (mut world, [one, ..]) = three_nodes();
-    world.act(one, |board, out| board.set_back(1, out));
+    world.act(one, |board, out| board.on_state_loss(1, out));
     while world.board(one).is_newcomer() {
         world.run(1);
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::protocol::log::members::Change;
-use crate::protocol::recovery::Beginning;
+use crate::protocol::recovery::StartContext;
 use crate::protocol::service::command::{Action, Command};
 use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope};
 
@@ -28,7 +28,7 @@ impl Adapter for HostAdapter {
     fn start(cluster: &mut HostCluster, id: NodeId) {
         let (is_new, contacts) = cluster.adapter.arguments[&id].clone();
         let disk = cluster.disks.entry(id).or_insert_with(Durable::empty);
-        let how = Beginning { is_new, joins: !contacts.contains(id), random: cluster.rng.random(), progress: 0 };
+        let how = StartContext { is_new, joins: !contacts.contains(id), random: cluster.rng.random(), progress: 0 };
         disk.begin(how).iter().for_each(|record| disk.apply(record));
         let registry = registry::Options { register: Some(Default::default()), ..Default::default() };
         let (paxos, strong) = (paxos::Options::default().for_service(), Some(strong::Options::default().for_service()));

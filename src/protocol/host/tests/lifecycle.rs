@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::adapter::HostCluster;
 use super::*;
 use crate::protocol::log::members::Change;
-use crate::protocol::log::memory::Gap;
+use crate::protocol::log::state::Gap;
 use crate::protocol::register::Register;
 
 const THREE: [u32; 3] = [1, 2, 3];

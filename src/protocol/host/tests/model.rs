@@ -18,12 +18,12 @@ use stateright::{Checker, HasDiscoveries, Model};
 use super::*;
 use crate::mutants::Mutant;
 use crate::protocol::paxos::{Outcome, Proposal};
-use crate::protocol::recovery::Beginning;
-use crate::protocol::recovery::memory::Part;
-use crate::protocol::register::memory::Held;
+use crate::protocol::recovery::StartContext;
+use crate::protocol::recovery::state::Part;
+use crate::protocol::register::state::Timestamped;
 use crate::protocol::register::{self, Register, Timestamp};
 use crate::protocol::{Event, registry};
-use crate::testing::explore::{self, Given, Messages, Node, State, Subject, World};
+use crate::testing::explore::{self, ExternalInput, Messages, Node, State, Subject, World};
 
 const FOREVER: u64 = u64::MAX / 2;
 const NAME: &str = "x";
@@ -38,7 +38,7 @@ enum Input {
 
 /// An answer to a client.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Told {
+enum ClientResponse {
     Chosen(Value),
     Written(Timestamp),
     Read(Option<Timestamp>),
@@ -68,9 +68,9 @@ fn options() -> Options {
 }
 
 /// A process with this disk that starts in this way.
-fn process(id: NodeId, mut durable: Durable, how: Beginning) -> (Whole, Durable) {
+fn process(id: NodeId, mut durable: Durable, how: StartContext) -> (Whole, Durable) {
     let random = u64::from(id.number()) << 16 | how.random << 1;
-    let how = Beginning { random, ..how };
+    let how = StartContext { random, ..how };
     durable.begin(how).iter().for_each(|record| durable.apply(record));
     let members = Members::new((1..=3).map(node)).unwrap();
     (Whole(Host::new(id, members, options(), durable.clone(), random)), durable)
@@ -102,11 +102,11 @@ struct Shown {
 
 impl Subject for Whole {
     type Input = Input;
-    type Told = Told;
+    type Response = ClientResponse;
     type Shown = Shown;
 
     fn start(id: NodeId, durable: Durable) -> Self {
-        process(id, durable, Beginning::default()).0
+        process(id, durable, StartContext::default()).0
     }
 
     fn begin(&mut self, out: &mut Out) {
@@ -154,13 +154,13 @@ impl Subject for Whole {
         }
     }
 
-    fn told(event: Event) -> Option<Told> {
+    fn response(event: Event) -> Option<ClientResponse> {
         match event {
             Event::Done { done, .. } => match done {
-                Done::Chosen(Outcome::Chosen { value, .. }) => Some(Told::Chosen(value)),
+                Done::Chosen(Outcome::Chosen { value, .. }) => Some(ClientResponse::Chosen(value)),
                 done => match done.of::<Register>()?.ok()? {
-                    register::Done::Written(timestamp) => Some(Told::Written(timestamp)),
-                    register::Done::Read(held) => Some(Told::Read(held.map(|held| held.timestamp))),
+                    register::Done::Written(timestamp) => Some(ClientResponse::Written(timestamp)),
+                    register::Done::Read(held) => Some(ClientResponse::Read(held.map(|held| held.timestamp))),
                 },
             },
             _ => None,
@@ -176,7 +176,7 @@ impl Subject for Whole {
                     carried.entry(*ballot).or_default().insert(value);
                 }
                 Message::Registered(registry::Message::Register(register::Message::Store(store))) => {
-                    let Held { timestamp, value } = &store.held;
+                    let Timestamped { timestamp, value } = &store.held;
                     held.entry(*timestamp).or_default().insert(value);
                 }
                 _ => {}
@@ -202,8 +202,8 @@ fn sent(state: &Here) -> impl Iterator<Item = (NodeId, &Identity, &Message)> {
 
 fn one_value_is_chosen(_: &World<Whole>, state: &Here) -> bool {
     let told = state.told.iter().filter_map(|(_, told)| match told {
-        Told::Chosen(value) => Some(value),
-        Told::Written(_) | Told::Read(_) => None,
+        ClientResponse::Chosen(value) => Some(value),
+        ClientResponse::Written(_) | ClientResponse::Read(_) => None,
     });
     let known = state.nodes.iter().filter_map(|node| host(node).paxos.remembered(&Instance::default()));
     let decided = known.filter_map(|known| known.decided.as_ref().map(|(_, value)| value));
@@ -217,8 +217,8 @@ fn one_value_a_ballot(_: &World<Whole>, state: &Here) -> bool {
 /// Any majority of the nodes that answer must include the value of every acknowledged write and every read.
 fn nothing_written_is_missed(_: &World<Whole>, state: &Here) -> bool {
     let told = state.told.iter().filter_map(|(_, told)| match told {
-        Told::Written(timestamp) | Told::Read(Some(timestamp)) => Some(*timestamp),
-        Told::Chosen(_) | Told::Read(None) => None,
+        ClientResponse::Written(timestamp) | ClientResponse::Read(Some(timestamp)) => Some(*timestamp),
+        ClientResponse::Chosen(_) | ClientResponse::Read(None) => None,
     });
     told.max().is_none_or(|newest| {
         let misses = |node: &&Arc<Node<Whole>>| {
@@ -275,12 +275,12 @@ const REGISTER_SIGHTS: &[Named] = &[
 ];
 
 fn a_member(id: NodeId) -> (Whole, Durable) {
-    process(id, Durable::empty(), Beginning { is_new: true, ..Beginning::default() })
+    process(id, Durable::empty(), StartContext { is_new: true, ..StartContext::default() })
 }
 
 /// Answers about other parts of the memory would only add states.
 fn forgets(part: Part, id: NodeId, losses: u8) -> (Whole, Durable) {
-    let how = Beginning { joins: true, random: losses.into(), ..Beginning::default() };
+    let how = StartContext { joins: true, random: losses.into(), ..StartContext::default() };
     let mut durable = process(id, Durable::empty(), how).1;
     durable.recovery.forgotten = [part].into();
     let random = u64::from(id.number()) << 16 | u64::from(losses) << 1;
@@ -299,7 +299,7 @@ fn a_copy_anew(id: NodeId, losses: u8) -> (Whole, Durable) {
 fn world(inputs: [(u32, Input); 2], loser: u32) -> World<Whole> {
     let mut world = World::new((1..=3).map(node).collect());
     world.first = a_member;
-    let given = |(to, input)| Given { to: node(to), input, times: 1, after_crash: false, after_loss: false };
+    let given = |(to, input)| ExternalInput { to: node(to), input, times: 1, after_crash: false, after_loss: false };
     world.inputs = inputs.into_iter().map(given).collect();
     let of_paxos = matches!(world.inputs[0].input, Input::Propose(_));
     let anew = if of_paxos { an_acceptor_anew } else { a_copy_anew };

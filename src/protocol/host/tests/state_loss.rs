@@ -6,18 +6,18 @@ use super::*;
 use crate::protocol::log::entries::{Command, Entries};
 use crate::protocol::log::members::Membership;
 use crate::protocol::log::{self, Holding};
-use crate::protocol::recovery::memory::{Damage, Heard, Life, Memory, Part, Record as Saved};
-use crate::protocol::recovery::message::{Inquiry, Log, Message as Memories, Page, Told};
-use crate::protocol::recovery::{Beginning, Identity};
+use crate::protocol::recovery::message::{Inquiry, InquiryResponse, Log, Message as Memories, Page};
+use crate::protocol::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record as Saved};
+use crate::protocol::recovery::{Identity, StartContext};
 
 /// The incarnation of a node that has lost its memory once.
 const LOST: u64 = 1 << 32;
 
 /// Sends a recovery message from node 2, which has lost its memory, to a node with this memory; returns the answer.
-fn answered(recovery: Memory, message: Memories) -> Option<Memories> {
-    let life = Life { incarnation: LOST, start: 1, ..Life::default() };
-    let heard = [(node(2), Heard { life, progress: 0 })].into();
-    let durable = Durable { recovery: Memory { heard, ..recovery }, ..Durable::default() };
+fn answered(recovery: DurableState, message: Memories) -> Option<Memories> {
+    let life = BootId { incarnation: LOST, start: 1, ..BootId::default() };
+    let heard = [(node(2), PeerState { life, progress: 0 })].into();
+    let durable = Durable { recovery: DurableState { heard, ..recovery }, ..Durable::default() };
     let members = Members::new((1..=3).map(node)).unwrap();
     let mut host = Host::new(node(1), members, Options::default(), durable, 7);
     let identity = Some(Arc::new(Identity { life, ..Identity::default() }));
@@ -33,7 +33,10 @@ fn answered(recovery: Memory, message: Memories) -> Option<Memories> {
 #[test]
 pub(crate) fn who_has_forgotten_a_part_tells_nothing_of_it() {
     for forgotten in [false, true] {
-        let memory = Memory { forgotten: forgotten.then_some(Part::Single).into_iter().collect(), ..Memory::default() };
+        let memory = DurableState {
+            forgotten: forgotten.then_some(Part::Single).into_iter().collect(),
+            ..DurableState::default()
+        };
         let inquiry = Inquiry { part: Part::Single, incarnation: LOST, after: None };
         match answered(memory, Memories::Inquire(inquiry)) {
             Some(Memories::Told(told)) => assert_eq!(told.page.is_none(), forgotten),
@@ -46,9 +49,9 @@ pub(crate) fn who_has_forgotten_a_part_tells_nothing_of_it() {
 #[test]
 pub(crate) fn who_has_found_damage_does_not_say_that_it_has_no_memory() {
     for damaged in [false, true] {
-        let damage = Damage { table: "promises".to_owned(), what: "all".to_owned(), at: String::new() };
+        let damage = Corruption { table: "promises".to_owned(), what: "all".to_owned(), at: String::new() };
         let damages = damaged.then_some(damage).into_iter().collect();
-        let answer = answered(Memory { damages, ..Memory::empty() }, Memories::Blank);
+        let answer = answered(DurableState { damages, ..DurableState::empty() }, Memories::Blank);
         assert!(matches!(answer, Some(Memories::Memory { blank, .. }) if blank != damaged), "{answer:?}");
     }
 }
@@ -62,7 +65,7 @@ pub(crate) fn an_epoch_older_than_the_entries_is_noticed_at_the_start() {
         durable.log.proven = true;
         durable.log.entries.append(ballot(2).unwrap(), Command::Noop);
         (durable.log.promised, durable.log.accepted) = (ballot(2), accepted);
-        durable.begin(Beginning::default()).iter().for_each(|record| durable.apply(record));
+        durable.begin(StartContext::default()).iter().for_each(|record| durable.apply(record));
         assert_eq!(durable.recovery.forgotten.contains(&Part::Log), is_noticed);
     }
 }
@@ -72,7 +75,7 @@ pub(crate) fn an_epoch_older_than_the_entries_is_noticed_at_the_start() {
 #[test]
 fn a_node_that_was_forgetful_is_so_after_a_restart() {
     for forgotten in [BTreeSet::new(), [Part::Board].into()] {
-        let recovery = Memory { forgotten: forgotten.clone(), ..Memory::default() };
+        let recovery = DurableState { forgotten: forgotten.clone(), ..DurableState::default() };
         let durable = Durable { generation: 2, followed: true, recovery, ..Durable::default() };
         let options = Options { lab: true, registry: registry::Options::all(), ..Options::default() };
         let mut host = Host::new(node(1), Members::new((1..=3).map(node)).unwrap(), options, durable, 7);
@@ -85,9 +88,9 @@ fn a_node_that_was_forgetful_is_so_after_a_restart() {
 /// and that node would give up its memory.
 #[test]
 fn who_begins_in_another_generation_has_heard_no_node_there() {
-    let life = |nonce| Life { start: 1, nonce, ..Life::default() };
+    let life = |nonce| BootId { start: 1, nonce, ..BootId::default() };
     let mut durable = Durable::empty();
-    durable.apply(&Record::Recovery(Saved::Hear { node: node(2), heard: Heard { life: life(1), progress: 9 } }));
+    durable.apply(&Record::Recovery(Saved::Hear { node: node(2), heard: PeerState { life: life(1), progress: 9 } }));
     let begin = durable.begin_in(7).unwrap();
     begin.iter().for_each(|record| durable.apply(record));
     let mut host = Host::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), durable, 7);
@@ -120,7 +123,7 @@ pub(crate) fn nor_if_that_node_is_not_heard_itself() {
 /// The sender of a message, in an incarnation; `tells` whether it knows that the second node has lost its memory.
 fn in_life(host: &Host, (from, incarnation, tells): (u32, u64, bool)) -> Sender {
     let incarnations = tells.then_some((node(2), LOST)).into_iter().collect::<BTreeMap<_, _>>();
-    let life = Life { incarnation, start: 1, ..Life::default() };
+    let life = BootId { incarnation, start: 1, ..BootId::default() };
     Sender {
         identity: Some(Arc::new(Identity { life, incarnations, ..Identity::default() })),
         ..of(from, host.generation())
@@ -179,7 +182,8 @@ pub(crate) fn answers_of_before_a_loss_do_not_count() {
         [(Part::Single, Page::Single { rows: Vec::new(), more: false }), (Part::Log, Page::Log(Box::new(nothing)))];
     for (part, page) in pages {
         let (mut host, _) = asking(5, &[part]);
-        let told = Memories::Told(Told { part, incarnation: 0, after: None, page: Some(page), referral: None });
+        let told =
+            Memories::Told(InquiryResponse { part, incarnation: 0, after: None, page: Some(page), referral: None });
         for (sender, is_enough) in
             [((2, 0, false), false), ((3, 0, true), false), ((4, 0, true), false), ((2, LOST, false), true)]
         {
@@ -206,8 +210,13 @@ pub(crate) fn a_repair_that_finds_no_room_asks_again() {
         members: None,
         previous: None,
     })));
-    let told =
-        Message::from(Memories::Told(Told { part: Part::Log, incarnation: 0, after: None, page, referral: None }));
+    let told = Message::from(Memories::Told(InquiryResponse {
+        part: Part::Log,
+        incarnation: 0,
+        after: None,
+        page,
+        referral: None,
+    }));
     let accept = |count| {
         let (began, entries) = (Some(log::Beginning { accepted: None, length: 0, start: 1 }), chain.page(0, count, 99));
         Message::Log(log::Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 0 })
@@ -224,8 +233,8 @@ pub(crate) fn a_repair_that_finds_no_room_asks_again() {
         }
     }
     assert!(durable.recovery.forgotten.is_empty());
-    effects(&mut host, |host, out| _ = host.lose_room(durable, out));
-    host.set_short(false);
+    effects(&mut host, |host, out| _ = host.on_disk_full(durable, out));
+    host.set_disk_low(false);
     hear(&mut host, 2, accept(1));
     assert!(!votes(&host));
 
@@ -279,7 +288,13 @@ fn who_has_forgotten_its_log_asks_the_members_before_an_unknown_change_too() {
         assert!(host.recovery().is_forgotten(Part::Log), "the answer of {from} is needed");
         let holds = Holding { accepted: None, length: 0, committed: 0 };
         let log = Box::new(Log { promised: None, holds, hash: 0, members: None, previous: None });
-        let told = Told { part: Part::Log, incarnation: 0, after: None, page: Some(Page::Log(log)), referral: None };
+        let told = InquiryResponse {
+            part: Part::Log,
+            incarnation: 0,
+            after: None,
+            page: Some(Page::Log(log)),
+            referral: None,
+        };
         effects(&mut host, |host, out| host.on_message(of(from, host.generation()), Memories::Told(told).into(), out));
     }
     assert!(!host.recovery().is_forgotten(Part::Log));
@@ -303,22 +318,22 @@ pub(crate) fn a_third_member_is_asked_until_its_removal_is_chosen() {
     };
     for (has_itself, other_has) in [(false, false), (false, true), (true, false), (true, true)] {
         for committed in [1, 2] {
-            let mut forgetful = host(1, has_itself, 1);
-            (0..3).for_each(|_| _ = effects(&mut forgetful, Host::on_tick));
+            let mut recovering = host(1, has_itself, 1);
+            (0..3).for_each(|_| _ = effects(&mut recovering, Host::on_tick));
             let log = host(2, other_has, committed).strong().unwrap().log().tell().unwrap();
-            let told = Told {
+            let told = InquiryResponse {
                 part: Part::Log,
                 incarnation: 0,
                 after: None,
                 page: Some(Page::Log(Box::new(log))),
                 referral: None,
             };
-            effects(&mut forgetful, |host, out| {
+            effects(&mut recovering, |host, out| {
                 host.on_message(of(2, host.generation()), Memories::Told(told).into(), out)
             });
             let is_chosen = other_has && committed == 2;
             assert_eq!(
-                forgetful.recovery().is_forgotten(Part::Log),
+                recovering.recovery().is_forgotten(Part::Log),
                 !is_chosen,
                 "{has_itself} {other_has} {committed}"
             );

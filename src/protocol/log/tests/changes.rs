@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::memory::Memory;
+use super::super::state::DurableState;
 use super::*;
 use crate::protocol::log::entries::{Command, Entry};
 
@@ -35,9 +35,9 @@ pub(super) const fn nothing() -> Holding {
 impl TestNode {
     /// Node 1 of nodes 1 to `count`, which has never forgotten anything.
     pub(super) fn of(count: u32) -> Self {
-        let founding = Members::new((1..=count).map(node)).unwrap();
-        let memory = Memory { proven: true, ..Memory::default() };
-        Self { log: Log::new(node(1), founding, Options::default(), memory), sent: Vec::new() }
+        let initial_members = Members::new((1..=count).map(node)).unwrap();
+        let durable = DurableState { proven: true, ..DurableState::default() };
+        Self { log: Log::new(node(1), initial_members, Options::default(), durable), sent: Vec::new() }
     }
 
     pub(super) fn step(&mut self, input: impl FnOnce(&mut Log, &mut Out)) {
@@ -89,7 +89,7 @@ impl TestNode {
         self.hear(from, Message::Accepted { epoch, length });
     }
 
-    pub(super) fn change(&mut self, change: &Change) -> Result<Begun, Unchanged> {
+    pub(super) fn change(&mut self, change: &Change) -> Result<Begun, ChangeRefusal> {
         let mut begun = None;
         self.step(|log, out| begun = log.change(change, out));
         begun.expect("it leads")
@@ -108,19 +108,19 @@ impl TestNode {
 #[test]
 pub(crate) fn a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_change_before() {
     let mut one = TestNode::elected(3, &[2]);
-    assert_eq!(one.change(&remove(3)), Err(Unchanged::Busy), "its own epoch has committed nothing");
+    assert_eq!(one.change(&remove(3)), Err(ChangeRefusal::Busy), "its own epoch has committed nothing");
     one.accepted(2);
     assert_eq!(one.committed(), 1);
-    assert_eq!(one.change(&add(2)), Err(Unchanged::Member));
-    assert_eq!(one.change(&remove(4)), Err(Unchanged::NoMember));
+    assert_eq!(one.change(&add(2)), Err(ChangeRefusal::Member));
+    assert_eq!(one.change(&remove(4)), Err(ChangeRefusal::NoMember));
     assert!(matches!(one.change(&remove(3)), Ok(Begun::Entered { slot: 2, .. })));
-    assert_eq!(one.change(&add(4)), Err(Unchanged::Busy), "the change before is not committed");
+    assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "the change before is not committed");
     one.accepted(2);
-    assert_eq!(one.change(&add(4)), Err(Unchanged::Busy), "nor is its repetition");
+    assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "nor is its repetition");
     one.accepted(2);
     assert_eq!(one.committed(), 3);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
-    assert_eq!(one.change(&add(5)), Err(Unchanged::Busy), "a node is being brought up to date");
+    assert_eq!(one.change(&add(5)), Err(ChangeRefusal::Busy), "a node is being brought up to date");
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_newcomer_that_says_nothing_changes_nothing() {
     for _ in 0..Options::default().newcomer_ticks {
         one.step(Log::on_tick);
     }
-    assert!(one.log.take_notices().contains(&Notice::NotJoined { why: Some(Unchanged::Silent) }));
+    assert!(one.log.take_notices().contains(&Notice::NotJoined { why: Some(ChangeRefusal::Silent) }));
     assert_eq!((one.log.members().len(), one.log.memory().length()), (3, 1));
     assert!(!one.log.correspondents().contains_key(&node(4)));
 }
@@ -259,9 +259,11 @@ fn a_membership_that_is_cut_off_is_in_force_no_more() {
 
 #[test]
 fn who_joins_neither_votes_nor_leads_before_the_log_says_so() {
-    let founding = Members::new((1..=3).map(node)).unwrap();
-    let mut one =
-        TestNode { log: Log::new(node(4), founding, Options::default(), Memory::default()), sent: Vec::new() };
+    let initial_members = Members::new((1..=3).map(node)).unwrap();
+    let mut one = TestNode {
+        log: Log::new(node(4), initial_members, Options::default(), DurableState::default()),
+        sent: Vec::new(),
+    };
     let mut out = Out::default();
     one.log.on_tick(&mut out);
     one.log.campaign(&mut out);
@@ -403,8 +405,8 @@ pub(crate) fn the_last_of_two_leads_alone_without_its_commit_index() {
     one.accepted(2);
     one.step(Log::flush);
     assert!(!one.log.memory().is_changing());
-    let memory = Memory { committed: 0, ..one.log.memory().clone() };
-    one.log = Log::new(node(1), members(&[1, 2]).members().clone(), Options::default(), memory);
+    let durable = DurableState { committed: 0, ..one.log.memory().clone() };
+    one.log = Log::new(node(1), members(&[1, 2]).members().clone(), Options::default(), durable);
     one.step(Log::campaign);
     assert!(one.log.leads().is_some());
 }

@@ -23,9 +23,9 @@ impl Leader {
     /// It leads, and all nodes are synchronised followers.
     fn new(options: Options) -> Self {
         let members = Members::new((1..=5).map(node)).unwrap();
-        let memory = Memory { proven: true, ..Memory::default() };
+        let durable = DurableState { proven: true, ..DurableState::default() };
         let mut leader =
-            Self { log: Log::new(node(5), members, options, memory), epoch: Ballot { round: 1, node: node(5) } };
+            Self { log: Log::new(node(5), members, options, durable), epoch: Ballot { round: 1, node: node(5) } };
         leader.step(Log::campaign);
         let epoch = leader.epoch;
         let holds = Holding { accepted: None, length: 0, committed: 0 };

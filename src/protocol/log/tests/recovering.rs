@@ -1,7 +1,7 @@
 //! A node that has lost its promises and acceptances gets messages from its leader before its log is complete.
 
 use super::*;
-use crate::protocol::log::memory::Gap;
+use crate::protocol::log::state::Gap;
 use crate::protocol::recovery::message::Log as Told;
 use crate::protocol::service::snapshot::Page;
 
@@ -33,8 +33,9 @@ fn answer(log: &mut Log, message: Message) -> Option<u64> {
 pub(crate) fn it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch() {
     let epoch = Ballot { round: 1, node: node(2) };
     let entries = chain(epoch, 5);
-    let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), Memory::default());
-    log.set_forgetful(true);
+    let mut log =
+        Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), DurableState::default());
+    log.set_recovering(true);
     let holds = Holding { accepted: Some(epoch), length: 5, committed: 0 };
     let told = Told { promised: Some(epoch), holds, hash: entries[4].hash, members: None, previous: None };
     log.inherit([(node(2), &told), (node(3), &told)].into_iter(), &mut Out::default());
@@ -52,7 +53,7 @@ pub(crate) fn it_votes_again_with_all_that_the_others_had_accepted_in_the_epoch(
 /// The node may replace its log by a shorter one at any moment after it has described it.
 #[test]
 fn a_log_that_it_describes_without_a_vote_is_neither_adopted_nor_counted() {
-    let (mut log, epoch) = candidate(Memory::default());
+    let (mut log, epoch) = candidate(DurableState::default());
     let holds = Holding { accepted: Some(Ballot { round: 0, node: node(3) }), length: 25, committed: 0 };
     log.on_message(
         node(3),
@@ -68,11 +69,11 @@ fn a_log_that_it_describes_without_a_vote_is_neither_adopted_nor_counted() {
 
 /// The first of five nodes, as a candidate with these entries of one epoch.
 fn one_of_five(entries: Vec<Entry>) -> (Log, Ballot) {
-    let mut memory = Memory { proven: true, ..Memory::default() };
+    let mut durable = DurableState { proven: true, ..DurableState::default() };
     if let Some(epoch) = entries.first().map(|first| first.epoch) {
-        memory.apply(&Record::Sync { epoch, after: 0, entries });
+        durable.apply(&Record::Sync { epoch, after: 0, entries });
     }
-    let mut log = Log::new(node(1), Members::new((1..=5).map(node)).unwrap(), Options::default(), memory);
+    let mut log = Log::new(node(1), Members::new((1..=5).map(node)).unwrap(), Options::default(), durable);
     log.campaign(&mut Out::default());
     let epoch = log.campaigns().unwrap();
     (log, epoch)
@@ -125,8 +126,9 @@ pub(crate) fn what_it_has_of_a_later_epoch_commits_nothing_for_an_earlier_one() 
 #[test]
 pub(crate) fn it_promises_again_what_the_others_promised() {
     let epoch = |round| Ballot { round, node: node(2) };
-    let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), Memory::default());
-    log.set_forgetful(true);
+    let mut log =
+        Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), DurableState::default());
+    log.set_recovering(true);
     let holds = Holding { accepted: None, length: 0, committed: 0 };
     let told = Told { promised: Some(epoch(5)), holds, hash: 0, members: None, previous: None };
     log.inherit([(node(2), &told), (node(3), &told)].into_iter(), &mut Out::default());
@@ -144,14 +146,14 @@ fn what_it_has_itself_it_had_accepted() {
     let epoch = Ballot { round: 1, node: node(2) };
     let was = chain(epoch, 2);
     for is_damaged in [false, true] {
-        let mut memory = Memory::default();
+        let mut durable = DurableState::default();
         if is_damaged {
-            memory.gaps.push_back(Gap { through: 2, hash: was[1].hash, rest: Vec::new() });
+            durable.gaps.push_back(Gap { through: 2, hash: was[1].hash, rest: Vec::new() });
         } else {
-            memory.apply(&Record::Append { after: 0, entries: was.clone() });
+            durable.apply(&Record::Append { after: 0, entries: was.clone() });
         }
-        let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), memory);
-        log.set_forgetful(true);
+        let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), durable);
+        log.set_recovering(true);
         let told = Told {
             promised: Some(epoch),
             holds: Holding { accepted: None, length: 0, committed: 0 },
@@ -160,7 +162,7 @@ fn what_it_has_itself_it_had_accepted() {
             previous: None,
         };
         log.inherit([(node(2), &told), (node(3), &told)].into_iter(), &mut Out::default());
-        log.set_forgetful(false);
+        log.set_recovering(false);
         if is_damaged {
             let mut out = Out::default();
             log.on_tick(&mut out);
@@ -179,10 +181,10 @@ fn what_it_has_itself_it_had_accepted() {
 /// A log whose second entry is damaged; the node has asked the other member for it.
 pub(super) fn damaged(was: &[Entry]) -> Log {
     let epoch = was.last().map(|last| last.epoch);
-    let mut memory = Memory { proven: true, promised: epoch, accepted: epoch, ..Memory::default() };
-    memory.apply(&Record::Append { after: 0, entries: was[..1].to_vec() });
-    memory.gaps.push_back(Gap { through: 2, hash: was[1].hash, rest: was[2..].to_vec() });
-    let mut log = Log::new(node(1), Members::new([1, 2].map(node)).unwrap(), Options::default(), memory);
+    let mut durable = DurableState { proven: true, promised: epoch, accepted: epoch, ..DurableState::default() };
+    durable.apply(&Record::Append { after: 0, entries: was[..1].to_vec() });
+    durable.gaps.push_back(Gap { through: 2, hash: was[1].hash, rest: was[2..].to_vec() });
+    let mut log = Log::new(node(1), Members::new([1, 2].map(node)).unwrap(), Options::default(), durable);
     log.on_tick(&mut Out::default());
     log
 }
@@ -224,10 +226,10 @@ pub(crate) fn what_it_had_accepted_behind_a_gap_is_not_given_up_in_that_epoch() 
 fn entries_of_the_leaders_epoch_are_its_own_whatever_was_accepted() {
     let epoch = Ballot { round: 2, node: node(2) };
     let entries = chain(epoch, 5);
-    let mut memory = Memory { accepted: Some(Ballot { round: 1, node: node(1) }), ..Memory::default() };
-    memory.apply(&Record::Append { after: 0, entries: entries[..3].to_vec() });
-    memory.committed = 3;
-    let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), memory);
+    let mut durable = DurableState { accepted: Some(Ballot { round: 1, node: node(1) }), ..DurableState::default() };
+    durable.apply(&Record::Append { after: 0, entries: entries[..3].to_vec() });
+    durable.committed = 3;
+    let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), durable);
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     let (after, hash) = (3, entries[2].hash);
     let accept = Message::Accept { epoch, began, after, hash, entries: entries[3..].to_vec(), committed: 5 };

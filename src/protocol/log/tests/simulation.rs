@@ -142,24 +142,25 @@ impl LogCluster {
         if log.leads().is_some() && !log.members().contains(id) && log.leaving().is_none() {
             log.resign();
         }
-        let (log, memory) = (&self.nodes[&id], self.nodes[&id].memory());
+        let (log, durable) = (&self.nodes[&id], self.nodes[&id].memory());
         // The hash also covers all entries before it.
-        for slot in memory.entries.base().max(1)..=memory.committed {
-            let hash = memory.entries.hash_at(slot).unwrap();
+        for slot in durable.entries.base().max(1)..=durable.committed {
+            let hash = durable.entries.hash_at(slot).unwrap();
             assert_eq!(*chosen.entry(slot).or_insert(hash), hash, "slot {slot} differs at {id}");
-            if let Some(Command::Members(members)) = memory.entries.get(slot).map(|entry| &entry.command) {
+            if let Some(Command::Members(members)) = durable.entries.get(slot).map(|entry| &entry.command) {
                 memberships.insert(slot, members.members().clone());
             }
         }
-        if before.0.is_some() && before.0 == log.leads() && before.1 < memory.committed {
-            self.check_counted(log.members(), memory.committed, memory.entries.hash_at(memory.committed));
+        if before.0.is_some() && before.0 == log.leads() && before.1 < durable.committed {
+            self.check_counted(log.members(), durable.committed, durable.entries.hash_at(durable.committed));
         }
     }
 
     /// When a leader commits a slot, a majority of its members in force must have the entry on disk.
     fn check_counted(&self, members: &Members, slot: u64, hash: Option<u64>) {
-        let has =
-            |disk: &Memory| disk.entries.base() >= slot && disk.committed >= slot || disk.entries.hash_at(slot) == hash;
+        let has = |disk: &DurableState| {
+            disk.entries.base() >= slot && disk.committed >= slot || disk.entries.hash_at(slot) == hash
+        };
         let holders = members.iter().filter(|member| has(&self.disks[member].log)).count();
         assert!(holders >= members.majority(), "{slot} is taken for chosen, and {holders} of {members:?} have it");
     }
@@ -185,15 +186,15 @@ impl LogCluster {
     /// A node that is a member in no log loses its disk.
     fn wipe(&mut self) {
         let id = self.random_id();
-        let in_force = |memory: &Memory| {
-            let members = memory.members_at(memory.length());
+        let in_force = |durable: &DurableState| {
+            let members = durable.members_at(durable.length());
             members.map_or_else(|| self.adapter.initial_members.contains(id), |members| members.members().contains(id))
         };
         let live = self.nodes.values().map(Log::memory);
         if !self.disks.values().map(|disk| &disk.log).chain(live).any(in_force) {
             // Its process has ended, and with it the connections for its answers.
             self.in_flight.retain(|envelope| envelope.sender.from != id);
-            self.disk_mut(id).log = Memory::default();
+            self.disk_mut(id).log = DurableState::default();
             self.start(id);
         }
     }
@@ -270,7 +271,7 @@ impl LogCluster {
                 let lengths: Vec<_> = members
                     .iter()
                     .map(|id| self.nodes[&id].memory())
-                    .map(|memory| (memory.committed, memory.length(), memory.entries.last_hash()))
+                    .map(|durable| (durable.committed, durable.length(), durable.entries.last_hash()))
                     .collect();
                 let alike = lengths.iter().all(|one| *one == lengths[0] && one.0 == one.1);
                 assert!(alike, "{id} leads {members:?}: {lengths:?}\n{}", self.dump());
@@ -291,9 +292,9 @@ impl LogCluster {
 
     /// The state of each node, for failure messages.
     fn dump(&self) -> String {
-        let describe = |(id, Log { role, membership, memory, fetching, .. }): (&NodeId, &Log)| {
-            let (promised, accepted, members) = (memory.promised, memory.accepted, membership.members());
-            let (length, committed) = (memory.length(), memory.committed);
+        let describe = |(id, Log { role, membership, durable, fetching, .. }): (&NodeId, &Log)| {
+            let (promised, accepted, members) = (durable.promised, durable.accepted, membership.members());
+            let (length, committed) = (durable.length(), durable.committed);
             format!("{id}: {promised:?} {accepted:?} {length} {committed} {members:?}\n  {role:?}\n  {fetching:?}\n")
         };
         self.nodes.iter().map(describe).collect()

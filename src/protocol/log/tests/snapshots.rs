@@ -2,16 +2,16 @@
 
 use super::recovering::{chain, damaged};
 use super::*;
-use crate::protocol::log::memory::Snapshot;
+use crate::protocol::log::state::Snapshot;
 
 /// A node that has this snapshot of its first slots, and no entries.
 fn lender(was: &[Entry], slot: u64, text: &str) -> Log {
     let hash = was[slot as usize - 1].hash;
     let snapshot = Some(Snapshot { slot, hash, state: state(text), members: None });
     let entries = Entries::after(slot, hash);
-    let memory = Memory { proven: true, committed: slot, entries, snapshot, ..Memory::default() };
+    let durable = DurableState { proven: true, committed: slot, entries, snapshot, ..DurableState::default() };
     let options = Options { batch_bytes: 20, ..Options::default() };
-    Log::new(node(2), Members::new((1..=3).map(node)).unwrap(), options, memory)
+    Log::new(node(2), Members::new((1..=3).map(node)).unwrap(), options, durable)
 }
 
 fn said(log: &mut Log, from: NodeId, message: Message) -> Option<Message> {

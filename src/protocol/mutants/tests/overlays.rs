@@ -2,7 +2,7 @@
 
 use super::super::{Finder, Mutant};
 use super::{assert_killed, script_fails, table_fails};
-use crate::protocol::overlay::{chord, flood, index, numbers};
+use crate::protocol::overlay::{chord, counter, flood, index};
 
 /// What finds the defects of one overlay.
 struct Suite {
@@ -16,7 +16,7 @@ struct Suite {
 const SUITES: [Suite; 4] = [
     Suite { prefix: "Dht", scripts: chord::tests::NAMES, holds: chord::tests::holds, tables: chord::tests::TABLES },
     Suite { prefix: "Flood", scripts: flood::tests::NAMES, holds: flood::tests::holds, tables: flood::tests::TABLES },
-    Suite { prefix: "Numbers", scripts: &[], holds: |_| true, tables: numbers::tests::TABLES },
+    Suite { prefix: "Numbers", scripts: &[], holds: |_| true, tables: counter::tests::TABLES },
     Suite { prefix: "Index", scripts: index::tests::NAMES, holds: index::tests::holds, tables: index::tests::TABLES },
 ];
 

@@ -181,7 +181,7 @@ impl Chord {
     }
 
     /// Looks up the unknown successor of a virtual node.
-    pub(super) fn look_up_place(&mut self, index: usize, out: &mut Out) {
+    pub(super) fn look_up_successor(&mut self, index: usize, out: &mut Out) {
         let target = self.virtuals[index].at.plus(1);
         self.look_up_from_outside(target, Purpose::Join, out);
     }
@@ -350,7 +350,7 @@ impl Chord {
                     self.virtuals[index].set_finger(exponent, owner);
                 }
             }
-            Purpose::Join => self.found_place(owners, out),
+            Purpose::Join => self.on_successors_found(owners, out),
             Purpose::Outside { index } => self.found_outside(index, owners, out),
         }
     }
@@ -381,7 +381,7 @@ impl Chord {
     }
 
     /// A joining node has found the successors of one of its virtual nodes.
-    fn found_place(&mut self, owners: Vec<Point>, out: &mut Out) {
+    fn on_successors_found(&mut self, owners: Vec<Point>, out: &mut Out) {
         let Phase::Joining { pause, .. } = &mut self.phase else { return };
         let Some(index) = self.virtuals.iter().position(|table| table.successors.is_empty()) else { return };
         if owners.is_empty() {
@@ -390,13 +390,13 @@ impl Chord {
             return;
         }
         self.virtuals[index].merge(self.me, owners, self.options.successors);
-        self.look_for_place(out);
+        self.join_next_position(out);
     }
 
     /// A joining node looks up the first of its positions without known successors.
-    pub(super) fn look_for_place(&mut self, out: &mut Out) {
+    pub(super) fn join_next_position(&mut self, out: &mut Out) {
         match self.virtuals.iter().position(|table| table.successors.is_empty()) {
-            Some(next) => self.look_up_place(next, out),
+            Some(next) => self.look_up_successor(next, out),
             None => self.enter(out),
         }
     }

@@ -90,10 +90,11 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use synod_base::debug;
 
+use super::counter::DurableCounter;
 use super::items::Items;
-use super::numbers::Numbers;
 use super::ring::{Point, Position, points_of};
-use super::{Failure, Memory, Shelf};
+use super::{DurableState, Failure, Namespace};
+pub use crate::compat::in_overlay_chord::*;
 use crate::protocol::Out;
 use crate::protocol::overlay::{Answer, Record, done};
 use crate::protocol::quorum::Members;
@@ -102,7 +103,7 @@ use lookup::{Lookup, Purpose};
 use storage::{Lease, Operation};
 
 pub use message::{Digest, Message};
-pub use table::{MAX_LIST, Virtual};
+pub use table::{MAX_LIST, VirtualNode};
 
 /// The interval in which each virtual node stabilises, in ticks.
 pub const PERIOD_TICKS: u64 = 100;
@@ -164,8 +165,8 @@ pub enum Phase {
 }
 
 /// The phase of a starting node: it joins, or stays outside and continues to hand over its remaining keys.
-fn begin_with(memory: &Memory) -> Phase {
-    match (memory.left, memory.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
+fn begin_with(durable: &DurableState) -> Phase {
+    match (durable.left, durable.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
         (false, _) => Phase::Joining { pause: 0, defers: false },
         (true, true) => Phase::Left,
         (true, false) => Phase::Leaving { waiting: Vec::new(), deadline: 0 },
@@ -181,12 +182,12 @@ pub struct Chord {
     options: Options,
     phase: Phase,
     /// The virtual nodes in the order of the ring.
-    virtuals: Vec<Virtual>,
+    virtuals: Vec<VirtualNode>,
     items: Items,
     /// Provides the stamps of new versions.
-    numbers: Numbers,
+    numbers: DurableCounter,
     /// Whether this node may have forgotten keys.
-    forgetful: bool,
+    recovering: bool,
     /// Nodes that did not answer, and until when they stay out of the tables.
     suspects: BTreeMap<NodeId, u64>,
     lookups: BTreeMap<u64, Box<Lookup>>,
@@ -214,15 +215,21 @@ pub struct Chord {
 
 impl Chord {
     /// The node's source of numbers.
-    pub(super) const fn numbers_mut(&mut self) -> &mut Numbers {
+    pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
         &mut self.numbers
     }
 
     /// Creates the state, and takes the stored keys out of `memory`. The node knows these other members, and joins the
     /// ring unless it has left it.
     #[must_use]
-    pub fn new(me: NodeId, contacts: Vec<NodeId>, options: Options, memory: &mut Memory, mut rng: Pcg64Mcg) -> Self {
-        let virtuals = points_of(me, options.virtual_nodes.max(1)).into_iter().map(|point| Virtual::new(point.at));
+    pub fn new(
+        me: NodeId,
+        contacts: Vec<NodeId>,
+        options: Options,
+        durable: &mut DurableState,
+        mut rng: Pcg64Mcg,
+    ) -> Self {
+        let virtuals = points_of(me, options.virtual_nodes.max(1)).into_iter().map(|point| VirtualNode::new(point.at));
         // Random, so that answers to an earlier life do not count for this one.
         let next_id = u64::from(rng.random::<u32>()) << 24;
         let next_turn = rng.random_range(1..=PERIOD_TICKS / 4);
@@ -230,11 +237,11 @@ impl Chord {
             me,
             contacts,
             options,
-            phase: begin_with(memory),
+            phase: begin_with(durable),
             virtuals: virtuals.collect(),
-            items: std::mem::take(&mut memory.dht),
-            numbers: Numbers::new(Shelf::Dht, memory.reserved(Shelf::Dht)),
-            forgetful: false,
+            items: std::mem::take(&mut durable.dht),
+            numbers: DurableCounter::new(Namespace::Dht, durable.reserved(Namespace::Dht)),
+            recovering: false,
             suspects: BTreeMap::new(),
             lookups: BTreeMap::new(),
             operations: BTreeMap::new(),
@@ -266,8 +273,8 @@ impl Chord {
     }
 
     /// Sets whether this node may have forgotten keys; it then does not report that a key does not exist.
-    pub(super) const fn set_forgetful(&mut self, forgetful: bool) {
-        self.forgetful = forgetful;
+    pub(super) const fn set_recovering(&mut self, recovering: bool) {
+        self.recovering = recovering;
     }
 
     /// Handles a message from a member.
@@ -361,7 +368,7 @@ impl Chord {
                     super::done(request, Err(Failure::Unknown(why)), out);
                 }
                 if *pause <= self.now && !self.lookups.values().any(|lookup| lookup.purpose == Purpose::Join) {
-                    self.look_for_place(out);
+                    self.join_next_position(out);
                 }
                 // The successor may be found soon.
                 self.next_turn = self.now + 10;
@@ -445,7 +452,7 @@ impl Chord {
                         .for_each(|request| done(request, Err(Failure::Unknown(why)), out));
                 }
                 out.save(Record::Membership { joined: true }.into());
-                self.look_for_places();
+                self.join_positions();
             }
         }
         if self.phase != Phase::Joined {
@@ -453,12 +460,12 @@ impl Chord {
         }
     }
 
-    fn look_for_places(&mut self) {
+    fn join_positions(&mut self) {
         self.phase = Phase::Joining { pause: 0, defers: false };
         self.next_turn = self.now + 1;
         self.due_at(self.next_turn);
         for table in &mut self.virtuals {
-            *table = Virtual::new(table.at);
+            *table = VirtualNode::new(table.at);
         }
     }
 
@@ -516,7 +523,7 @@ impl Chord {
     fn has_left(&mut self, out: &mut Out) {
         let phase = std::mem::replace(&mut self.phase, Phase::Left);
         for table in &mut self.virtuals {
-            *table = Virtual::new(table.at);
+            *table = VirtualNode::new(table.at);
         }
         if let Phase::Leaving { waiting, .. } = phase {
             waiting.into_iter().for_each(|request| self.gone(request, out));
@@ -642,7 +649,7 @@ impl Chord {
             return;
         }
         let (me, copies) = (self.me, self.options.replicas);
-        let seen = |table: &Virtual| (table.successors.first().copied(), table.replicas(me, copies));
+        let seen = |table: &VirtualNode| (table.successors.first().copied(), table.replicas(me, copies));
         let before: Vec<_> = self.virtuals.iter().map(seen).collect();
         self.virtuals.iter_mut().for_each(|table| table.forget(node));
         if self.phase != Phase::Joined {
@@ -721,7 +728,7 @@ impl Chord {
 
     /// The tables of its virtual nodes, in the order of the ring.
     #[must_use]
-    pub fn virtuals(&self) -> &[Virtual] {
+    pub fn virtuals(&self) -> &[VirtualNode] {
         &self.virtuals
     }
 

@@ -9,7 +9,7 @@ use super::lookup::Purpose;
 use super::{ANSWER_TICKS, COMPARE_ROUNDS, Chord, Digest, Message, PERIOD_TICKS, Phase};
 use crate::protocol::Out;
 use crate::protocol::overlay::ring::{Point, Position};
-use crate::protocol::overlay::{Answer, Call, Failure, Item, Key, Record, Shelf, Stamp, Version, done};
+use crate::protocol::overlay::{Answer, Call, Failure, Item, Key, Namespace, Record, Stamp, Version, done};
 use crate::protocol::types::{NodeId, RequestId};
 
 /// After how many ticks a call is repeated that found no way to the owners.
@@ -204,7 +204,7 @@ impl Chord {
         }
         let version = self.items.version(key).cloned();
         let room = version.is_some() || self.items.len() < crate::protocol::overlay::items::MAX_KEYS;
-        let unsure = self.forgetful && version.is_none();
+        let unsure = self.recovering && version.is_none();
         out.send(from, Message::Held { id, version, room, unsure });
     }
 
@@ -255,7 +255,7 @@ impl Chord {
     ) {
         let Some(operation) = self.operations.get(&id) else { return };
         let Aim::Client { call, .. } = &operation.aim else { return };
-        if self.forgetful && !matches!(call, Call::Get { .. }) {
+        if self.recovering && !matches!(call, Call::Get { .. }) {
             // The node may have used the next number before.
             return self.operation_pauses(id);
         }
@@ -453,8 +453,9 @@ impl Chord {
         // The rest follows. The limit ensures an end even if the other node takes nothing.
         if more && self.follow_ups > 0 {
             self.follow_ups -= 1;
-            let is_of =
-                |table: &super::Virtual| table.predecessor.is_some_and(|(before, _)| to.is_within(before.at, table.at));
+            let is_of = |table: &super::VirtualNode| {
+                table.predecessor.is_some_and(|(before, _)| to.is_within(before.at, table.at))
+            };
             if let Some(index) = self.virtuals.iter().position(is_of) {
                 self.compare(index, out);
             }
@@ -504,7 +505,7 @@ impl Chord {
         if !self.items.has_room(&item) {
             return false;
         }
-        out.save(Record::Hold { shelf: Shelf::Dht, item: item.clone() }.into());
+        out.save(Record::Hold { shelf: Namespace::Dht, item: item.clone() }.into());
         self.items.put(item);
         true
     }
@@ -545,7 +546,7 @@ impl Chord {
     /// The owners have the key: deletes it, unless it has changed meanwhile.
     pub(super) fn handed_over(&mut self, item: &Item, out: &mut Out) {
         if self.items.version(&item.key).is_some_and(|held| held.stamp == item.version.stamp) {
-            out.save(Record::Release { shelf: Shelf::Dht, key: item.key.clone() }.into());
+            out.save(Record::Release { shelf: Namespace::Dht, key: item.key.clone() }.into());
             self.items.forget(&item.key);
             self.handed_over += 1;
         }

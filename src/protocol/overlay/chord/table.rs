@@ -8,7 +8,7 @@ pub const MAX_LIST: usize = 64;
 
 /// The tables of one virtual node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Virtual {
+pub struct VirtualNode {
     /// Its position.
     pub at: Position,
     /// The point before it, if known, and the tick of its last message.
@@ -24,7 +24,7 @@ pub struct Virtual {
     pub(super) asked: Option<(Point, u64)>,
 }
 
-impl Virtual {
+impl VirtualNode {
     pub(super) const fn new(at: Position) -> Self {
         Self { at, predecessor: None, successors: Vec::new(), fingers: Vec::new(), fixed: 63, asked: None }
     }
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn lists_are_in_order_and_end() {
         let me = NodeId::new(1).unwrap();
-        let mut table = Virtual::new(Position(100));
+        let mut table = VirtualNode::new(Position(100));
         let points =
             [point(110, 2), point(105, 9), point(120, 1), point(130, 2), point(5, 3), point(50, 4), point(101, 5)];
         table.follow(me, points, 3);
@@ -164,14 +164,14 @@ mod tests {
         assert_eq!(table.successors, [point(103, 7), point(110, 2), point(120, 1), point(130, 2), point(2, 8)]);
         table.forget(NodeId::new(7).unwrap());
         assert_eq!(table.successors[0], point(110, 2));
-        let alone = Virtual::new(Position(7));
+        let alone = VirtualNode::new(Position(7));
         assert_eq!(alone.owners(me, 3, &[]), [point(7, 1)]);
     }
 
     #[test]
     fn fingers_go_where_the_successor_does_not() {
         let me = NodeId::new(1).unwrap();
-        let mut table = Virtual::new(Position(100));
+        let mut table = VirtualNode::new(Position(100));
         assert_eq!(table.next_finger(), None);
         table.follow(me, [point(100 + (1 << 60), 2)], 3);
         let exponents: Vec<u32> = (0..6).filter_map(|_| table.next_finger()).collect();
@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn a_finger_is_the_answer_up_to_its_point() {
         let me = NodeId::new(1).unwrap();
-        let mut table = Virtual::new(Position(100));
+        let mut table = VirtualNode::new(Position(100));
         table.follow(me, [point(100 + (1 << 50), 2)], 3);
         assert_eq!(table.next_finger(), Some(51));
         let far = point(100 + (1 << 53), 3);

@@ -1,19 +1,19 @@
 //! The acceptor's rules as a table: its state, the message, and the effects.
 
 use super::*;
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 
 /// Checks what 8000 does in this state with this message from 8001. `-` means nothing; a value follows its ballot.
 fn check(promised: &str, accepted: &str, asked: &str, expected: &[&str]) {
     let with_value = |text: &str| text.split_once(' ').map(|(b, v)| (ballot(b), value(v)));
-    let remembered = Remembered {
+    let remembered = InstanceState {
         promised: (promised != "-").then(|| ballot(promised)),
         accepted: with_value(accepted),
         is_inherited: false,
         decided: None,
     };
     let mut durable = Durable::default();
-    if remembered != Remembered::default() {
+    if remembered != InstanceState::default() {
         durable.instances.insert(Instance::default(), remembered.clone());
     }
     let mut paxos = first_of(3, durable.clone());

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::format;
-use crate::protocol::durable::{Durable, Remembered};
+use crate::protocol::durable::{Durable, InstanceState};
 use crate::protocol::host::{self, Host};
 use crate::protocol::paxos::{Message, Options};
 use crate::protocol::quorum::Members;
@@ -36,7 +36,7 @@ impl PaxosCluster {
         let mut cluster = Self::new(adapter, [], seed);
         for id in members.iter() {
             cluster.replace_disk(id, Durable::empty());
-            cluster.write(id, Record::Recovery(recovery::memory::Record::Found), true);
+            cluster.write(id, Record::Recovery(recovery::state::Record::Found), true);
             cluster.start(id);
         }
         cluster
@@ -62,7 +62,7 @@ impl Adapter for PaxosAdapter {
         host.paxos().check_invariants();
         let Durable { generation, instances, decided, .. } = cluster.read(id);
         let mut live = host.paxos().instances().clone();
-        live.retain(|_, remembered| *remembered != Remembered::default());
+        live.retain(|_, remembered| *remembered != InstanceState::default());
         assert_eq!(live, instances, "{id}: the state differs from the disk");
         assert_eq!((host.generation(), host.paxos().decided_count()), (generation, decided.len()), "{id}");
     }

@@ -15,9 +15,9 @@ use super::*;
 use crate::mutants::Mutant;
 use crate::protocol::Message as HostMessage;
 use crate::protocol::ask::Done;
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::recovery::Identity;
-use crate::testing::explore::{self, Given, Messages, Node, State, Subject, World};
+use crate::testing::explore::{self, ExternalInput, Messages, Node, State, Subject, World};
 
 /// The inputs from outside.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,7 +35,7 @@ pub(crate) struct Decree(Paxos);
 
 impl Hash for Paxos {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (&self.instances, &self.proposers, &self.noted, self.forgetful).hash(hasher);
+        (&self.instances, &self.proposers, &self.noted, self.recovering).hash(hasher);
     }
 }
 
@@ -55,7 +55,7 @@ pub(crate) struct Shown {
 
 impl Subject for Decree {
     type Input = Input;
-    type Told = Value;
+    type Response = Value;
     type Shown = Shown;
 
     fn start(id: NodeId, durable: Durable) -> Self {
@@ -109,7 +109,7 @@ impl Subject for Decree {
         !matches!(message, Message::Learn(_) | Message::Learned(_) | Message::Committed { .. })
     }
 
-    fn told(event: Event) -> Option<Value> {
+    fn response(event: Event) -> Option<Value> {
         match event {
             Event::Done { done: Done::Chosen(Outcome::Chosen { value, .. }), .. } => Some(value),
             _ => None,
@@ -179,12 +179,12 @@ fn chosen(state: &Here) -> &[(Ballot, Value)] {
     &state.network.shown.chosen
 }
 
-fn remembered(state: &Here) -> impl Iterator<Item = (&Node<Decree>, &Remembered)> {
+fn remembered(state: &Here) -> impl Iterator<Item = (&Node<Decree>, &InstanceState)> {
     state.nodes.iter().filter_map(|node| Some((&**node, node.subject.0.remembered(&Instance::default())?)))
 }
 
 /// A node's durable state.
-fn kept(node: &Node<Decree>) -> Option<&Remembered> {
+fn kept(node: &Node<Decree>) -> Option<&InstanceState> {
     node.disk.instances.get(&Instance::default())
 }
 
@@ -300,7 +300,7 @@ const RETURN_SIGHTS: &[Named] = &[
 /// Three acceptors, one of which may crash, once.
 fn three_acceptors(inputs: &[(u32, Input, u8, bool)]) -> World<Decree> {
     let mut world = World::new(members(3).iter().collect());
-    let given = |(to, input, times, after_crash): &(u32, Input, u8, bool)| Given {
+    let given = |(to, input, times, after_crash): &(u32, Input, u8, bool)| ExternalInput {
         to: node(*to),
         input: input.clone(),
         times: *times,

@@ -27,7 +27,7 @@ use super::adapter::PaxosCluster;
 use super::format;
 use crate::protocol::Message as HostMessage;
 use crate::protocol::ask::Ask;
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::host::{Host, Sender};
 use crate::protocol::paxos::{Message, Options, Proposal};
 use crate::protocol::testing::cluster::{Envelope, MAX_DELIVERIES};
@@ -214,7 +214,7 @@ impl PaxosCluster {
         if instances.is_empty() {
             self.output += &format!("{who}: nothing\n");
         }
-        for (instance, Remembered { promised, accepted, decided, .. }) in instances {
+        for (instance, InstanceState { promised, accepted, decided, .. }) in instances {
             let mut parts = Vec::new();
             parts.extend(promised.map(|ballot| format!("promised {ballot}")));
             parts.extend(accepted.as_ref().map(|(ballot, value)| format!("accepted {ballot} '{value}'")));

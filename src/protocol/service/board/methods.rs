@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{BoardChange, BoardEvent, Post as Entry};
 use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, Place, Plan, Topic, method, methods};
+use crate::protocol::method::{Caller, Method, NodeInfo, Plan, Topic, method, methods};
 use crate::protocol::service::calls::{ReadOptions, WriteOptions, watch};
 use crate::protocol::service::command::Action;
+use crate::protocol::service::cursor::WatchCursor;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::reply::{Reply, Wrote};
-use crate::protocol::service::since::Since;
 use crate::xmlrpc::Fault;
 
 methods! {
     /// The methods of the board.
-    BoardMethods for Place: Post, Modify, Delete, List, Watch
+    BoardMethods for NodeInfo: Post, Modify, Delete, List, Watch
 }
 
 method! {
@@ -24,10 +24,10 @@ method! {
 }
 
 impl Method for Post {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.write(place, caller, Action::BoardPost { text: &self.text }, Reply::wrote)
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        self.options.write(node_info, caller, Action::BoardPost { text: &self.text }, Reply::wrote)
     }
 }
 
@@ -37,10 +37,10 @@ method! {
 }
 
 impl Method for Modify {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.write(place, caller, Action::BoardModify { id: self.id, text: &self.text }, Reply::wrote)
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        self.options.write(node_info, caller, Action::BoardModify { id: self.id, text: &self.text }, Reply::wrote)
     }
 }
 
@@ -51,10 +51,10 @@ method! {
 }
 
 impl Method for Delete {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.write(place, caller, Action::BoardDelete { id: self.id }, Reply::wrote)
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        self.options.write(node_info, caller, Action::BoardDelete { id: self.id }, Reply::wrote)
     }
 }
 
@@ -77,10 +77,10 @@ pub struct PostRow {
 }
 
 impl Method for List {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Vec<PostRow>>, Fault> {
-        self.options.read(place, |strong, options| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<PostRow>>, Fault> {
+        self.options.read(node_info, |strong, options| {
             let row = |(id, post): (u64, Entry)| PostRow {
                 id,
                 text: post.text.to_string(),
@@ -111,7 +111,7 @@ method! {
     /// 'modified', 'deleted'), id, author, epoch, counter and perhaps text; and next, to go on from. If since is a text, a
     /// counter or '', position is also returned: given as since it is known again, and refused with fault 132 by a cluster
     /// whose history has no such place.
-    reads(Board "strong") "board.strong.watch" as Watch(since: Since, timeout_ms: u32) -> BoardWatched
+    reads(Board "strong") "board.strong.watch" as Watch(since: WatchCursor, timeout_ms: u32) -> BoardWatched
 }
 
 /// The result of `board.strong.watch`.
@@ -138,11 +138,11 @@ pub struct BoardRow {
 }
 
 impl Method for Watch {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<BoardWatched>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BoardWatched>, Fault> {
         let since = self.since;
-        watch(place, Topic::Board, since, self.timeout_ms, move |strong, generation, last| {
+        watch(node_info, Topic::Board, since, self.timeout_ms, move |strong, generation, last| {
             let watched = match strong.services().board_watch(since.counter, Limits::PAGE) {
                 Ok(watched) => watched,
                 Err(refusal) => return Some(Err(refusal.fault())),

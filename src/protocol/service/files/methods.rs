@@ -5,20 +5,20 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{FileEvent, FileInfo};
-use crate::protocol::method::{Caller, Method, Place, Plan, method, methods};
+use crate::protocol::method::{Caller, Method, NodeInfo, Plan, method, methods};
 use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions};
 use crate::protocol::service::command::Action;
+use crate::protocol::service::cursor::{Found, WatchCursor};
 use crate::protocol::service::kv::history::methods::look_back;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::reply::Wrote;
-use crate::protocol::service::since::{Found, Since};
 use crate::xmlrpc::Fault;
 use crate::xmlrpc::flattened::flattened;
 
 methods! {
     /// The methods of files.
-    FileMethods for Place: Create, Append, Delete, Read, List, AskHistory
+    FileMethods for NodeInfo: Create, Append, Delete, Read, List, AskHistory
 }
 
 method! {
@@ -27,10 +27,10 @@ method! {
 }
 
 impl Method for Create {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.guarded(place, caller, |fence| Action::FileCreate { name: &self.name, fence })
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        self.options.guarded(node_info, caller, |fence| Action::FileCreate { name: &self.name, fence })
     }
 }
 
@@ -41,11 +41,11 @@ method! {
 }
 
 impl Method for Append {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { name, line, options } = &self;
-        options.guarded(place, caller, |fence| Action::FileAppend { name, text: line, fence })
+        options.guarded(node_info, caller, |fence| Action::FileAppend { name, text: line, fence })
     }
 }
 
@@ -55,10 +55,10 @@ method! {
 }
 
 impl Method for Delete {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.guarded(place, caller, |fence| Action::FileDelete { name: &self.name, fence })
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        self.options.guarded(node_info, caller, |fence| Action::FileDelete { name: &self.name, fence })
     }
 }
 
@@ -84,10 +84,10 @@ flattened! {
 }
 
 impl Method for Read {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<FileAnswer>, Fault> {
-        look_back(self.options, place, move |services, freshness| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<FileAnswer>, Fault> {
+        look_back(self.options, node_info, move |services, freshness| {
             let file = services.file_read(&self.name).map_err(|refusal| refusal.fault())?;
             let Position { epoch, counter } = file.info.changed;
             let (text, lines) = (file.text(), file.info.lines);
@@ -113,10 +113,10 @@ pub struct FileRow {
 }
 
 impl Method for List {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Vec<FileRow>>, Fault> {
-        look_back(self.options, place, |services, _| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<FileRow>>, Fault> {
+        look_back(self.options, node_info, |services, _| {
             let row = |(name, info): (Arc<str>, FileInfo)| FileRow {
                 name: name.to_string(),
                 lines: info.lines,
@@ -132,7 +132,7 @@ impl Method for List {
 method! {
     /// What was done to files after the counter since, or all that is kept. Returns lines, an array of
     /// '<command> <epoch> <counter>', and next, to go on from; and position, if since is a text, as kv.watch does.
-    lists(Files "") "files.history" as AskHistory(since: Option<Since>; options: ReadOptions) -> History
+    lists(Files "") "files.history" as AskHistory(since: Option<WatchCursor>; options: ReadOptions) -> History
 }
 
 /// The result of `files.history`.
@@ -146,11 +146,11 @@ pub struct History {
 }
 
 impl Method for AskHistory {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<History>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<History>, Fault> {
         let since = self.since;
-        self.options.read(place, move |strong, options| {
+        self.options.read(node_info, move |strong, options| {
             // With no generation at hand, the hash is all that is compared.
             let asked = since.unwrap_or_default();
             match asked.found(strong, 0) {

@@ -16,7 +16,7 @@ use serde::ser::{Serialize, SerializeSeq, Serializer};
 pub(in crate::service) use self::block::Row;
 use self::tree::{Side, Tree};
 use super::KvEntry;
-use crate::protocol::service::pieces::{Pieces, encode};
+use crate::protocol::service::chunks::{ChunkWriter, encode};
 use crate::protocol::service::table::{REMOVED, Rows, digest, read_rows, take_rows};
 
 mod block;
@@ -65,7 +65,7 @@ impl Entries {
             let digest = digest(&(key, &entry));
             self.len += u64::from(found.row.is_none());
             self.sum = self.sum.wrapping_add(digest).wrapping_sub(found.row.map_or(0, Row::digest));
-            block.replace(found.place, low, key, Some((&entry, digest)));
+            block.replace(found.span, low, key, Some((&entry, digest)));
             Ok((entry, more))
         })
     }
@@ -79,7 +79,7 @@ impl Entries {
             let found = block.find(low, key);
             let (entry, digest) = found.row.map(|row| (row.entry(), row.digest()))?;
             (self.len, self.sum) = (self.len - 1, self.sum.wrapping_sub(digest));
-            block.replace(found.place, low, key, None);
+            block.replace(found.span, low, key, None);
             Some(entry)
         })
     }
@@ -142,7 +142,7 @@ impl Rows for Entries {
         Ok(None)
     }
 
-    fn changes(&self, earlier: &dyn Rows, tag: u8, out: &mut Pieces<'_>) -> io::Result<()> {
+    fn changes(&self, earlier: &dyn Rows, tag: u8, out: &mut ChunkWriter<'_>) -> io::Result<()> {
         let earlier: &dyn Any = earlier;
         let Some(earlier) = earlier.downcast_ref::<Self>() else { return Err(io::ErrorKind::InvalidInput.into()) };
         let rows = |side| {

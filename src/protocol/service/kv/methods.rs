@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::expiry::Lifetime;
 use super::history::methods::{HistoryRow, KeyOptions, Revision, look_back};
 use super::history::{HistoryChange, KvBefore, KvSeen};
 use super::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
-use super::lives::Life;
 use super::query::Range;
 use super::{KvChange, KvEntry, Page};
+use crate::protocol::acl::{Concerns as _, Object, Space, Use};
 use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, Typed as _, method, methods, typed};
-use crate::protocol::rules::{Concerns as _, Object, Space, Use};
+use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, Topic, Typed as _, method, methods, typed};
 use crate::protocol::service::Services;
 use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, watch};
 use crate::protocol::service::command::Action;
+use crate::protocol::service::cursor::WatchCursor;
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::reply::{Position, Reply, Wrote};
-use crate::protocol::service::since::Since;
 use crate::protocol::types::Value;
 use crate::protocol::values::check_size;
 use crate::xmlrpc::Fault;
@@ -26,7 +26,7 @@ use crate::xmlrpc::flattened::flattened;
 
 methods! {
     /// The methods of keys and values.
-    KvMethods for Place: Put, Delete, Cas, Incr, Get, List, Watch, AskLimits, SetLimits
+    KvMethods for NodeInfo: Put, Delete, Cas, Incr, Get, List, Watch, AskLimits, SetLimits
 }
 
 method! {
@@ -36,13 +36,13 @@ method! {
 }
 
 impl Method for Put {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         check_size(&self.value, "nothing was written")?;
         let Self { key, value, options } = &self;
         let value = value.as_str();
-        options.guarded_for(place, caller, |fence, lease| match lease {
+        options.guarded_for(node_info, caller, |fence, lease| match lease {
             Some(lease) => Action::KvPutFor { key, value, version: None, lease, fence },
             None => Action::KvPut { key, value, fence },
         })
@@ -55,10 +55,10 @@ method! {
 }
 
 impl Method for Delete {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.guarded(place, caller, |fence| Action::KvDelete { key: &self.key, fence })
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        self.options.guarded(node_info, caller, |fence| Action::KvDelete { key: &self.key, fence })
     }
 }
 
@@ -69,13 +69,13 @@ method! {
 }
 
 impl Method for Cas {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         check_size(&self.value, "nothing was written")?;
         let Self { key, version, value, options } = &self;
         let (version, value) = (*version, value.as_str());
-        options.guarded_for(place, caller, |fence, lease| match lease {
+        options.guarded_for(node_info, caller, |fence, lease| match lease {
             Some(lease) => Action::KvPutFor { key, value, version: Some(version), lease, fence },
             None => Action::KvCas { key, version, value, fence },
         })
@@ -90,11 +90,11 @@ method! {
 }
 
 impl Method for Incr {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let by = self.by.unwrap_or(1);
-        self.options.guarded(place, caller, |fence| Action::KvIncr { key: &self.key, by, fence })
+        self.options.guarded(node_info, caller, |fence| Action::KvIncr { key: &self.key, by, fence })
     }
 }
 
@@ -128,23 +128,23 @@ flattened! {
 }
 
 impl Method for Get {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Got>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Got>, Fault> {
         let Self { key, options } = self;
         if let Some(revision) = options.at {
-            return look_back(options.of_reads(), place, move |services, freshness| {
+            return look_back(options.of_reads(), node_info, move |services, freshness| {
                 let entry = services.kv_get_at(&key, revision.number(services)).map_err(|refusal| refusal.fault())?;
                 Ok(Got::of(entry.as_ref(), freshness))
             });
         }
-        options.of_reads().read(place, move |strong, options| {
+        options.of_reads().read(node_info, move |strong, options| {
             let services = strong.services();
             let got = Got::of(services.kv_get(&key).as_ref(), options.freshness(strong));
             Ok(match services.kv_life(&key) {
                 None => got,
-                Some(Life::Session(id)) => Got { session: Some(id), ..got },
-                Some(Life::Until(ends_ms)) => {
+                Some(Lifetime::Session(id)) => Got { session: Some(id), ..got },
+                Some(Lifetime::Until(ends_ms)) => {
                     Got { expires_in_ms: Some(ends_ms.saturating_sub(strong.shown_time_ms())), ..got }
                 }
             })
@@ -204,17 +204,17 @@ pub struct KeyRow {
 }
 
 impl Method for List {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Listed>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Listed>, Fault> {
         let Self { prefix, options } = self;
         let KeyOptions { at, newest, count, .. } = options;
         if at.is_some() || newest == Some(true) || count == Some(true) {
-            return look_back(options.of_reads(), place, move |services, freshness| {
+            return look_back(options.of_reads(), node_info, move |services, freshness| {
                 Ok(Listed { freshness, ..listed_at(services, &prefix, &options)? })
             });
         }
-        options.of_reads().read(place, move |strong, reading| {
+        options.of_reads().read(node_info, move |strong, reading| {
             let (range, after) = (options.range(&prefix), options.after.as_deref());
             let page = strong.services().kv_list_now(&range, after, options.most());
             Ok(Listed { freshness: reading.freshness(strong), ..Listed::of(page, &options) })
@@ -270,7 +270,7 @@ method! {
     /// whose history has no such place. Options: i8 (boolean: false for an answer without i8), prev (boolean: events have
     /// previous, if there was such a key: a struct of version, epoch, counter and value, which is left out if a transaction
     /// replaced more than fits into an answer), also (an array of up to 256 strings: keys that begin like one of these, too).
-    lists(Kv prefix) "kv.watch" as Watch(prefix: String, since: Since, timeout_ms: u32; options: WatchOptions) -> Watched
+    lists(Kv prefix) "kv.watch" as Watch(prefix: String, since: WatchCursor, timeout_ms: u32; options: WatchOptions) -> Watched
 }
 
 /// The result of `kv.watch`.
@@ -339,15 +339,15 @@ impl Options for WatchOptions {
 }
 
 impl Method for Watch {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Watched>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Watched>, Fault> {
         let Self { prefix, since, timeout_ms, options } = self;
         let prefixes: Vec<String> = [prefix].into_iter().chain(options.also.into_iter().flatten()).collect();
         let (topic, with_previous) = (Topic::Keys(prefixes.clone()), options.prev == Some(true));
         // What was looked through without a find is not looked through again, unless the node was restarted meanwhile.
         let mut reached: Option<(u64, u64)> = None;
-        watch(place, topic, since, timeout_ms, move |strong, generation, last| {
+        watch(node_info, topic, since, timeout_ms, move |strong, generation, last| {
             let services = strong.services();
             // Changes of other keys do not wake this call, and need not be kept for it.
             let seen = reached.filter(|(of, _)| *of == generation).map(|(_, seen)| strong.unchanged_through(seen));
@@ -409,10 +409,10 @@ flattened! {
 }
 
 impl Method for AskLimits {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<LimitsAnswer>, Fault> {
-        self.options.read(place, |strong, options| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<LimitsAnswer>, Fault> {
+        self.options.read(node_info, |strong, options| {
             let KvUsage { limits, used } = strong.services().kv_usage();
             let history = strong.services().kv_history_usage().map(HistoryRow::from);
             Ok(LimitsAnswer { limits, used, history, freshness: options.freshness(strong) })
@@ -448,9 +448,9 @@ method! {
 }
 
 impl Method for SetLimits {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let LimitsChange { keys, bytes, value_bytes, history_ms, history_bytes } = self.limits;
         let change = KvLimitsChange { keys, bytes, value_bytes };
         let action = if history_ms.or(history_bytes).is_none() {
@@ -458,6 +458,6 @@ impl Method for SetLimits {
         } else {
             Action::KvHistory { limits: change, history: HistoryChange { history_ms, history_bytes, compact: None } }
         };
-        self.options.write(place, caller, action, Reply::wrote)
+        self.options.write(node_info, caller, action, Reply::wrote)
     }
 }

@@ -8,7 +8,7 @@ use std::iter;
 use std::sync::Arc;
 
 use super::{Grant, Locks, Share};
-use crate::protocol::rules::{Rules, may_read_lock};
+use crate::protocol::acl::{Rules, may_read_lock};
 
 /// The shortest cycle in the wait-for graph through this owner, beginning with it. The owner counts as waiting for the
 /// lock `name`, whose queue it has left if its wait timed out. Only exclusive and shared locks make a waiter depend on

@@ -6,17 +6,17 @@ use serde::{Deserialize, Serialize};
 
 use super::waiting::Wanted;
 use super::{LockInfo, Share};
+use crate::protocol::acl::{Concerns as _, Object, Space, Use};
 use crate::protocol::ask::Ask;
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::method::limits::Checker;
 use crate::protocol::method::{
-    Caller, MAX_DEADLINE, Method, Options, Place, Plan, Then, Topic, deadline, method, methods, ticks,
+    Caller, MAX_DEADLINE, Method, NodeInfo, Options, Plan, Then, Topic, deadline, method, methods, ticks,
 };
-use crate::protocol::rules::{Concerns as _, Object, Space, Use};
 use crate::protocol::service::calls::{AnyWrote, ReadOptions, WriteOptions, after_read, watch_log};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::queues::methods::ItemRow;
-use crate::protocol::service::reply::{Reply, Standing, Wrote};
+use crate::protocol::service::reply::{LockStatus, Reply, Wrote};
 use crate::protocol::service::request::{caller_key, request_key};
 use crate::protocol::strong::Strong;
 use crate::xmlrpc::Fault;
@@ -25,7 +25,7 @@ pub(in crate::service) use super::waiting::held_for_ms;
 
 methods! {
     /// The methods of locks.
-    LockMethods for Place: Acquire, Renew, Release, Steal, List
+    LockMethods for NodeInfo: Acquire, Renew, Release, Steal, List
 }
 
 method! {
@@ -45,12 +45,12 @@ method! {
 }
 
 impl Method for Acquire {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, owner, ttl_ms, wait_ms, options } = self;
         let share = options.share()?;
-        Wanted { name, owner, ttl_ms, share }.take(wait_ms, options.of_writes(), place, caller)
+        Wanted { name, owner, ttl_ms, share }.take(wait_ms, options.of_writes(), node_info, caller)
     }
 
     fn is_given_up(&self) -> bool {
@@ -146,12 +146,12 @@ pub struct LockAnswer {
     pub item: Option<ItemRow>,
 }
 
-impl From<Standing> for LockAnswer {
-    fn from(standing: Standing) -> Self {
+impl From<LockStatus> for LockAnswer {
+    fn from(standing: LockStatus) -> Self {
         let (token, position) = match standing {
-            Standing::Held { token, .. } => (Some(token), None),
-            Standing::Queued { position } => (None, Some(position)),
-            Standing::Without => (None, None),
+            LockStatus::Held { token, .. } => (Some(token), None),
+            LockStatus::Queued { position } => (None, Some(position)),
+            LockStatus::Without => (None, None),
         };
         Self { granted: token.is_some(), token, position, ..Self::default() }
     }
@@ -161,7 +161,7 @@ pub(super) fn lock_answer(reply: Reply) -> Result<LockAnswer, Fault> {
     match AnyWrote::of(reply)? {
         AnyWrote::Lock(answer) => Ok(answer),
         // No service answers so.
-        AnyWrote::Txn(_) | AnyWrote::Wrote(_) => Ok(Standing::Without.into()),
+        AnyWrote::Txn(_) | AnyWrote::Wrote(_) => Ok(LockStatus::Without.into()),
     }
 }
 
@@ -175,18 +175,18 @@ method! {
 }
 
 impl Method for Renew {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, owner, token, ttl_ms, options } = self;
         let action = Action::LockRenew { name: &name, owner: &owner, token, ttl_ms };
-        let renew = options.write(place, caller, action, lock_answer)?;
+        let renew = options.write(node_info, caller, action, lock_answer)?;
         if token.is_some() {
             return Ok(renew);
         }
         // The services renew the owner's oldest grant, in every release. So the ambiguous case is refused here.
-        let (request, place) = (options.request.map(|request| caller_key(caller.name, &request)), *place);
-        Ok(after_read(place, Ask::Read, deadline(options.deadline_ms)?, "nothing was written", move |strong| {
+        let (request, node_info) = (options.request.map(|request| caller_key(caller.name, &request)), *node_info);
+        Ok(after_read(node_info, Ask::Read, deadline(options.deadline_ms)?, "nothing was written", move |strong| {
             let services = strong.services();
             let request = request.as_deref().map(request_key).transpose()?;
             let is_retry = request.is_some_and(|request| services.is_retry(&request));
@@ -209,9 +209,9 @@ method! {
 }
 
 impl Method for Release {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { name, owner, token, options } = self;
         if (options.shared, options.holders, options.together) != (None, None, None) {
             return Err(
@@ -219,7 +219,7 @@ impl Method for Release {
             );
         }
         let action = Action::LockRelease { name: &name, owner: &owner, token };
-        let released = options.of_writes().write(place, caller, action, Reply::wrote)?;
+        let released = options.of_writes().write(node_info, caller, action, Reply::wrote)?;
         Ok(match (options.wait_ms, released) {
             (Some(wait_ms), Plan::Ask { ask, deadline_ticks, then }) => {
                 let for_ticks = ticks(Duration::from_millis(wait_ms).min(MAX_DEADLINE));
@@ -253,11 +253,11 @@ method! {
 }
 
 impl Method for Steal {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, owner, ttl_ms, options } = &self;
-        options.write(place, caller, Action::LockSteal { name, owner, ttl_ms: *ttl_ms }, lock_answer)
+        options.write(node_info, caller, Action::LockSteal { name, owner, ttl_ms: *ttl_ms }, lock_answer)
     }
 }
 
@@ -294,10 +294,10 @@ pub struct LockRow {
 }
 
 impl Method for List {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<Vec<LockRow>>, Fault> {
-        self.options.read(place, |strong, _| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<LockRow>>, Fault> {
+        self.options.read(node_info, |strong, _| {
             Ok(strong.services().locks_list().into_iter().map(|lock| LockRow::of(strong, &lock)).collect())
         })
     }

@@ -106,14 +106,14 @@ impl Model {
         self.holders.iter().find(|holder| holder.name == name)
     }
 
-    fn grant(&mut self, name: &'static str, owner: &'static str, ttl_ms: u64) -> Standing {
+    fn grant(&mut self, name: &'static str, owner: &'static str, ttl_ms: u64) -> LockStatus {
         self.tokens += 1;
         let (token, expires_ms) = (self.tokens, self.time_ms + ttl_ms);
         self.holders.push(Holder { name, owner, token, ttl_ms, expires_ms });
-        Standing::Held { token, expires_ms }
+        LockStatus::Held { token, expires_ms }
     }
 
-    fn settle(&mut self, at: Position, asker: &ModelWaiter, standing: Standing) {
+    fn settle(&mut self, at: Position, asker: &ModelWaiter, standing: LockStatus) {
         let told = self
             .answers
             .iter_mut()
@@ -139,7 +139,7 @@ impl Model {
         for time_ms in 0..=self.time_ms {
             while let Some(place) = self.waiters.iter().position(|asker| asker.until_ms == time_ms) {
                 let asker = self.waiters.remove(place);
-                self.settle(at, &asker, Standing::Without);
+                self.settle(at, &asker, LockStatus::Without);
             }
         }
         for time_ms in 0..=self.time_ms {
@@ -152,7 +152,7 @@ impl Model {
         }
     }
 
-    fn acquire(&mut self, at: Position, asked: Acquisition, sequence: u64) -> Result<Standing, Refusal> {
+    fn acquire(&mut self, at: Position, asked: Acquisition, sequence: u64) -> Result<LockStatus, Refusal> {
         let Acquisition { name, owner, ttl_ms, wait_ms } = asked;
         let limits = small();
         if ttl_ms == 0 || ttl_ms > limits.lock_ms {
@@ -167,7 +167,7 @@ impl Model {
             None => return Ok(self.grant(name, owner, ttl_ms)),
             Some(holder) if holder.owner == owner => {
                 (holder.ttl_ms, holder.expires_ms) = (ttl_ms, self.time_ms + ttl_ms);
-                return Ok(Standing::Held { token: holder.token, expires_ms: holder.expires_ms });
+                return Ok(LockStatus::Held { token: holder.token, expires_ms: holder.expires_ms });
             }
             Some(_) => {}
         }
@@ -175,10 +175,10 @@ impl Model {
         match (place, wait_ms) {
             (Some(place), 0) => {
                 let asker = self.waiters.remove(place);
-                self.settle(at, &asker, Standing::Without);
-                return Ok(Standing::Without);
+                self.settle(at, &asker, LockStatus::Without);
+                return Ok(LockStatus::Without);
             }
-            (None, 0) => return Ok(Standing::Without),
+            (None, 0) => return Ok(LockStatus::Without),
             (Some(place), _) => self.waiters[place] = ModelWaiter { name, owner, ttl_ms, until_ms, sequence },
             (None, _) if self.waiters.len() as u64 == limits.waiters => {
                 return Err(Refusal::Full { what: Resource::Waiters, most: limits.waiters });
@@ -187,10 +187,10 @@ impl Model {
         }
         let queue: Vec<&ModelWaiter> = self.waiters.iter().filter(|asker| asker.name == name).collect();
         let position = queue.iter().position(|asker| asker.owner == owner).unwrap() as u64 + 1;
-        Ok(Standing::Queued { position })
+        Ok(LockStatus::Queued { position })
     }
 
-    fn steal(&mut self, asked: Acquisition) -> Result<Standing, Refusal> {
+    fn steal(&mut self, asked: Acquisition) -> Result<LockStatus, Refusal> {
         let Acquisition { name, owner, ttl_ms, .. } = asked;
         let limits = small();
         if ttl_ms == 0 || ttl_ms > limits.lock_ms {
@@ -212,7 +212,13 @@ impl Model {
         (!holds).then(|| Refusal::NotHolder { name: name.into(), owner: owner.into(), holder })
     }
 
-    fn renew(&mut self, name: &str, owner: &str, token: Option<u64>, ttl_ms: Option<u64>) -> Result<Standing, Refusal> {
+    fn renew(
+        &mut self,
+        name: &str,
+        owner: &str,
+        token: Option<u64>,
+        ttl_ms: Option<u64>,
+    ) -> Result<LockStatus, Refusal> {
         let limits = small();
         if let Some(ms) = ttl_ms.filter(|ttl_ms| *ttl_ms == 0 || *ttl_ms > limits.lock_ms) {
             return Err(Refusal::BadTime { what: Resource::Ttl, ms, least: 1, most: limits.lock_ms });
@@ -224,7 +230,7 @@ impl Model {
         let holder = self.holders.iter_mut().find(|holder| holder.name == name).unwrap();
         holder.ttl_ms = ttl_ms.unwrap_or(holder.ttl_ms);
         holder.expires_ms = time_ms + holder.ttl_ms;
-        Ok(Standing::Held { token: holder.token, expires_ms: holder.expires_ms })
+        Ok(LockStatus::Held { token: holder.token, expires_ms: holder.expires_ms })
     }
 
     fn release(&mut self, at: Position, name: &str, owner: &str, token: Option<u64>) -> Reply {
@@ -232,7 +238,7 @@ impl Model {
         match (place, self.not_holder(name, owner, token)) {
             (Some(place), Some(_)) if token.is_none() => {
                 let asker = self.waiters.remove(place);
-                self.settle(at, &asker, Standing::Without);
+                self.settle(at, &asker, LockStatus::Without);
                 Reply::Released { at }
             }
             (_, Some(refusal)) => Reply::Refused(refusal),
@@ -254,7 +260,7 @@ impl Model {
     }
 }
 
-fn answer(at: Position, standing: Result<Standing, Refusal>) -> Reply {
+fn answer(at: Position, standing: Result<LockStatus, Refusal>) -> Reply {
     standing.map_or_else(Reply::Refused, |standing| Reply::Lock { at, standing })
 }
 
@@ -415,14 +421,14 @@ fn take(node: &mut Node, client: &'static str, sequence: u64, token: Option<u64>
 
 fn held(reply: &Reply) -> Option<u64> {
     match reply {
-        Reply::Lock { standing: Standing::Held { token, .. }, .. } => Some(*token),
+        Reply::Lock { standing: LockStatus::Held { token, .. }, .. } => Some(*token),
         _ => None,
     }
 }
 
 fn place(reply: &Reply) -> Option<u64> {
     match reply {
-        Reply::Lock { standing: Standing::Queued { position }, .. } => Some(*position),
+        Reply::Lock { standing: LockStatus::Queued { position }, .. } => Some(*position),
         _ => None,
     }
 }

@@ -6,19 +6,19 @@ use super::LockInfo;
 use super::deadlock::deadlock;
 use super::methods::{LockAnswer, lock_answer};
 use super::terms::Share;
+use crate::protocol::acl::Rules;
 use crate::protocol::ask::{Ask, Done};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::host::Host;
 use crate::protocol::log::entries::Command as LogCommand;
 use crate::protocol::method::slots::Slot;
-use crate::protocol::method::{Caller, MAX_DEADLINE, Place, Plan, Topic, Watcher, deadline, ticks};
-use crate::protocol::rules::Rules;
+use crate::protocol::method::{Caller, MAX_DEADLINE, NodeInfo, Plan, Topic, Watcher, deadline, ticks};
 use crate::protocol::service::Services;
 use crate::protocol::service::calls::{WriteOptions, command, failed};
 use crate::protocol::service::command::{Action, Lease, SessionKey, proposed_time};
 use crate::protocol::service::limits::Limits;
 use crate::protocol::service::queues::methods::ItemRow;
-use crate::protocol::service::reply::{Outcome, Position, Reply, Resource, Standing};
+use crate::protocol::service::reply::{LockStatus, Outcome, Position, Reply, Resource};
 use crate::protocol::service::request::{caller_key, request_key};
 use crate::protocol::strong::{Failure, Strong};
 use crate::xmlrpc::Fault;
@@ -54,7 +54,7 @@ impl Wanted {
         self,
         wait_ms: Option<u64>,
         mut options: WriteOptions,
-        place: &Place,
+        node_info: &NodeInfo,
         caller: &Caller<'_>,
     ) -> Result<Plan<LockAnswer>, Fault> {
         // Here it is not a fence, but what the holder is known by.
@@ -70,11 +70,11 @@ impl Wanted {
             }
             let Self { name, owner, ttl_ms, .. } = &self;
             let action = Action::LockTake { name, owner, ttl_ms: *ttl_ms, wait_ms, token };
-            return options.write(place, caller, action, lock_answer);
+            return options.write(node_info, caller, action, lock_answer);
         }
         // With an item the caller also gets what is in the state.
         if wait_ms == 0 && self.share != Share::Items {
-            return self.take_at_once(&options, session, place, caller);
+            return self.take_at_once(&options, session, node_info, caller);
         }
         options.unguarded()?;
         // What the caller asked for: the place of a call has a shorter time, below.
@@ -84,15 +84,15 @@ impl Wanted {
         let most = options.deadline_ms.map_or(MAX_DEADLINE, |ms| Duration::from_millis(ms.into()));
         let wait = Duration::from_millis(wait_ms).min(most);
         let deadline_ticks = deadline(options.deadline_ms)?.max(ticks(wait));
-        let (place, rules) = (*place, caller.rules.cloned());
-        let waiting = move |wanted, by| Waiting { place, wanted, ticks: ticks(wait), by, rules };
+        let (node_info, rules) = (*node_info, caller.rules.cloned());
+        let waiting = move |wanted, by| Waiting { node_info, wanted, ticks: ticks(wait), by, rules };
         if let Some(request) = &options.request {
             let by = By::Client(caller_key(caller.name, request));
             return waiting(self, by).enqueue(wait_ms, session, deadline_ticks);
         }
         let (id, caller) = (session.map(|session| session.id), caller.name.map(str::to_owned));
         Ok(Plan::WithSlot(Box::new(move |mut slot| {
-            let by = By::Call { request: slot.next_id(place.id, place.process), slot };
+            let by = By::Call { request: slot.next_id(node_info.id, node_info.process), slot };
             let session = id.map(|id| SessionKey { id, caller: caller.as_deref() });
             // No later call can ask for the place of this one: it lasts no longer.
             Plan::or_fault(waiting(self, by).enqueue(millis(wait), session, deadline_ticks))
@@ -104,10 +104,10 @@ impl Wanted {
         self,
         options: &WriteOptions,
         session: Option<SessionKey<'_>>,
-        place: &Place,
+        node_info: &NodeInfo,
         caller: &Caller<'_>,
     ) -> Result<Plan<LockAnswer>, Fault> {
-        let written = options.write(place, caller, self.action(0, session), lock_answer)?;
+        let written = options.write(node_info, caller, self.action(0, session), lock_answer)?;
         let Plan::Ask { ask, deadline_ticks, then } = written else { return Ok(written) };
         let tell = move |host: Option<&Host>, refused: LockAnswer, done: Done| match host.and_then(Host::strong) {
             Some(strong) if done.readable().is_ok() => told(strong, &self.name, refused),
@@ -131,7 +131,7 @@ fn millis(duration: Duration) -> u64 {
 
 /// A lock that a call waits for.
 struct Waiting {
-    place: Place,
+    node_info: NodeInfo,
     wanted: Wanted,
     ticks: u64,
     by: By,
@@ -161,16 +161,16 @@ impl Waiting {
         session: Option<SessionKey<'_>>,
         deadline_ticks: u64,
     ) -> Result<Plan<LockAnswer>, Fault> {
-        let ask = command(&self.place, Some(self.by.request()), self.wanted.action(wait_ms, session))?;
+        let ask = command(&self.node_info, Some(self.by.request()), self.wanted.action(wait_ms, session))?;
         Ok(Plan::ask(ask, deadline_ticks, move |done| self.go_on(done)))
     }
 
     /// The lock was asked for: it was granted, or refused, or there is a place in its queue.
     fn go_on(self, done: Done) -> Plan<LockAnswer> {
         match done.applied() {
-            Ok(Reply::Lock { at, standing: Standing::Queued { position } }) => self.wait(at, position),
+            Ok(Reply::Lock { at, standing: LockStatus::Queued { position } }) => self.wait(at, position),
             // The item is in the state after the grant, which this node may not have reached.
-            Ok(Reply::Lock { at, standing: Standing::Held { .. } }) if self.wanted.share == Share::Items => {
+            Ok(Reply::Lock { at, standing: LockStatus::Held { .. } }) if self.wanted.share == Share::Items => {
                 self.wait(at, 1)
             }
             Ok(reply) => match lock_answer(reply) {
@@ -178,7 +178,7 @@ impl Waiting {
                 Err(fault) => Plan::Answer(Err(fault)),
             },
             Err(failure) => {
-                let answer = Plan::Answer(Err(failed(&self.place, &failure, "nothing was written")));
+                let answer = Plan::Answer(Err(failed(&self.node_info, &failure, "nothing was written")));
                 // Perhaps it has a place all the same, for which no call would ask again.
                 let may_wait = failure == Failure::Unknown && matches!(self.by, By::Call { .. });
                 if may_wait { Plan::Beside(Box::new(self.leave()), Box::new(answer)) } else { answer }
@@ -202,7 +202,7 @@ impl Waiting {
         let (granted, answer) = (answer.granted, Plan::Answer(Ok(answer)));
         match self.by {
             By::Call { mut slot, .. } if granted => {
-                let nothing = command_in(&mut slot, &self.place, Action::Expire);
+                let nothing = command_in(&mut slot, &self.node_info, Action::Expire);
                 Plan::Beside(Box::new(last_of(slot, nothing)), Box::new(answer))
             }
             _ => answer,
@@ -211,19 +211,19 @@ impl Waiting {
 
     /// Gives up the place of a call, and the grant that it may have come to meanwhile.
     fn leave(self) -> Plan<()> {
-        let Self { place, wanted, by, .. } = self;
+        let Self { node_info, wanted, by, .. } = self;
         let By::Call { mut slot, .. } = by else { return Plan::Answer(Ok(())) };
         // A caller that asks without waiting gives up its place; should it be granted just then, it goes back.
         let wanted = Wanted { ttl_ms: 1000, ..wanted };
-        let ask = match command_in(&mut slot, &place, wanted.action(0, None)) {
+        let ask = match command_in(&mut slot, &node_info, wanted.action(0, None)) {
             Ok(ask) => ask,
             Err(fault) => return Plan::Answer(Err(fault)),
         };
         let then = move |done: Done| match done.applied() {
-            Ok(Reply::Lock { standing: Standing::Held { token, .. }, .. }) => {
+            Ok(Reply::Lock { standing: LockStatus::Held { token, .. }, .. }) => {
                 let Wanted { name, owner, .. } = &wanted;
                 let release = Action::LockRelease { name, owner, token: Some(token) };
-                let release = command_in(&mut slot, &place, release);
+                let release = command_in(&mut slot, &node_info, release);
                 last_of(slot, release)
             }
             Ok(_) => Plan::Answer(Ok(())),
@@ -237,8 +237,8 @@ impl Waiting {
 }
 
 /// A command with the next request ID of a slot.
-fn command_in(slot: &mut Slot, place: &Place, action: Action<'_>) -> Result<Ask, Fault> {
-    command(place, Some(&slot.next_id(place.id, place.process)), action)
+fn command_in(slot: &mut Slot, node_info: &NodeInfo, action: Action<'_>) -> Result<Ask, Fault> {
+    command(node_info, Some(&slot.next_id(node_info.id, node_info.process)), action)
 }
 
 /// Writes the last command of a slot, which other calls may use after it; if its outcome is not known, none ever does.
@@ -303,18 +303,18 @@ struct Queued {
 
 /// How an owner that waited stands with a lock; `None` while it waits.
 fn standing(services: &Services, queued: &Queued, last: bool) -> Option<LockAnswer> {
-    let waits = |position| Standing::Queued { position }.into();
+    let waits = |position| LockStatus::Queued { position }.into();
     if services.applied() < queued.at {
         // This node has not applied yet what the leader answered: a grant that it shows may be an old one.
         return last.then(|| waits(queued.position));
     }
-    let without = Standing::Without.into();
+    let without = LockStatus::Without.into();
     let Ok(request) = request_key(&queued.request) else { return Some(without) };
-    if let Some(place) = services.lock_place(&queued.name, &request) {
-        return last.then(|| waits(place));
+    if let Some(node_info) = services.lock_place(&queued.name, &request) {
+        return last.then(|| waits(node_info));
     }
     // What became of the waiting stands where the request's answer is kept. A grant may be over by now.
-    let Outcome::Applied { reply: Reply::Lock { standing: held @ Standing::Held { token, .. }, .. }, .. } =
+    let Outcome::Applied { reply: Reply::Lock { standing: held @ LockStatus::Held { token, .. }, .. }, .. } =
         services.outcome(&request)
     else {
         return Some(without);

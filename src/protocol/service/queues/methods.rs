@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Item;
 use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, Place, Plan, method, methods};
+use crate::protocol::method::{Caller, Method, NodeInfo, Plan, method, methods};
 use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::limits::Limits;
@@ -19,7 +19,7 @@ use crate::xmlrpc::flattened::flattened;
 
 methods! {
     /// The methods of queues.
-    QueueMethods for Place: Put, Take, Acknowledge, List, Names
+    QueueMethods for NodeInfo: Put, Take, Acknowledge, List, Names
 }
 
 method! {
@@ -28,12 +28,12 @@ method! {
 }
 
 impl Method for Put {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         check_size(&self.value, "nothing was written")?;
         let Self { name, value, options } = &self;
-        options.guarded(place, caller, |fence| Action::QueuePut { name, value: value.as_str(), fence })
+        options.guarded(node_info, caller, |fence| Action::QueuePut { name, value: value.as_str(), fence })
     }
 }
 
@@ -50,11 +50,11 @@ method! {
 }
 
 impl Method for Take {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, owner, ttl_ms, wait_ms, options } = self;
-        Wanted { name, owner, ttl_ms, share: Share::Items }.take(wait_ms, options, place, caller)
+        Wanted { name, owner, ttl_ms, share: Share::Items }.take(wait_ms, options, node_info, caller)
     }
 
     fn is_given_up(&self) -> bool {
@@ -69,11 +69,11 @@ method! {
 }
 
 impl Method for Acknowledge {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { name, token, options } = &self;
-        options.write(place, caller, Action::QueueAck { name, token: *token }, Reply::wrote)
+        options.write(node_info, caller, Action::QueueAck { name, token: *token }, Reply::wrote)
     }
 }
 
@@ -115,14 +115,14 @@ impl ItemRow {
 }
 
 impl Method for List {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<ListedItems>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedItems>, Fault> {
         let Self { name, options } = self;
         let after = options.after.as_deref().map_or(Ok(0), |after| {
             after.parse().map_err(|_| BAD_OPTION.fault("after is the id of an item, as a text; nothing was read"))
         })?;
-        options.read(place, move |strong, options| {
+        options.read(node_info, move |strong, options| {
             let services = strong.services();
             let limit = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
             let page = services.queue_list(&name, after, limit);
@@ -163,10 +163,10 @@ pub struct QueueRow {
 }
 
 impl Method for Names {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<ListedQueues>, Fault> {
-        self.options.read(place, move |strong, options| {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedQueues>, Fault> {
+        self.options.read(node_info, move |strong, options| {
             let limit = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
             let page = strong.services().queue_names(options.after.as_deref().unwrap_or_default(), limit);
             let entries =

@@ -2,7 +2,7 @@
 
 use crate::protocol::service::command::{Action, Fence, Lease, SessionKey};
 use crate::protocol::service::locks::Share;
-use crate::protocol::service::reply::{Refusal, Reply, Resource, Standing};
+use crate::protocol::service::reply::{LockStatus, Refusal, Reply, Resource};
 use crate::protocol::service::tests::{Node, small};
 
 const TTL_MS: u64 = 100;
@@ -16,7 +16,7 @@ fn put(node: &mut Node, value: &str) -> u64 {
 /// Takes an item without waiting; its id, the token, and how often it was taken.
 fn take(node: &mut Node, owner: &str, lease: Lease<'_>) -> Option<(u64, u64, u64)> {
     match node.run(Action::LockShare { name: "q", owner, wait_ms: 0, lease, share: Share::Items }) {
-        Reply::Lock { standing: Standing::Held { token, .. }, .. } => {
+        Reply::Lock { standing: LockStatus::Held { token, .. }, .. } => {
             let (id, item) = node.services.queue_taken(token).unwrap();
             Some((id, token, item.deliveries))
         }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{SessionIds, SessionInfo, Sessions};
 use crate::protocol::ask::Ask;
 use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, deadline, method, methods};
+use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
 use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, after_read};
 use crate::protocol::service::command::{Action, SessionKey};
 use crate::protocol::service::kv::history::methods::look_back;
@@ -16,7 +16,7 @@ use crate::xmlrpc::flattened::flattened;
 
 methods! {
     /// The methods of sessions.
-    SessionMethods for Place: Open, Renew, RenewAll, Close, List
+    SessionMethods for NodeInfo: Open, Renew, RenewAll, Close, List
 }
 
 method! {
@@ -27,13 +27,13 @@ method! {
 }
 
 impl Method for Open {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { ttl_ms, name, options } = &self;
         let name = name.as_deref().filter(|name| !name.is_empty());
         let action = Action::SessionOpen { name, caller: caller.name, ttl_ms: *ttl_ms };
-        options.write(place, caller, action, Reply::wrote)
+        options.write(node_info, caller, action, Reply::wrote)
     }
 }
 
@@ -62,11 +62,11 @@ pub struct Renewed {
 }
 
 impl Method for Renew {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Renewed>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Renewed>, Fault> {
         let id = self.id;
-        self.options.renew(place, caller, SessionIds::One(id), move |open, caller| {
+        self.options.renew(node_info, caller, SessionIds::One(id), move |open, caller| {
             let session = open.of(&SessionKey { id, caller });
             session.map(|session| Renewed { ttl_ms: session.ttl_ms }).map_err(|refusal| refusal.fault())
         })
@@ -87,11 +87,11 @@ pub struct RenewedAll {
 }
 
 impl Method for RenewAll {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<RenewedAll>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<RenewedAll>, Fault> {
         let Self { mut ids, options } = self;
-        options.renew(place, caller, SessionIds::Many(ids.as_slice().into()), move |open, caller| {
+        options.renew(node_info, caller, SessionIds::Many(ids.as_slice().into()), move |open, caller| {
             ids.retain(|&id| open.of(&SessionKey { id, caller }).is_err());
             Ok(RenewedAll { ended: ids })
         })
@@ -102,14 +102,14 @@ impl RenewOptions {
     /// Has the leader renew sessions. Then `answer` gets those that are open, and the name of the caller's credentials.
     fn renew<T: 'static>(
         self,
-        place: &Place,
+        node_info: &NodeInfo,
         caller: &Caller<'_>,
         sessions: SessionIds,
         answer: impl FnOnce(&Sessions, Option<&str>) -> Result<T, Fault> + Send + 'static,
     ) -> Result<Plan<T>, Fault> {
-        let (place, caller) = (*place, caller.name.map(str::to_owned));
+        let (node_info, caller) = (*node_info, caller.name.map(str::to_owned));
         let ask = Ask::Renew { sessions, caller: caller.clone() };
-        Ok(after_read(place, ask, deadline(self.deadline_ms)?, "the session was not renewed", move |strong| {
+        Ok(after_read(node_info, ask, deadline(self.deadline_ms)?, "the session was not renewed", move |strong| {
             Ok(Plan::Answer(answer(strong.services().sessions(), caller.as_deref())))
         }))
     }
@@ -122,11 +122,11 @@ method! {
 }
 
 impl Method for Close {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let session = SessionKey { id: self.id, caller: caller.name };
-        self.options.write(place, caller, Action::SessionClose { session }, Reply::wrote)
+        self.options.write(node_info, caller, Action::SessionClose { session }, Reply::wrote)
     }
 }
 
@@ -167,14 +167,14 @@ impl From<SessionInfo> for SessionRow {
 }
 
 impl Method for List {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<ListedSessions>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedSessions>, Fault> {
         let after = self.options.after.as_deref().map_or(Ok(0), |after| {
             after.parse().map_err(|_| BAD_OPTION.fault("after is the id of a session, as a text; nothing was read"))
         })?;
         let limit = self.options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
-        look_back(self.options, place, move |services, freshness| {
+        look_back(self.options, node_info, move |services, freshness| {
             let page = services.sessions_list(after, limit);
             let entries = page.entries.into_iter().map(SessionRow::from).collect();
             Ok(ListedSessions { entries, more: page.more, freshness })

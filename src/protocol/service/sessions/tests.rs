@@ -3,7 +3,7 @@
 use super::*;
 use crate::protocol::service::command::Action;
 use crate::protocol::service::kv::KvChange;
-use crate::protocol::service::reply::Standing;
+use crate::protocol::service::reply::LockStatus;
 use crate::protocol::service::tests::Node;
 
 const TTL_MS: u64 = 1000;
@@ -40,7 +40,7 @@ pub(crate) fn all_that_lives_by_a_session_ends_with_it_in_one_entry() {
         node.run(Action::KvPut { key: "stays", value: "<int>2</int>", fence: None });
         node.run(Action::KvIncr { key: "a", by: 1, fence: None });
         let take = |name, owner, wait_ms, id| Action::LockTakeFor { name, owner, wait_ms, session: of(id) };
-        let Reply::Lock { standing: Standing::Held { token, .. }, .. } = node.run(take("l", "one", 0, one)) else {
+        let Reply::Lock { standing: LockStatus::Held { token, .. }, .. } = node.run(take("l", "one", 0, one)) else {
             panic!("it was free");
         };
         node.command(Some(("one again", 1)), 0, take("l", "one", 500, one));

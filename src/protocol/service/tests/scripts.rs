@@ -13,7 +13,7 @@ use crate::protocol::service::command::{Action, Command, Fence, RequestKey};
 use crate::protocol::service::kv::KvChange;
 use crate::protocol::service::kv::limits::KvLimitsChange;
 use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{Notice, Outcome, Refusal, Reply, Standing};
+use crate::protocol::service::reply::{LockStatus, Notice, Outcome, Refusal, Reply};
 
 synod_testkit::scripts! { Replicas::default(), "service":
     board_keeps_the_leaders_order
@@ -298,11 +298,11 @@ fn escaped(text: &str) -> String {
         .collect()
 }
 
-fn standing_shown(standing: Standing) -> String {
+fn standing_shown(standing: LockStatus) -> String {
     match standing {
-        Standing::Held { token, expires_ms } => format!("held with token {token} until {expires_ms}"),
-        Standing::Queued { position } => format!("queued in place {position}"),
-        Standing::Without => "without".to_owned(),
+        LockStatus::Held { token, expires_ms } => format!("held with token {token} until {expires_ms}"),
+        LockStatus::Queued { position } => format!("queued in place {position}"),
+        LockStatus::Without => "without".to_owned(),
     }
 }
 

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Comparison, Operation, Txn};
+use crate::protocol::acl::{Concerns, Object, Space, Use};
 use crate::protocol::faults::BAD_OPTION;
 use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{Caller, Method, Place, Plan, Typed, method, methods};
-use crate::protocol::rules::{Concerns, Object, Space, Use};
+use crate::protocol::method::{Caller, Method, NodeInfo, Plan, Typed, method, methods};
 use crate::protocol::service::calls::{WriteOptions, lease};
 use crate::protocol::service::command::Action;
 use crate::protocol::service::kv::KvEntry;
@@ -18,7 +18,7 @@ use crate::xmlrpc::{Fault, any_u64};
 
 methods! {
     /// The method of transactions.
-    TxnMethods for Place: Transact
+    TxnMethods for NodeInfo: Transact
 }
 
 method! {
@@ -162,9 +162,9 @@ pub struct TxnResult {
 }
 
 impl Method for Transact {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<TxnAnswer>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<TxnAnswer>, Fault> {
         let mut compare = Vec::with_capacity(self.compare.len());
         self.compare.iter().try_for_each(|row| row.add_to(&mut compare))?;
         let then = operations(&self.then, caller)?;
@@ -177,7 +177,7 @@ impl Method for Transact {
             return Err(malformed("the puts of a transaction may name only one session"));
         }
         txn.check(&action, &Limits::default()).map_err(|refusal| refusal.fault())?;
-        self.options.command(place, caller, action, TxnAnswer::of)
+        self.options.command(node_info, caller, action, TxnAnswer::of)
     }
 }
 

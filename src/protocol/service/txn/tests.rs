@@ -5,8 +5,8 @@ use crate::protocol::service::board::Post;
 use crate::protocol::service::command::version;
 use crate::protocol::service::files::FileText;
 use crate::protocol::service::kv::KvEntry;
+use crate::protocol::service::kv::expiry::Lifetime;
 use crate::protocol::service::kv::limits::KvLimitsChange;
-use crate::protocol::service::kv::lives::Life;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::tests::{Node, small};
 use crate::protocol::values::MAX_VALUE_BYTES;
@@ -50,7 +50,7 @@ const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const VALUES: [&str; 4] = ["x", "<int>4</int>", "", "a longer text"];
 
 /// Keys with their values, versions and lives, posts, and files.
-type Content = (Vec<(String, String, u64, Option<Life>)>, Vec<Post>, Vec<FileText>);
+type Content = (Vec<(String, String, u64, Option<Lifetime>)>, Vec<Post>, Vec<FileText>);
 
 /// All that clients can read, without the places of the entries.
 fn content(node: &Node) -> Content {

@@ -7,10 +7,10 @@ use crate::protocol::{Effect, Event};
 impl Strong {
     /// A call with a request id that these leaders have had one after the other; the last one still has it.
     pub(in crate::strong) fn wait_with(&mut self, request: RequestId, leaders: &[NodeId]) {
-        let (order, place) = (Order::Command(Vec::new().into()), Place::Waiting);
+        let (order, stage) = (Submission::Command(Vec::new().into()), CallStage::Waiting);
         let deadline_ticks = self.now_ticks + 100;
         let (exposed, exposed_before, refused) = (false, false, None);
-        let mut call = Call { order, deadline_ticks, keyed: true, exposed, exposed_before, refused, place };
+        let mut call = Call { order, deadline_ticks, keyed: true, exposed, exposed_before, refused, stage };
         (1..).zip(leaders).for_each(|(round, &node)| call.hand_to(Ballot { round, node }));
         self.calls.insert(request, call);
     }
@@ -23,13 +23,13 @@ fn epoch(round: u64, node: u32) -> Ballot {
 #[test]
 pub(crate) fn what_an_earlier_leader_may_have_is_not_refused_for_certain_because_a_later_one_has_not() {
     let mut call = Call {
-        order: Order::Command(Vec::new().into()),
+        order: Submission::Command(Vec::new().into()),
         deadline_ticks: 10,
         keyed: true,
         exposed: false,
         exposed_before: false,
         refused: None,
-        place: Place::Waiting,
+        stage: CallStage::Waiting,
     };
     // The only leader that had the call has returned it: no log contains it, and it is not forwarded again in that
     // epoch.
@@ -63,7 +63,7 @@ pub(crate) fn a_leader_that_ends_takes_back_only_what_it_has_kept_to_itself() {
             strong.log.take_notices().into_iter().for_each(|notice| strong.on_log_notice(notice, &mut out));
         }
         // This ends both calls with what is known of them.
-        strong.lose_room(length, &mut out);
+        strong.on_disk_full(length, &mut out);
         let ends = out.drain().filter_map(|effect| match effect {
             Effect::Notify(Event::Done { request, done }) => Some((request, done.applied())),
             _ => None,

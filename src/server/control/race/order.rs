@@ -16,7 +16,7 @@ use crate::protocol::types::Instance;
 
 /// Where an event stands in the trace. Events in the same place are of one node, and keep their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct SortKey {
     broadcast: usize,
     part: Part,
     /// The index of its cause among the recorded events.
@@ -87,9 +87,9 @@ pub fn trace_in(merged: &Trace) -> Option<Trace> {
 /// The trace, and the index in `recorded` of each event's cause. `recorded` must have the causes in their order, and the
 /// events of each node in theirs.
 pub(super) fn arrange(nodes: Vec<u32>, down: &[u32], recorded: &[Event]) -> (Trace, Vec<Option<usize>>) {
-    let mut placed = places(recorded);
-    placed.sort_by_key(|(place, _)| *place);
-    let placed = placed.into_iter().map(|(place, event)| (event.clone(), Some(place.cause)));
+    let mut placed = with_sort_keys(recorded);
+    placed.sort_by_key(|(sort_key, _)| *sort_key);
+    let placed = placed.into_iter().map(|(sort_key, event)| (event.clone(), Some(sort_key.cause)));
     let (events, causes) = down.iter().map(|&node| (crash(node), None)).chain(placed).unzip();
     let mut trace = Trace { header: Header::of(nodes), events };
     renumber(&mut trace);
@@ -97,15 +97,15 @@ pub(super) fn arrange(nodes: Vec<u32>, down: &[u32], recorded: &[Event]) -> (Tra
 }
 
 /// The events that the trace shows, each with its place.
-fn places(recorded: &[Event]) -> Vec<(Place, &Event)> {
+fn with_sort_keys(recorded: &[Event]) -> Vec<(SortKey, &Event)> {
     let (mut broadcasts, mut causes, mut releases) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
     let is_cause = |event: &Event| matches!(event.kind, Kind::Call | Kind::Release) || is_to_itself(event);
     for (cause, event) in recorded.iter().enumerate().filter(|(_, event)| is_cause(event)) {
         broadcasts.push((event.node, &event.name, &event.about.ballot));
         broadcasts.dedup();
-        let place = Place { broadcast: broadcasts.len() - 1, part: Part::Start, cause };
-        causes.insert(cause, place);
-        releases.extend(event.message.as_ref().map(|id| (id, place)));
+        let sort_key = SortKey { broadcast: broadcasts.len() - 1, part: Part::Start, cause };
+        causes.insert(cause, sort_key);
+        releases.extend(event.message.as_ref().map(|id| (id, sort_key)));
     }
     let (mut placed, mut sends) = (Vec::new(), BTreeMap::new());
     // Of each node: the place of its last step, and of its last release. Two threads record these, in either order.
@@ -113,29 +113,29 @@ fn places(recorded: &[Event]) -> Vec<(Place, &Event)> {
     for (at, event) in recorded.iter().enumerate() {
         let released = event.message.as_ref().and_then(|id| releases.get(id)).copied();
         let (request, sent) = (requests.get(&event.node).copied(), sends.get(&event.message).copied());
-        let in_part = |place: Option<Place>, part| place.map(|place| Place { part, ..place });
-        let place = match event.kind {
+        let in_part = |sort_key: Option<SortKey>, part| sort_key.map(|sort_key| SortKey { part, ..sort_key });
+        let sort_key = match event.kind {
             _ if is_cause(event) => causes.get(&at).copied(),
             Kind::Hold => in_part(sent, Part::Held),
             Kind::Receive if event.ballot().map(|(_, owner)| owner) == event.node => in_part(request, Part::Proposer),
             Kind::Receive | Kind::Lose => in_part(released, Part::Acceptors),
             _ => steps.get(&event.node).copied(),
         };
-        let Some(place) = place else { continue };
+        let Some(sort_key) = sort_key else { continue };
         match event.kind {
-            Kind::Call | Kind::Receive => _ = steps.insert(event.node, place),
-            Kind::Release => _ = requests.insert(event.node, place),
-            Kind::Send => _ = sends.insert(&event.message, place),
+            Kind::Call | Kind::Receive => _ = steps.insert(event.node, sort_key),
+            Kind::Release => _ = requests.insert(event.node, sort_key),
+            Kind::Send => _ = sends.insert(&event.message, sort_key),
             _ => {}
         }
         let is_overtaken = || {
-            let until = released.map_or(broadcasts.len(), |place| place.broadcast);
+            let until = released.map_or(broadcasts.len(), |sort_key| sort_key.broadcast);
             let meanwhile = sent.and_then(|sent| broadcasts.get(sent.broadcast..until)).unwrap_or_default();
             released.is_none() || meanwhile.iter().any(|(node, ..)| *node != event.node)
         };
         let is_shown =
             if matches!(event.kind, Kind::Hold | Kind::Release) { is_overtaken() } else { !is_to_itself(event) };
-        placed.extend(is_shown.then_some((place, event)));
+        placed.extend(is_shown.then_some((sort_key, event)));
     }
     placed
 }

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::super::http::OF_SERVER;
 use super::{NODE_NAME, hashing};
+use crate::protocol::acl::{Rule, Rules};
 use crate::protocol::method::Role;
-use crate::protocol::rules::{Rule, Rules};
 
 const SECRET_BYTES: usize = 24;
 
@@ -112,7 +112,7 @@ pub fn add(
         let what = format!("'{}' is not a name: use letters, digits, '-', '_' and '.'", name.escape_debug());
         return Err(AccessError::Malformed { path: path.to_owned(), what });
     }
-    let whole = Whole::open(path)?;
+    let whole = AtomicFile::open(path)?;
     let mut entries = if whole.target.exists() { read_entries(path)? } else { Entries::new() };
     let old = entries.get(name);
     if !replaces && old.is_some() {
@@ -144,7 +144,7 @@ pub fn allow(
     rules: Vec<Rule>,
     tell: impl FnOnce() -> io::Result<()>,
 ) -> Result<(), AccessError> {
-    let whole = Whole::open(path)?;
+    let whole = AtomicFile::open(path)?;
     let mut entries = read_entries(path)?;
     let wrong = |what: &str| {
         let what = format!("{what}; nothing was changed");
@@ -168,7 +168,7 @@ pub fn allow(
 /// # Errors
 /// The file cannot be read or written, or `tell` fails; then the file does not change.
 pub fn remove(path: &Path, name: &str, tell: impl FnOnce() -> io::Result<()>) -> Result<bool, AccessError> {
-    let whole = Whole::open(path)?;
+    let whole = AtomicFile::open(path)?;
     let mut entries = read_entries(path)?;
     if entries.remove(name).is_none() {
         return Ok(false);
@@ -222,14 +222,14 @@ pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
 /// A file that is replaced as a whole: the new content is written to a temporary file beside it, which is then renamed.
 /// If `path` is a symbolic link, the file behind it is replaced, and keeps its mode, owner and group. Until this value
 /// is dropped, it locks out other writers that use this type, so that no change is lost.
-struct Whole {
+struct AtomicFile {
     path: PathBuf,
     target: PathBuf,
     /// The locked directory.
     _lock: Option<File>,
 }
 
-impl Whole {
+impl AtomicFile {
     fn open(path: &Path) -> Result<Self, AccessError> {
         let io = |source| AccessError::Io { path: path.to_owned(), source };
         let target = target_of(path).map_err(io)?;

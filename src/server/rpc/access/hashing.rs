@@ -77,7 +77,7 @@ pub(super) struct Hashing {
 struct Queue {
     /// The first is being checked. The others wait, in the order in which they came.
     attempts: VecDeque<Arc<Attempt>>,
-    guessers: Guessers,
+    guessers: FailedLogins,
 }
 
 impl Queue {
@@ -239,7 +239,7 @@ impl Drop for Turn<'_> {
 
 /// The addresses that have sent wrong secrets.
 #[derive(Default)]
-struct Guessers(BTreeMap<IpAddr, Guesses>);
+struct FailedLogins(BTreeMap<IpAddr, Guesses>);
 
 struct Guesses {
     wrong: u32,
@@ -260,7 +260,7 @@ impl Guesses {
     }
 }
 
-impl Guessers {
+impl FailedLogins {
     /// How many wrong secrets are remembered of this address.
     fn wrong(&self, from: IpAddr) -> u32 {
         self.0.get(&from).map_or(0, |guesses| guesses.wrong)
@@ -512,7 +512,7 @@ mod tests {
 
     #[test]
     fn pauses_double_up_to_a_bound_and_are_forgotten() {
-        let (mut guessers, start) = (Guessers::default(), Instant::now());
+        let (mut guessers, start) = (FailedLogins::default(), Instant::now());
         let mut now = start;
         let mut pauses = Vec::new();
         for _ in 0..FREE_GUESSES + 8 {
@@ -531,7 +531,7 @@ mod tests {
 
     #[test]
     fn the_table_of_addresses_has_a_bound_and_keeps_the_worst() {
-        let (mut guessers, now) = (Guessers::default(), Instant::now());
+        let (mut guessers, now) = (FailedLogins::default(), Instant::now());
         (0..FREE_GUESSES).for_each(|_| guessers.guessed_wrong(HERE, now));
         let many = u32::try_from(ADDRESSES).unwrap() * 2;
         (0..many)

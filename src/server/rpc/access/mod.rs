@@ -12,7 +12,7 @@
 //! allow = ["kv:app/* read,write", "lock:app read,write"]
 //! ```
 //!
-//! With `allow` a caller may use only the names in these [`rules`](crate::protocol::rules), and never the page, which
+//! With `allow` a caller may use only the names in these [`acl`](crate::protocol::acl), and never the page, which
 //! shows all.
 //!
 //! The nodes of a cluster share a secret, which has its own file, and call each other with it. It is random and long,
@@ -60,9 +60,10 @@ pub(super) use self::permit::Permit;
 use self::files::{Entries, Entry};
 use self::hashing::Hashing;
 use super::http::while_blocked;
+pub use crate::compat::in_rpc_access::*;
+use crate::protocol::acl::Rules;
 use crate::protocol::method::Caller;
 pub use crate::protocol::method::Role; // public for compatibility: see `compat`
-use crate::protocol::rules::Rules;
 
 /// The name under which nodes call each other.
 pub const NODE_NAME: &str = "synod-node";
@@ -105,7 +106,7 @@ impl Grant {
 
 /// A caller whose credentials were checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Known {
+pub struct Principal {
     /// The methods that the caller may call.
     pub grant: Grant,
     /// The caller's name; `None` if the node has no credentials.
@@ -134,7 +135,7 @@ impl Proof {
     }
 }
 
-impl Known {
+impl Principal {
     /// A caller whose rights do not come from the credentials file.
     fn permanent(grant: Grant, name: Option<&str>, from: IpAddr) -> Self {
         Self { grant, name: name.map(Arc::from), rules: None, from, proof: Proof::Permanent }
@@ -310,9 +311,14 @@ impl Access {
     ///
     /// # Errors
     /// The header is missing or wrong, or its secret cannot be checked now.
-    pub fn check(&self, authorization: Option<&str>, certified: Option<&str>, from: IpAddr) -> Result<Known, Denied> {
+    pub fn check(
+        &self,
+        authorization: Option<&str>,
+        certified: Option<&str>,
+        from: IpAddr,
+    ) -> Result<Principal, Denied> {
         if self.is_open() {
-            return Ok(Known::permanent(Grant::All, None, from));
+            return Ok(Principal::permanent(Grant::All, None, from));
         }
         if let (None, Some(name)) = (authorization, certified) {
             return self.named(name, from);
@@ -322,7 +328,7 @@ impl Access {
             return self.node(&secret).and_then(|_| self.named(user, from));
         }
         if name == NODE_NAME {
-            return Ok(Known::permanent(Grant::Role(self.node(&secret)?), Some(NODE_NAME), from));
+            return Ok(Principal::permanent(Grant::Role(self.node(&secret)?), Some(NODE_NAME), from));
         }
         self.caller(&name, &secret, from)
     }
@@ -330,22 +336,22 @@ impl Access {
     /// An authenticated caller with the role and rules that it has now; `None` if a reload has removed it or replaced
     /// the secret that it used.
     #[must_use]
-    pub fn refresh(&self, known: &Known) -> Option<Known> {
+    pub fn refresh(&self, known: &Principal) -> Option<Principal> {
         if !known.is_revocable() {
             return Some(known.clone());
         }
         let (name, callers) = (known.name.as_ref()?, self.callers.read());
         let is_valid = |entry: &&Entry| known.proof == Proof::Certificate || known.proof == Proof::secret_of(entry);
         let entry = callers.entries.get(&**name).filter(is_valid)?;
-        Some(Known::of_entry(Arc::clone(name), entry, known.from, known.proof))
+        Some(Principal::of_entry(Arc::clone(name), entry, known.from, known.proof))
     }
 
     /// The caller of this name, of which something else than a secret has convinced the node.
-    fn named(&self, name: &str, from: IpAddr) -> Result<Known, Denied> {
+    fn named(&self, name: &str, from: IpAddr) -> Result<Principal, Denied> {
         let callers = self.callers.read();
         // The cluster's secret alone makes a node.
         let entry = callers.entries.get(name).filter(|_| name != NODE_NAME).ok_or(Denied::NotInFile)?;
-        Ok(Known::of_entry(Arc::from(name), entry, from, Proof::Certificate))
+        Ok(Principal::of_entry(Arc::from(name), entry, from, Proof::Certificate))
     }
 
     /// The `Authorization` header with which this node calls another one for a user who has shown a certificate.
@@ -356,11 +362,11 @@ impl Access {
 
     /// The caller behind the node's Unix socket: the mode of the file has decided who may call.
     #[must_use]
-    pub fn local(&self, from: IpAddr) -> Known {
+    pub fn local(&self, from: IpAddr) -> Principal {
         if self.is_open() {
-            return Known::permanent(Grant::All, None, from);
+            return Principal::permanent(Grant::All, None, from);
         }
-        Known::permanent(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
+        Principal::permanent(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
     }
 
     /// How often secrets were checked and refused.
@@ -377,7 +383,7 @@ impl Access {
         Err(Denied::Unknown)
     }
 
-    fn caller(&self, name: &str, secret: &str, from: IpAddr) -> Result<Known, Denied> {
+    fn caller(&self, name: &str, secret: &str, from: IpAddr) -> Result<Principal, Denied> {
         let callers = Arc::clone(&self.callers.read());
         let entry = callers.entries.get(name);
         let is_verified = callers.verified.read().get(name).is_some_and(|known| known.equals(secret));
@@ -394,7 +400,9 @@ impl Access {
             while_blocked(|| self.hashing.check(from, &key, secret, verify))?;
             callers.verified.write().insert(name.to_owned(), Secret(secret.to_owned()));
         }
-        entry.map(|entry| Known::of_entry(Arc::from(name), entry, from, Proof::secret_of(entry))).ok_or(Denied::Unknown)
+        entry
+            .map(|entry| Principal::of_entry(Arc::from(name), entry, from, Proof::secret_of(entry)))
+            .ok_or(Denied::Unknown)
     }
 }
 
@@ -448,7 +456,8 @@ mod tests {
         let shared = Secret::read(&cluster).unwrap();
         let access = Access::load(Some(&file), Some(shared.clone())).unwrap();
         let check = |header: &str| access.check(Some(header), None, HERE).map(|known| known.grant);
-        let Known { grant, name, rules, from, .. } = access.check(Some(&basic("alice", &secret)), None, HERE).unwrap();
+        let Principal { grant, name, rules, from, .. } =
+            access.check(Some(&basic("alice", &secret)), None, HERE).unwrap();
         assert_eq!((grant, name, rules, from), (Grant::Role(Role::Client), Some("alice".into()), None, HERE));
         assert_eq!(check(&basic("alice", &secret)), Ok(Grant::Role(Role::Client)), "the second time from memory");
         assert_eq!(check(&basic("alice", &secret).replace("Basic", "bAsIc")), Ok(Grant::Role(Role::Client)));
@@ -467,7 +476,7 @@ mod tests {
             assert_eq!(check(&wrong), Err(Denied::Unknown), "{wrong}");
         }
         assert_eq!(access.check(None, None, HERE), Err(Denied::Unknown));
-        assert_eq!(Access::open().check(None, None, HERE), Ok(Known::permanent(Grant::All, None, HERE)));
+        assert_eq!(Access::open().check(None, None, HERE), Ok(Principal::permanent(Grant::All, None, HERE)));
         let text = format!("{access:?} {shared:?}");
         assert!(!text.contains(&secret) && !text.contains(&shared.0), "a secret must not be logged");
     }

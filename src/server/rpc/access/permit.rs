@@ -1,13 +1,13 @@
 //! Authorizes a call a second time when its answer is ready, because the credentials may be reloaded while it waits.
 
-use super::{Access, Known, Role};
+use super::{Access, Principal, Role};
+use crate::protocol::acl::{self, Object};
 use crate::protocol::faults::{FORBIDDEN, UNKNOWN};
-use crate::protocol::rules::{self, Object};
 use crate::xmlrpc::Fault;
 
 /// A running call's caller, and the rights that the call needs.
 pub(in crate::rpc) struct Permit {
-    caller: Known,
+    caller: Principal,
     role: Role,
     objects: Option<Vec<Object<'static>>>,
 }
@@ -15,7 +15,7 @@ pub(in crate::rpc) struct Permit {
 impl Permit {
     /// `None` if no reload can affect the caller.
     pub(in crate::rpc) fn new<'a>(
-        caller: &Known,
+        caller: &Principal,
         role: Role,
         objects: impl FnOnce() -> Option<Vec<Object<'a>>>,
     ) -> Option<Box<Self>> {
@@ -27,8 +27,8 @@ impl Permit {
 
     /// Returns the fault that replaces the answer if the caller has lost the right to make the call.
     pub(in crate::rpc) fn check(&self, access: &Access) -> Result<(), Fault> {
-        let is_allowed = access.refresh(&self.caller).is_some_and(|Known { grant, rules, .. }| {
-            let is_covered = |object| rules::allows(&rules, object);
+        let is_allowed = access.refresh(&self.caller).is_some_and(|Principal { grant, rules, .. }| {
+            let is_covered = |object| acl::allows(&rules, object);
             grant.includes(self.role)
                 && self.objects.as_ref().map_or_else(|| rules.is_none(), |all| all.iter().all(is_covered))
         });

@@ -18,7 +18,7 @@ pub(in crate::rpc) struct Reachability {
     peer: NodeId,
     address: String,
     traffic: Arc<Traffic>,
-    told: Mutex<Told>,
+    told: Mutex<LastLogged>,
     timing: Mutex<Timing>,
 }
 
@@ -35,7 +35,7 @@ struct Timing {
 
 /// The last line about the peer in the log.
 #[derive(Debug, Default)]
-struct Told {
+struct LastLogged {
     is_down: bool,
     /// Keep the lines about a peer that comes and goes from filling the log.
     lost: RateLimiter,

@@ -9,7 +9,7 @@ use maud::{Markup, Render, html};
 use super::super::panels::short;
 use super::super::view::View;
 use super::tracer::Topic;
-use crate::lab::diagram::{Fate, Mark, Row, Shape};
+use crate::lab::diagram::{Delivery, Mark, Row, Shape};
 use crate::lab::explain::list;
 use crate::lab::steps::{Cells, LECTURE, Message, Question, Step};
 use crate::protocol::types::NodeId;
@@ -101,8 +101,8 @@ pub(super) fn of_step(steps: &[Step], at: usize, row: &Row, wanted: &BTreeMap<u3
         (nodes, true) => format!("Each of {} nodes ", nodes.len()),
     };
     let remark = match step.messages.first().map(|message| message.fate) {
-        Some(Fate::Held) => " · held back",
-        Some(Fate::Lost) => " · lost",
+        Some(Delivery::Held) => " · held back",
+        Some(Delivery::Lost) => " · lost",
         _ if row.quorum.is_some() => " · majority",
         _ => "",
     };
@@ -114,9 +114,9 @@ pub(super) fn of_step(steps: &[Step], at: usize, row: &Row, wanted: &BTreeMap<u3
     let wires = html! {
         @for message in &step.messages {
             @let fate = match message.fate {
-                Fate::Arrives => "arrives",
-                Fate::Lost => "lost",
-                Fate::Held | Fate::Open => "held",
+                Delivery::Arrives => "arrives",
+                Delivery::Lost => "lost",
+                Delivery::Held | Delivery::Open => "held",
             };
             (wire(&nodes, (message.from, message.to), fate))
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::rule;
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command, Lease, V6};
-use crate::protocol::service::kv::lives::Life;
+use crate::protocol::service::kv::expiry::Lifetime;
 use crate::protocol::service::reply::Reply;
 use crate::protocol::service::txn::{Operation, Txn};
 use crate::sim::check::{Verdict, ensure};
@@ -17,14 +17,14 @@ pub(super) const PREFIX: &str = "e";
 #[derive(Debug, Clone, Default)]
 pub(super) struct Bound {
     ended: BTreeSet<u64>,
-    keys: BTreeMap<String, Life>,
+    keys: BTreeMap<String, Lifetime>,
 }
 
 impl Bound {
     /// The command in this slot was applied.
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         let (time_ms, grace_ms) = (services.time_ms(), u64::from(services.version() >= V6));
-        self.keys.retain(|_, life| !matches!(life, Life::Until(ends_ms) if *ends_ms + grace_ms <= time_ms));
+        self.keys.retain(|_, life| !matches!(life, Lifetime::Until(ends_ms) if *ends_ms + grace_ms <= time_ms));
         // The answer to a repeated request names an earlier entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         match command.action {
@@ -54,14 +54,14 @@ impl Bound {
     fn put(&mut self, put: &Action<'_>, time_ms: u64) {
         let Action::KvPutFor { key, lease, .. } = *put else { return };
         let life = match lease {
-            Lease::Time(ms) => Life::Until(time_ms + ms),
-            Lease::Session(session) => Life::Session(session.id),
+            Lease::Time(ms) => Lifetime::Until(time_ms + ms),
+            Lease::Session(session) => Lifetime::Session(session.id),
         };
         self.keys.insert(key.to_owned(), life);
     }
 
     fn end(&mut self, id: u64) {
         self.ended.insert(id);
-        self.keys.retain(|_, life| *life != Life::Session(id));
+        self.keys.retain(|_, life| *life != Lifetime::Session(id));
     }
 }

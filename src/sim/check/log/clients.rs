@@ -9,19 +9,19 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use self::sessions::{Bound, Session};
+use super::operation::{ClientOperation, QUEUE, key_name, value_text};
 use super::transactions::Transfer;
 use super::watchers::Watchers;
-use super::wish::{QUEUE, Wish, key_name, value_text};
 use super::{rule, transactions};
 use crate::history::{Answer, Event as Seen};
 use crate::protocol::ask::Ask;
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command, RequestKey};
-use crate::protocol::service::reply::{Refusal, Reply, Standing};
+use crate::protocol::service::reply::{LockStatus, Refusal, Reply};
 use crate::protocol::service::sessions::SessionIds;
 use crate::protocol::strong::Failure;
 use crate::protocol::types::{NodeId, RequestId};
-use crate::sim::check::{Broken, Call, Verdict, Who, ensure, is_linearizable};
+use crate::sim::check::{BrokenInvariant, Call, NodeIdentity, Verdict, ensure, is_linearizable};
 use crate::sim::report::Tally;
 
 pub(super) mod manual;
@@ -42,7 +42,7 @@ pub(super) struct Clients {
     keys: u64,
     locks: u64,
     /// In how many of a thousand ticks a client makes a call.
-    haste: u32,
+    call_rate: u32,
     /// The percentage of calls with a request id.
     keyed: u64,
     /// The percentage of calls about locks, and the percentage of reads among the others.
@@ -96,7 +96,7 @@ struct Client {
 /// A running call.
 #[derive(Debug, Clone)]
 struct Open {
-    wish: Wish,
+    client_op: ClientOperation,
     /// The command; `None` for a read.
     command: Option<Vec<u8>>,
     keyed: bool,
@@ -122,15 +122,15 @@ impl Clients {
         let client = |number: u64| Client { name: format!("c{number}"), ..Client::default() };
         let clients = (0..rng.random_range(2..=6)).map(client).collect();
         let (keys, locks) = (rng.random_range(1..=3), rng.random_range(1..=2));
-        let haste = rng.random_range(150..=900);
+        let call_rate = rng.random_range(150..=900);
         Self {
             clients,
             keys,
             locks,
-            haste,
+            call_rate,
             // Neither is drawn, so that a seed does the same as before there was this.
-            transacts: haste % 3 == 0,
-            shares: haste % 7 == 0,
+            transacts: call_rate % 3 == 0,
+            shares: call_rate % 7 == 0,
             keyed: [0, 50, 100, 100][rng.random_range(0..4)],
             about_locks: [0, 20, 40][rng.random_range(0..3)],
             about_reads: rng.random_range(10..=60),
@@ -157,7 +157,7 @@ impl Clients {
     // The clients' calls.
 
     /// The call that a client makes in this tick, if any.
-    pub(super) fn wish(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    pub(super) fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let mut chance = Pcg64Mcg::seed_from_u64(rng.random());
         let node = members[chance.random_range(0..members.len())];
@@ -165,7 +165,7 @@ impl Clients {
         if let Some(at) = self.clients.iter().position(|client| client.open.as_ref().is_some_and(|open| open.again)) {
             return self.repeat(at, node, &mut chance);
         }
-        if !chance.random_ratio(self.haste, 1000) {
+        if !chance.random_ratio(self.call_rate, 1000) {
             return None;
         }
         if chance.random_range(0..400) == 0 {
@@ -175,8 +175,8 @@ impl Clients {
         if self.clients[at].open.is_some() {
             return None;
         }
-        let wish = self.draw(at, &mut chance);
-        Some(self.begin(at, wish, node, &mut chance))
+        let client_op = self.draw(at, &mut chance);
+        Some(self.begin(at, client_op, node, &mut chance))
     }
 
     /// The call that a healed core must complete in time: a write by a client of its own, repeated with the same
@@ -209,7 +209,7 @@ impl Clients {
         self.goal
     }
 
-    fn draw(&mut self, at: usize, chance: &mut Pcg64Mcg) -> Wish {
+    fn draw(&mut self, at: usize, chance: &mut Pcg64Mcg) -> ClientOperation {
         let client = &self.clients[at];
         let (key, lock) = (chance.random_range(0..self.keys), chance.random_range(0..self.locks));
         self.next_value += 1;
@@ -225,49 +225,61 @@ impl Clients {
             return match chance.random_range(0..10) {
                 0..5 => {
                     let wait_ms = [0, 0, 200, 1500][chance.random_range(0..4)];
-                    Wish::Acquire { lock, ttl_ms: chance.random_range(20..=1500), wait_ms }
+                    ClientOperation::Acquire { lock, ttl_ms: chance.random_range(20..=1500), wait_ms }
                 }
-                5 => Wish::Renew { lock },
-                6..8 => Wish::Release { lock, token: token.filter(|_| chance.random_bool(0.7)) },
-                _ => Wish::Put { key, value, token },
+                5 => ClientOperation::Renew { lock },
+                6..8 => ClientOperation::Release { lock, token: token.filter(|_| chance.random_bool(0.7)) },
+                _ => ClientOperation::Put { key, value, token },
             };
         }
         if chance.random_range(0..100) < self.about_reads {
-            return Wish::Get { key };
+            return ClientOperation::Get { key };
         }
         if self.transacts && value.is_multiple_of(3) {
             let (to, was) = ((key + 1) % self.keys, client.values.get(&key).cloned().flatten());
-            return Wish::Transfer(Transfer { from: key, to, was, value, is_refused: value.is_multiple_of(4) });
+            return ClientOperation::Transfer(Transfer {
+                from: key,
+                to,
+                was,
+                value,
+                is_refused: value.is_multiple_of(4),
+            });
         }
         let version = client.versions.get(&key).copied().unwrap_or(0);
         match chance.random_range(0..10) {
             // The past of a deleted key is only kept where there are transactions.
-            5 if self.transacts => Wish::Delete { key },
-            0..6 => Wish::Put { key, value, token: None },
-            6..9 => Wish::Cas { key, version, value },
+            5 if self.transacts => ClientOperation::Delete { key },
+            0..6 => ClientOperation::Put { key, value, token: None },
+            6..9 => ClientOperation::Cas { key, version, value },
             _ if self.transacts && !value.is_multiple_of(4) => {
                 // Sometimes there is room for no change at all.
                 let compact = self.acknowledged.values().next_back().map(|newest| newest.saturating_sub(value % 9));
-                Wish::Keep { history_bytes: value % 7 * 1000 + 1, compact: compact.filter(|_| value.is_multiple_of(2)) }
+                ClientOperation::Keep {
+                    history_bytes: value % 7 * 1000 + 1,
+                    compact: compact.filter(|_| value.is_multiple_of(2)),
+                }
             }
             // So few that some puts are refused.
-            _ if value.is_multiple_of(4) => Wish::Limit { keys: value % 3 + 1 },
-            _ => Wish::Delete { key },
+            _ if value.is_multiple_of(4) => ClientOperation::Limit { keys: value % 3 + 1 },
+            _ => ClientOperation::Delete { key },
         }
     }
 
-    fn begin(&mut self, at: usize, wish: Wish, node: NodeId, chance: &mut Pcg64Mcg) -> (NodeId, Call) {
+    fn begin(&mut self, at: usize, client_op: ClientOperation, node: NodeId, chance: &mut Pcg64Mcg) -> (NodeId, Call) {
         // A call goes without a request id only if no other call can be mistaken for it.
-        let distinct = matches!(wish, Wish::Put { .. } | Wish::Cas { .. } | Wish::Transfer(_));
+        let distinct = matches!(
+            client_op,
+            ClientOperation::Put { .. } | ClientOperation::Cas { .. } | ClientOperation::Transfer(_)
+        );
         let keyed = !distinct || chance.random_range(0..100) < self.keyed;
         let request = self.request();
         let deadline_ticks = chance.random_range(10..=200);
         let client = &mut self.clients[at];
         client.sequence += 1;
         let key = keyed.then_some(RequestKey { client: &client.name, sequence: client.sequence });
-        let command = wish.command(&client.name, key, node);
+        let command = client_op.command(&client.name, key, node);
         let open = Open {
-            wish,
+            client_op,
             command,
             keyed,
             request,
@@ -286,7 +298,7 @@ impl Clients {
             Some(_) => self.tally.commands += 1,
             None => self.tally.reads += 1,
         }
-        if let Some(op) = open.wish.op() {
+        if let Some(op) = open.client_op.op() {
             self.seen.push(Seen::Invoke { process: at as u64, time_ns: self.ticks, op });
         }
         client.open = Some(open);
@@ -328,7 +340,7 @@ impl Clients {
         }
     }
 
-    pub(super) fn called(&mut self, who: Who, call: &Call) {
+    pub(super) fn called(&mut self, who: NodeIdentity, call: &Call) {
         self.generations.insert(who.generation);
         if let Call::Ask { request, ask: Ask::Command { command, keyed }, .. } = call {
             let asked = self.asked.entry((who.generation, timeless(command))).or_default();
@@ -349,16 +361,16 @@ impl Clients {
     }
 
     /// A node reports that it may answer a read from its state.
-    pub(super) fn readable(&mut self, who: Who, request: RequestId, services: &Services) -> Verdict {
+    pub(super) fn readable(&mut self, who: NodeIdentity, request: RequestId, services: &Services) -> Verdict {
         let Some(at) = self.waiting(request) else { return Ok(()) };
         let Some(open) = &mut self.clients[at].open else { return Ok(()) };
         let applied = services.applied().counter;
         ensure(applied >= open.floor || self.generations.len() > 1, rule::STALE, || {
             format!("{} reads the state after entry {applied}, but entry {} was acknowledged", who.node, open.floor)
         })?;
-        if matches!(open.wish, Wish::Bound(_)) {
+        if matches!(open.client_op, ClientOperation::Bound(_)) {
             self.renewed(at, who, services);
-        } else if let Wish::Get { key } = open.wish {
+        } else if let ClientOperation::Get { key } = open.client_op {
             open.found = Some(transactions::seen(services.kv_get(&key_name(key)).as_ref()));
         }
         Ok(())
@@ -378,7 +390,12 @@ impl Clients {
     }
 
     /// A command gets its answer; if it was applied, then in slot `last` or before.
-    pub(super) fn replied(&mut self, who: Who, request: RequestId, result: &Result<Reply, Failure>) -> Verdict {
+    pub(super) fn replied(
+        &mut self,
+        who: NodeIdentity,
+        request: RequestId,
+        result: &Result<Reply, Failure>,
+    ) -> Verdict {
         let Some(at) = self.waiting(request) else { return Ok(()) };
         match result {
             Ok(reply) => {
@@ -435,7 +452,7 @@ impl Clients {
     }
 
     /// A command is chosen. Returns when its client first sent it; 0 if it is the leader's own.
-    pub(super) fn chosen(&mut self, generation: u64, command: &[u8]) -> Result<u64, Broken> {
+    pub(super) fn chosen(&mut self, generation: u64, command: &[u8]) -> Result<u64, BrokenInvariant> {
         let asked = self.asked.get_mut(&(generation, timeless(command)));
         let what = || format!("{:?} in generation {generation}", Command::decode(command));
         let Some(asked) = asked else {
@@ -470,30 +487,30 @@ impl Clients {
         let client = &mut self.clients[at];
         let Some(open) = &client.open else { return };
         let exposed = open.exposed;
-        let answer = match (&open.wish, reply) {
-            (Wish::Put { key, .. } | Wish::Cas { key, .. }, Reply::Put { version, .. }) => {
+        let answer = match (&open.client_op, reply) {
+            (ClientOperation::Put { key, .. } | ClientOperation::Cas { key, .. }, Reply::Put { version, .. }) => {
                 client.versions.insert(*key, *version);
                 Some(Answer::Written { version: *version })
             }
-            (Wish::Cas { key, .. }, Reply::Refused(Refusal::Compare { current, .. })) => {
+            (ClientOperation::Cas { key, .. }, Reply::Refused(Refusal::Compare { current, .. })) => {
                 let version = current.unwrap_or(0);
                 client.versions.insert(*key, version);
                 Some(Answer::Conflict { version })
             }
-            (Wish::Transfer(_), Reply::Txn { succeeded, results, .. }) => {
+            (ClientOperation::Transfer(_), Reply::Txn { succeeded, results, .. }) => {
                 self.tally.transactions += 1;
                 Some(Answer::Transacted { succeeded: *succeeded, results: transactions::answers(results) })
             }
-            (Wish::Delete { .. }, Reply::Deleted { version: Some(_), .. }) => Some(Answer::Done),
-            (Wish::Delete { .. }, Reply::Deleted { version: None, .. }) => Some(Answer::Absent),
+            (ClientOperation::Delete { .. }, Reply::Deleted { version: Some(_), .. }) => Some(Answer::Done),
+            (ClientOperation::Delete { .. }, Reply::Deleted { version: None, .. }) => Some(Answer::Absent),
             (
-                Wish::Acquire { lock, .. } | Wish::Take { lock, .. },
-                Reply::Lock { standing: Standing::Held { token, .. }, .. },
+                ClientOperation::Acquire { lock, .. } | ClientOperation::Take { lock, .. },
+                Reply::Lock { standing: LockStatus::Held { token, .. }, .. },
             ) => {
                 client.tokens.insert(*lock, *token);
                 None
             }
-            (Wish::Acknowledge { .. }, reply) => {
+            (ClientOperation::Acknowledge { .. }, reply) => {
                 client.tokens.remove(&QUEUE);
                 self.tally.items_done += u64::from(matches!(reply, Reply::Released { .. }));
                 None
@@ -513,13 +530,15 @@ impl Clients {
     fn returned(&mut self, at: usize, answer: Answer, revision: Option<u64>) {
         let client = &mut self.clients[at];
         let Some(open) = client.open.take() else { return };
-        match (&open.wish, &answer) {
-            (Wish::Get { key }, Answer::Found { value, .. }) => _ = client.values.insert(*key, Some(value.clone())),
-            (Wish::Get { key }, _) => _ = client.values.insert(*key, None),
-            (Wish::Put { key, value, .. }, _) => _ = client.values.insert(*key, Some(value_text(*value))),
+        match (&open.client_op, &answer) {
+            (ClientOperation::Get { key }, Answer::Found { value, .. }) => {
+                _ = client.values.insert(*key, Some(value.clone()))
+            }
+            (ClientOperation::Get { key }, _) => _ = client.values.insert(*key, None),
+            (ClientOperation::Put { key, value, .. }, _) => _ = client.values.insert(*key, Some(value_text(*value))),
             _ => {}
         }
-        if open.wish.op().is_some() {
+        if open.client_op.op().is_some() {
             self.seen.push(Seen::Return { process: at as u64, time_ns: self.ticks, answer, revision });
         }
     }
@@ -533,7 +552,7 @@ impl Clients {
     }
 
     fn fail(&mut self, at: usize) {
-        if self.clients[at].open.take().is_some_and(|open| open.wish.op().is_some()) {
+        if self.clients[at].open.take().is_some_and(|open| open.client_op.op().is_some()) {
             self.seen.push(Seen::Fail { process: at as u64, time_ns: self.ticks, reason: String::new() });
         }
     }
@@ -549,7 +568,7 @@ impl Clients {
             open.again = true;
             return;
         }
-        let has_op = open.wish.op().is_some();
+        let has_op = open.client_op.op().is_some();
         self.clients[at].open = None;
         if has_op {
             self.seen.push(Seen::Unknown { process: at as u64, time_ns: self.ticks, reason: String::new() });
@@ -572,8 +591,10 @@ impl Open {
         let request = self.request;
         let ask = match &self.command {
             Some(command) => Ask::Command { command: command.clone(), keyed: self.keyed },
-            None => match self.wish {
-                Wish::Bound(Bound::Renew { id }) => Ask::Renew { sessions: SessionIds::One(id), caller: None },
+            None => match self.client_op {
+                ClientOperation::Bound(Bound::Renew { id }) => {
+                    Ask::Renew { sessions: SessionIds::One(id), caller: None }
+                }
                 _ => Ask::Read,
             },
         };

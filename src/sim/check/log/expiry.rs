@@ -8,10 +8,10 @@ use super::rule;
 use crate::protocol::log::entries::Command as LogCommand;
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command};
-use crate::protocol::service::kv::lives::Life;
+use crate::protocol::service::kv::expiry::Lifetime;
 use crate::protocol::strong::Strong;
 use crate::protocol::types::{Ballot, NodeId};
-use crate::sim::check::{Verdict, Who, ensure};
+use crate::sim::check::{NodeIdentity, Verdict, ensure};
 
 /// What rounding to milliseconds may add to a deadline.
 const ROUNDING_MS: u64 = 9;
@@ -39,7 +39,7 @@ impl Leases {
             let grants = services.locks_list().into_iter().filter(|lock| lock.token > 0 && lock.session.is_none());
             deadlines.extend(grants.map(|grant| (Lease::Grant(grant.token), grant.expires_ms)));
             for (key, _) in services.kv_list(super::bound::PREFIX, None, usize::MAX).entries {
-                if let Some(Life::Until(deadline)) = services.kv_life(&key) {
+                if let Some(Lifetime::Until(deadline)) = services.kv_life(&key) {
                     deadlines.insert(Lease::Key(key.to_string()), deadline);
                 }
             }
@@ -65,7 +65,7 @@ pub(super) struct Expiry {
 /// What a node has applied, and since when.
 #[derive(Debug, Clone, Copy, Default)]
 struct View {
-    life: u64,
+    starts: u64,
     ticks: u64,
     applied: u64,
     /// The true time of the step.
@@ -103,7 +103,7 @@ impl Expiry {
 
     /// A node has made a step. After a tick, a leader that has nothing in flight must have nothing overdue. It has had
     /// all the true time since it applied the last entry with a time, under any leaders.
-    pub(super) fn stepped(&mut self, who: Who, strong: &Strong, now_ms: u64) -> Verdict {
+    pub(super) fn stepped(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
         let (memory, services) = (strong.log().memory(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
         if let Some(epoch) = strong.log().leads() {
@@ -111,12 +111,12 @@ impl Expiry {
             let start = || (1..=memory.length()).rev().find(|slot| !is_of_epoch(slot)).unwrap_or(0);
             self.starts.entry(epoch).or_insert_with(start);
         }
-        let before = self.views.get(&who.node).copied().filter(|view| view.life == who.life && view.ticks <= ticks);
+        let before = self.views.get(&who.node).copied().filter(|view| view.starts == who.starts && view.ticks <= ticks);
         let has_time =
             |slot| memory.entries.get(slot).is_none_or(|entry| matches!(entry.command, LogCommand::Service(_)));
         let kept = before.filter(|view| view.applied <= applied && !(view.applied + 1..=applied).any(has_time));
         let since_ms = kept.map_or(now_ms, |view| view.since_ms);
-        self.views.insert(who.node, View { life: who.life, ticks, applied, seen_ms: now_ms, since_ms });
+        self.views.insert(who.node, View { starts: who.starts, ticks, applied, seen_ms: now_ms, since_ms });
         // Not every tick is reported, so all that is known of this one is that it came after the step before.
         let Some(View { seen_ms: tick_ms, .. }) = kept.filter(|view| view.ticks < ticks && view.applied == applied)
         else {

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::operation::{QUEUE, lock_name};
 use super::rule;
-use super::wish::{QUEUE, lock_name};
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command, Fence};
 use crate::protocol::service::locks::{LockInfo, Share};
-use crate::protocol::service::reply::{Reply, Standing};
+use crate::protocol::service::reply::{LockStatus, Reply};
 use crate::sim::check::{Verdict, ensure};
 
 /// The grants and items after the last entry.
@@ -115,7 +115,7 @@ impl Grants {
             format!("slot {slot} leaves {kept:?} with {:?}", self.held)
         })?;
         // Who gets one at once gets the first that is free.
-        let Reply::Lock { standing: Standing::Held { token, .. }, .. } = reply else { return Ok(()) };
+        let Reply::Lock { standing: LockStatus::Held { token, .. }, .. } = reply else { return Ok(()) };
         let is_new = self.held.get(token).is_some_and(|info| info.at.counter == slot);
         let free = kept.iter().find(|(_, item)| item.token.is_none()).map(|(id, _)| id);
         let item = self.taken.get(token).filter(|_| is_new);

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::replay::Replay;
 use super::rule;
 use crate::protocol::log::entries::{Command, Entry};
-use crate::protocol::log::memory::{Gap, Memory, Record, Snapshot};
+use crate::protocol::log::state::{DurableState, Gap, Record, Snapshot};
 use crate::protocol::quorum::Members;
 use crate::protocol::types::{Ballot, NodeId};
 use crate::sim::check::{Verdict, ensure};
@@ -22,7 +22,7 @@ type Rank = (Option<Ballot>, u64);
 
 /// The durable state of one node's log; of each entry only the hash of the chain.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Shelf {
+pub(super) struct StoredLog {
     pub(super) promised: Option<Ballot>,
     pub(super) accepted: Option<Ballot>,
     pub(super) proven: bool,
@@ -37,10 +37,10 @@ pub(super) struct Shelf {
     replaced: Rank,
 }
 
-impl Shelf {
+impl StoredLog {
     /// The state for a log.
-    pub(super) fn of(log: &Memory) -> Self {
-        let Memory { promised, accepted, proven, entries, .. } = log;
+    pub(super) fn of(log: &DurableState) -> Self {
+        let DurableState { promised, accepted, proven, entries, .. } = log;
         let base = entries.base();
         let hashes = (base + 1..=entries.length()).filter_map(|slot| entries.hash_at(slot)).collect();
         let base_hash = entries.hash_at(base).unwrap_or(0);
@@ -146,7 +146,7 @@ struct Epoch {
     /// The lowest log with which each node has given its vote.
     votes: BTreeMap<NodeId, Rank>,
     /// The log with which its leader began; later entries are appended to it.
-    began: Option<Shelf>,
+    began: Option<StoredLog>,
     /// The leader's memberships by slot: the first one, and later changes.
     members: BTreeMap<u64, Members>,
     /// The members before the first, if that change was not chosen when the epoch began.
@@ -246,8 +246,8 @@ impl Ledger {
     }
 
     /// The members in force for a log that begins like this one.
-    pub(super) fn in_force<'a>(&'a self, shelf: &'a Shelf) -> &'a Members {
-        shelf.members().map_or(&self.founders, |(_, members)| members)
+    pub(super) fn in_force<'a>(&'a self, stored_log: &'a StoredLog) -> &'a Members {
+        stored_log.members().map_or(&self.founders, |(_, members)| members)
     }
 
     pub(super) fn take_news(&mut self) -> Vec<(Members, Members)> {
@@ -302,24 +302,24 @@ impl Ledger {
     }
 
     /// A record of a node has become durable.
-    pub(super) fn take(&mut self, node: NodeId, shelf: &mut Shelf, record: &Record) -> Verdict {
-        let before = shelf.clone();
+    pub(super) fn take(&mut self, node: NodeId, stored_log: &mut StoredLog, record: &Record) -> Verdict {
+        let before = stored_log.clone();
         match record {
             Record::Promise { epoch } => {
-                ensure(Some(*epoch) > shelf.promised, rule::PROMISE_FALLS, || {
-                    format!("{node} promises {epoch} after {:?}", shelf.promised)
+                ensure(Some(*epoch) > stored_log.promised, rule::PROMISE_FALLS, || {
+                    format!("{node} promises {epoch} after {:?}", stored_log.promised)
                 })?;
-                shelf.promised = Some(*epoch);
-                self.count_promise(node, shelf);
+                stored_log.promised = Some(*epoch);
+                self.count_promise(node, stored_log);
                 if epoch.node == node {
                     // A candidate sends no promise to itself.
-                    self.voted(node, *epoch, shelf.reportable(true));
+                    self.voted(node, *epoch, stored_log.reportable(true));
                 }
                 return Ok(());
             }
             Record::Prove => {
-                shelf.proven = true;
-                self.count_promise(node, shelf);
+                stored_log.proven = true;
+                self.count_promise(node, stored_log);
                 return Ok(());
             }
             Record::Commit { slot } => return self.committed(node, *slot),
@@ -329,55 +329,55 @@ impl Ledger {
                 ensure(*through <= snapshot.slot, rule::SNAPSHOT, || {
                     format!("{node} forgets all up to {through} with a snapshot of {}", snapshot.slot)
                 })?;
-                shelf.forget(*through);
+                stored_log.forget(*through);
                 return Ok(());
             }
-            Record::Append { after, entries } => self.append(node, shelf, *after, entries)?,
+            Record::Append { after, entries } => self.append(node, stored_log, *after, entries)?,
             Record::Fill { after, entries } => {
-                self.append(node, shelf, *after, entries)?;
-                shelf.close_gaps();
+                self.append(node, stored_log, *after, entries)?;
+                stored_log.close_gaps();
             }
             Record::Restore { accepted, snapshot, after, entries } => {
-                shelf.replaced = shelf.reportable(false);
-                shelf.promised = shelf.promised.max(Some(*accepted));
-                shelf.accepted = Some(*accepted);
-                shelf.gaps.clear();
+                stored_log.replaced = stored_log.reportable(false);
+                stored_log.promised = stored_log.promised.max(Some(*accepted));
+                stored_log.accepted = Some(*accepted);
+                stored_log.gaps.clear();
                 if let Some(snapshot) = snapshot {
                     self.snapshot(node, snapshot)?;
-                    (shelf.base, shelf.base_hash) = (snapshot.slot, snapshot.hash);
-                    shelf.hashes.clear();
+                    (stored_log.base, stored_log.base_hash) = (snapshot.slot, snapshot.hash);
+                    stored_log.hashes.clear();
                     let members = snapshot.members.as_ref().map(|members| (snapshot.slot, members.members().clone()));
-                    shelf.members = members.into_iter().collect();
+                    stored_log.members = members.into_iter().collect();
                 }
                 // Copied entries are no vote in that epoch until the node reports that it has accepted them.
-                return self.append(node, shelf, *after, entries);
+                return self.append(node, stored_log, *after, entries);
             }
             Record::Sync { epoch, after, entries } => {
-                self.follow(node, shelf, *epoch)?;
-                shelf.gaps.clear();
-                self.append(node, shelf, *after, entries)?;
-                self.synchronised(node, shelf, *epoch)?;
+                self.follow(node, stored_log, *epoch)?;
+                stored_log.gaps.clear();
+                self.append(node, stored_log, *after, entries)?;
+                self.synchronised(node, stored_log, *epoch)?;
             }
             Record::Install { epoch, snapshot, entries } => {
                 self.installs += 1;
                 self.snapshot(node, snapshot)?;
-                self.follow(node, shelf, *epoch)?;
-                (shelf.base, shelf.base_hash) = (snapshot.slot, snapshot.hash);
-                shelf.gaps.clear();
-                shelf.hashes.clear();
+                self.follow(node, stored_log, *epoch)?;
+                (stored_log.base, stored_log.base_hash) = (snapshot.slot, snapshot.hash);
+                stored_log.gaps.clear();
+                stored_log.hashes.clear();
                 let members = snapshot.members.as_ref().map(|members| (snapshot.slot, members.members().clone()));
-                shelf.members = members.into_iter().collect();
-                self.append(node, shelf, snapshot.slot, entries)?;
-                self.synchronised(node, shelf, *epoch)?;
+                stored_log.members = members.into_iter().collect();
+                self.append(node, stored_log, snapshot.slot, entries)?;
+                self.synchronised(node, stored_log, *epoch)?;
             }
         }
-        self.keeps(node, &before, shelf)?;
-        self.accepted(node, shelf)
+        self.keeps(node, &before, stored_log)?;
+        self.accepted(node, stored_log)
     }
 
     /// A node accepts a new epoch: its log must still contain all entries that were chosen before that epoch and that
     /// it had.
-    fn keeps(&self, node: NodeId, before: &Shelf, after: &Shelf) -> Verdict {
+    fn keeps(&self, node: NodeId, before: &StoredLog, after: &StoredLog) -> Verdict {
         let slot = self.chosen_in(|epoch| Some(epoch) <= after.accepted).min(before.length());
         let hash = self.hash_at(slot).unwrap_or(0);
         let kept = after.length() >= slot && after.has(slot, hash);
@@ -386,36 +386,38 @@ impl Ledger {
         })
     }
 
-    fn count_promise(&mut self, node: NodeId, shelf: &Shelf) {
-        if let (Some(epoch), true) = (shelf.promised, shelf.proven) {
+    fn count_promise(&mut self, node: NodeId, stored_log: &StoredLog) {
+        if let (Some(epoch), true) = (stored_log.promised, stored_log.proven) {
             self.epochs.entry(epoch).or_default().promised.insert(node);
         }
     }
 
     /// A node accepts an epoch.
-    fn follow(&mut self, node: NodeId, shelf: &mut Shelf, epoch: Ballot) -> Verdict {
-        ensure(Some(epoch) >= shelf.promised, rule::PROMISE_FALLS, || {
-            format!("{node} accepts {epoch} after it promised {:?}", shelf.promised)
+    fn follow(&mut self, node: NodeId, stored_log: &mut StoredLog, epoch: Ballot) -> Verdict {
+        ensure(Some(epoch) >= stored_log.promised, rule::PROMISE_FALLS, || {
+            format!("{node} accepts {epoch} after it promised {:?}", stored_log.promised)
         })?;
         // A leader's own acceptor: an earlier promise counts as a vote, and its own promise is saved by now.
-        (shelf.promised, shelf.accepted) = (Some(epoch), Some(epoch));
+        (stored_log.promised, stored_log.accepted) = (Some(epoch), Some(epoch));
         Ok(())
     }
 
-    fn append(&mut self, node: NodeId, shelf: &mut Shelf, after: u64, entries: &[Entry]) -> Verdict {
-        ensure(shelf.base <= after && after <= shelf.length(), rule::NO_HOLE, || {
-            format!("{node} appends after {after} to a log of {} to {}", shelf.base, shelf.length())
+    fn append(&mut self, node: NodeId, stored_log: &mut StoredLog, after: u64, entries: &[Entry]) -> Verdict {
+        ensure(stored_log.base <= after && after <= stored_log.length(), rule::NO_HOLE, || {
+            format!("{node} appends after {after} to a log of {} to {}", stored_log.base, stored_log.length())
         })?;
-        shelf.truncate(after);
-        let Some(accepted) = shelf.accepted else {
+        stored_log.truncate(after);
+        let Some(accepted) = stored_log.accepted else {
             return ensure(entries.is_empty(), rule::NO_HOLE, || format!("{node} appends to no epoch's log"));
         };
         let epoch = self.epochs.entry(accepted).or_default();
         for (slot, entry) in (after + 1..).zip(entries) {
-            ensure(entry.follows(shelf.last_hash()), rule::CHAIN, || format!("{node} saves {entry:?} in slot {slot}"))?;
-            shelf.hashes.push(entry.hash);
+            ensure(entry.follows(stored_log.last_hash()), rule::CHAIN, || {
+                format!("{node} saves {entry:?} in slot {slot}")
+            })?;
+            stored_log.hashes.push(entry.hash);
             if let Command::Members(members) = &entry.command {
-                shelf.members.insert(slot, members.members().clone());
+                stored_log.members.insert(slot, members.members().clone());
                 if epoch.began.as_ref().is_some_and(|began| slot > began.length()) {
                     epoch.members.insert(slot, members.members().clone());
                 }
@@ -430,35 +432,37 @@ impl Ledger {
     }
 
     /// A node has the initial log of an epoch; if it is the owner, the epoch begins with it.
-    fn synchronised(&mut self, node: NodeId, shelf: &Shelf, epoch: Ballot) -> Verdict {
+    fn synchronised(&mut self, node: NodeId, stored_log: &StoredLog, epoch: Ballot) -> Verdict {
         // This log need not contain what is chosen in later epochs.
         let chosen = self.chosen_in(|earlier| earlier < epoch);
-        let members = self.in_force(shelf).clone();
-        let joint_with = shelf
+        let members = self.in_force(stored_log).clone();
+        let joint_with = stored_log
             .members()
             .filter(|(slot, _)| *slot > self.chosen())
-            .map(|_| shelf.previous().unwrap_or(&self.founders).clone());
+            .map(|_| stored_log.previous().unwrap_or(&self.founders).clone());
         let hash = self.hash_at(chosen).unwrap_or(0);
         let run = self.epochs.entry(epoch).or_default();
         if epoch.node != node {
-            let whole = run
-                .began
-                .as_ref()
-                .is_some_and(|began| shelf.length() >= began.length() && shelf.has(began.length(), began.last_hash()));
+            let whole = run.began.as_ref().is_some_and(|began| {
+                stored_log.length() >= began.length() && stored_log.has(began.length(), began.last_hash())
+            });
             return ensure(whole, rule::SYNC_WHOLE, || {
-                let start = run.began.as_ref().map(Shelf::length);
-                format!("{node} has epoch {epoch} up to {}, which began with {start:?}", shelf.length())
+                let start = run.began.as_ref().map(StoredLog::length);
+                format!("{node} has epoch {epoch} up to {}, which began with {start:?}", stored_log.length())
             });
         }
         ensure(run.began.is_none(), rule::ONE_LEADER, || format!("{node} begins epoch {epoch} twice"))?;
         ensure(is_majority(&run.promised, &members), rule::PROMISED, || {
             format!("{epoch} begins with the promises of {:?}, of {members:?}", run.promised)
         })?;
-        ensure(shelf.length() >= chosen && shelf.has(chosen, hash), rule::LEADER_KEEPS, || {
-            format!("epoch {epoch} begins with a log of {}, and {chosen} slots are chosen otherwise", shelf.length())
+        ensure(stored_log.length() >= chosen && stored_log.has(chosen, hash), rule::LEADER_KEEPS, || {
+            format!(
+                "epoch {epoch} begins with a log of {}, and {chosen} slots are chosen otherwise",
+                stored_log.length()
+            )
         })?;
-        run.members = [(shelf.members().map_or(0, |(slot, _)| slot), members)].into();
-        (run.began, run.joint_with) = (Some(shelf.clone()), joint_with);
+        run.members = [(stored_log.members().map_or(0, |(slot, _)| slot), members)].into();
+        (run.began, run.joint_with) = (Some(stored_log.clone()), joint_with);
         Ok(())
     }
 
@@ -468,32 +472,32 @@ impl Ledger {
     }
 
     /// A node has accepted more entries, which may complete a majority.
-    pub(super) fn accepted(&mut self, node: NodeId, shelf: &Shelf) -> Verdict {
-        let Some(epoch) = shelf.accepted else { return Ok(()) };
+    pub(super) fn accepted(&mut self, node: NodeId, stored_log: &StoredLog) -> Verdict {
+        let Some(epoch) = stored_log.accepted else { return Ok(()) };
         let reached = self.reached.entry(node).or_default();
-        *reached = (*reached).max(shelf.length());
+        *reached = (*reached).max(stored_log.length());
         let run = self.epochs.entry(epoch).or_default();
         let length = run.accepted.entry(node).or_default();
-        *length = (*length).max(shelf.length());
-        let Some(start) = run.began.as_ref().map(Shelf::length) else { return Ok(()) };
+        *length = (*length).max(stored_log.length());
+        let Some(start) = run.began.as_ref().map(StoredLog::length) else { return Ok(()) };
         let through = run.accepted_by_majority(false);
         if through < start {
             return Ok(());
         }
         let known = through.min(self.chosen());
         let hash = self.hash_at(known).unwrap_or(0);
-        ensure(shelf.length() < known || shelf.has(known, hash), rule::ONE_CHOSEN, || {
+        ensure(stored_log.length() < known || stored_log.has(known, hash), rule::ONE_CHOSEN, || {
             format!("a majority has accepted {through} slots in {epoch}, and slot {known} was chosen otherwise before")
         })?;
-        self.choose(node, epoch, through, Some(shelf))
+        self.choose(node, epoch, through, Some(stored_log))
     }
 
     /// All entries up to this slot are chosen, as accepted in an epoch.
-    fn choose(&mut self, node: NodeId, epoch: Ballot, through: u64, shelf: Option<&Shelf>) -> Verdict {
+    fn choose(&mut self, node: NodeId, epoch: Ballot, through: u64, stored_log: Option<&StoredLog>) -> Verdict {
         for slot in self.chosen() + 1..=through {
             let run = &self.epochs[&epoch];
             let began = || run.began.as_ref().and_then(|began| began.hash_at(slot));
-            let held = shelf.and_then(|shelf| shelf.hash_at(slot));
+            let held = stored_log.and_then(|stored_log| stored_log.hash_at(slot));
             let hash = held.or_else(began).or_else(|| run.slots.get(&slot).copied());
             let entry = hash.and_then(|hash| self.entries.get(&hash));
             let Some(entry) = entry.cloned() else {
@@ -538,7 +542,7 @@ impl Ledger {
     /// A leader reports a commit index: it may have counted acceptances of nodes that have lost their memory since.
     fn chosen_by_word(&mut self, node: NodeId, slot: u64) -> Verdict {
         let counted = |run: &Epoch| {
-            let start = run.began.as_ref().map_or(u64::MAX, Shelf::length);
+            let start = run.began.as_ref().map_or(u64::MAX, StoredLog::length);
             slot >= start && run.accepted_by_majority(true) >= slot
         };
         let found = self.epochs.iter().find(|(_, run)| counted(run)).map(|(epoch, _)| *epoch);
@@ -559,12 +563,12 @@ impl Ledger {
     }
 
     /// A node becomes the leader.
-    pub(super) fn leads(&mut self, node: NodeId, life: u64, epoch: Ballot) -> Verdict {
+    pub(super) fn leads(&mut self, node: NodeId, starts: u64, epoch: Ballot) -> Verdict {
         let founders = self.founders.clone();
         let run = self.epochs.entry(epoch).or_default();
-        let leader = *run.leader.get_or_insert((node, life));
-        ensure(leader == (node, life) && epoch.node == node, rule::ONE_LEADER, || {
-            format!("{node} leads epoch {epoch} in its life {life}, and {leader:?} did")
+        let leader = *run.leader.get_or_insert((node, starts));
+        ensure(leader == (node, starts) && epoch.node == node, rule::ONE_LEADER, || {
+            format!("{node} leads epoch {epoch} in its life {starts}, and {leader:?} did")
         })?;
         let members = run.members.first_key_value().map_or(&founders, |(_, members)| members);
         ensure(is_majority(&run.promised, members), rule::PROMISED, || {
@@ -591,9 +595,9 @@ mod tests {
     fn a_log_that_was_replaced_backs_a_report_and_no_vote() {
         let node = NodeId::new(1).unwrap();
         let epoch = Ballot { round: 1, node };
-        let mut shelf = Shelf { accepted: Some(epoch), hashes: vec![7, 8], ..Shelf::empty(false) };
+        let mut stored_log = StoredLog { accepted: Some(epoch), hashes: vec![7, 8], ..StoredLog::empty(false) };
         let shorter = Record::Restore { accepted: epoch, snapshot: None, after: 1, entries: Vec::new() };
-        Ledger::new(Members::new([node]).unwrap()).take(node, &mut shelf, &shorter).unwrap();
-        assert_eq!([false, true].map(|is_vote| shelf.reportable(is_vote)), [(Some(epoch), 2), (Some(epoch), 1)]);
+        Ledger::new(Members::new([node]).unwrap()).take(node, &mut stored_log, &shorter).unwrap();
+        assert_eq!([false, true].map(|is_vote| stored_log.reportable(is_vote)), [(Some(epoch), 2), (Some(epoch), 1)]);
     }
 }

@@ -16,7 +16,7 @@ use crate::protocol::quorum::Members;
 use crate::protocol::service::reply::Reply;
 use crate::protocol::strong::Failure;
 use crate::protocol::types::{NodeId, RequestId};
-use crate::sim::check::{Call, Verdict, Who, ensure};
+use crate::sim::check::{Call, NodeIdentity, Verdict, ensure};
 use crate::sim::report::Tally;
 
 /// Their request numbers begin here; those of the services' clients are lower.
@@ -31,7 +31,7 @@ pub(super) struct Changes {
     /// All nodes that may be members.
     ids: Vec<NodeId>,
     /// In how many of a thousand ticks an administrator makes a call.
-    haste: u32,
+    call_rate: u32,
     ticks: u64,
     next_request: u64,
     /// The running calls: the change, the one to request after it, and the deadline.
@@ -62,7 +62,7 @@ fn add(node: NodeId) -> Change {
 impl Changes {
     pub(super) fn new(ids: Vec<NodeId>, mut rng: Pcg64Mcg) -> Self {
         Self {
-            haste: rng.random_range(10..=150),
+            call_rate: rng.random_range(10..=150),
             rng,
             ids,
             ticks: 0,
@@ -77,11 +77,11 @@ impl Changes {
     }
 
     /// The call that an administrator makes in this tick, if any; `members` are the present ones.
-    pub(super) fn wish(&mut self, members: &Members) -> Option<(NodeId, Call)> {
+    pub(super) fn next_call(&mut self, members: &Members) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let now = self.ticks;
         self.open.retain(|_, (_, _, until)| *until > now);
-        if self.open.len() >= MOST_OPEN || !self.rng.random_ratio(self.haste, 1000) {
+        if self.open.len() >= MOST_OPEN || !self.rng.random_ratio(self.call_rate, 1000) {
             return None;
         }
         let asked = self.pick();
@@ -152,7 +152,7 @@ impl Changes {
     /// A call gets its answer, perhaps one of an administrator.
     pub(super) fn replied(
         &mut self,
-        who: Who,
+        who: NodeIdentity,
         request: RequestId,
         result: &Result<Reply, Failure>,
         ledger: Option<&Ledger>,

@@ -3,31 +3,33 @@
 //! A node that votes with too little loses a chosen entry only if the next election has just the wrong majority. Random
 //! schedules seldom get that far. So these invariants ask at once whether *any* majority could do harm.
 
-use super::ledger::Shelf;
-use super::{Watch, rule};
+use super::ledger::StoredLog;
+use super::{LogChecker, rule};
 use crate::protocol::log::Beginning;
 use crate::protocol::quorum::Members;
 use crate::protocol::types::{Ballot, NodeId};
-use crate::sim::check::{Verdict, Who, ensure};
+use crate::sim::check::{NodeIdentity, Verdict, ensure};
 
 /// What others may rely on of a node whose disk was harmed.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Had {
+pub(super) struct LostState {
     /// The last chosen slot in its log.
     slot: u64,
     /// The highest epoch that has begun and is not above its promise.
     epoch: Option<Ballot>,
 }
 
-impl Watch {
+impl LogChecker {
     /// The disk of a node is harmed: notes what the node had.
     pub(super) fn note_had(&mut self, node: NodeId) {
-        let Some((generation, shelf)) = self.shelves.get(&node).filter(|_| self.is_voter(node)) else { return };
+        let Some((generation, stored_log)) = self.stored_logs.get(&node).filter(|_| self.is_voter(node)) else {
+            return;
+        };
         let Some(ledger) = self.ledgers.get(generation) else { return };
-        let slot = ledger.chosen_in(|epoch| Some(epoch) <= shelf.accepted).min(shelf.length());
-        let slot = ledger.hash_at(slot).filter(|hash| shelf.has(slot, *hash)).map_or(0, |_| slot);
-        let epoch = ledger.begun().rfind(|epoch| Some(*epoch) <= shelf.promised);
-        self.had.insert((node, *generation), Had { slot, epoch });
+        let slot = ledger.chosen_in(|epoch| Some(epoch) <= stored_log.accepted).min(stored_log.length());
+        let slot = ledger.hash_at(slot).filter(|hash| stored_log.has(slot, *hash)).map_or(0, |_| slot);
+        let epoch = ledger.begun().rfind(|epoch| Some(*epoch) <= stored_log.promised);
+        self.had.insert((node, *generation), LostState { slot, epoch });
     }
 
     /// A node that may vote has regained what it had.
@@ -35,11 +37,11 @@ impl Watch {
         if !self.is_voter(node) {
             return Ok(());
         }
-        let Some(Had { slot, epoch }) = self.had.remove(&(node, generation)) else { return Ok(()) };
+        let Some(LostState { slot, epoch }) = self.had.remove(&(node, generation)) else { return Ok(()) };
         let hash = self.ledger(generation).hash_at(slot).unwrap_or(0);
-        let shelf = self.shelf_of(node);
-        ensure(shelf.has(slot, hash) && shelf.promised >= epoch, rule::VOTES_AGAIN, || {
-            let (length, promised) = (shelf.length(), shelf.promised);
+        let stored_log = self.stored_log_mut(node);
+        ensure(stored_log.has(slot, hash) && stored_log.promised >= epoch, rule::VOTES_AGAIN, || {
+            let (length, promised) = (stored_log.length(), stored_log.promised);
             format!("{node} had slot {slot} and the promise {epoch:?}, and votes with {length} slots and {promised:?}")
         })
     }
@@ -47,7 +49,7 @@ impl Watch {
     /// Every majority of the nodes that may vote has a node with all chosen entries, and one that refuses all epochs before the
     /// newest one that has begun.
     pub(super) fn check_majorities(&self, generation: u64) -> Verdict {
-        let nodes: Vec<NodeId> = self.shelves.keys().copied().collect();
+        let nodes: Vec<NodeId> = self.stored_logs.keys().copied().collect();
         // During a change of members it depends on the log that is adopted which nodes are a majority.
         let (Some(ledger), [members]) = (self.ledgers.get(&generation), &self.memberships(generation, &nodes)[..])
         else {
@@ -55,20 +57,21 @@ impl Watch {
         };
         let (chosen, newest) = (ledger.chosen(), ledger.begun().next_back());
         let hash = ledger.hash_at(chosen).unwrap_or(0);
-        let lacking = self.voters(generation, members, |shelf| !shelf.has(chosen, hash));
+        let lacking = self.voters(generation, members, |stored_log| !stored_log.has(chosen, hash));
         ensure(lacking.len() < members.majority(), rule::MAJORITY_KEEPS, || {
             format!("{lacking:?} of {members:?} may vote, and none has slot {chosen}, which is chosen")
         })?;
-        let below = self.voters(generation, members, |shelf| shelf.promised < newest);
+        let below = self.voters(generation, members, |stored_log| stored_log.promised < newest);
         ensure(below.len() < members.majority(), rule::MAJORITY_PROMISES, || {
             format!("{below:?} of {members:?} may vote, and none has promised {newest:?}, which has begun")
         })
     }
 
     /// The members whose vote counts, and of whose disk this is true.
-    fn voters(&self, generation: u64, members: &Members, is_meant: impl Fn(&Shelf) -> bool) -> Vec<NodeId> {
-        let is_so =
-            |node: &NodeId| self.shelves.get(node).is_some_and(|(its, shelf)| *its == generation && is_meant(shelf));
+    fn voters(&self, generation: u64, members: &Members, is_meant: impl Fn(&StoredLog) -> bool) -> Vec<NodeId> {
+        let is_so = |node: &NodeId| {
+            self.stored_logs.get(node).is_some_and(|(its, stored_log)| *its == generation && is_meant(stored_log))
+        };
         members.iter().filter(|node| self.is_voter(*node)).filter(is_so).collect()
     }
 
@@ -77,7 +80,7 @@ impl Watch {
     }
 
     /// A leader tells with which log its epoch began: a majority must have voted with logs that are not above it (P2c).
-    pub(super) fn check_adopted(&self, who: Who, epoch: Ballot, began: Beginning) -> Verdict {
+    pub(super) fn check_adopted(&self, who: NodeIdentity, epoch: Ballot, began: Beginning) -> Verdict {
         let Some((members, votes)) = self.ledgers.get(&who.generation).and_then(|ledger| ledger.campaign(epoch)) else {
             return Ok(());
         };
@@ -97,11 +100,11 @@ mod tests {
     use super::*;
     use crate::protocol::durable::Durable;
     use crate::protocol::log::entries::{Command, Entry};
-    use crate::protocol::log::memory::Record;
+    use crate::protocol::log::state::Record;
     use crate::sim::check::Subject;
-    use crate::sim::disk::Harmed;
+    use crate::sim::disk::DiskFaultEffects;
 
-    const WIPED: Harmed = Harmed { forgot: true, noticed: false };
+    const WIPED: DiskFaultEffects = DiskFaultEffects { forgot: true, noticed: false };
 
     fn node(number: u32) -> NodeId {
         NodeId::new(number).unwrap()
@@ -116,8 +119,8 @@ mod tests {
     }
 
     /// Of three nodes the first has begun an epoch, with the promise of the second. These nodes have its first entry.
-    fn begun(holders: &[u32]) -> Watch {
-        let mut watch = Watch::new(Members::new((1..=3).map(node)).unwrap(), &mut Pcg64Mcg::seed_from_u64(1));
+    fn begun(holders: &[u32]) -> LogChecker {
+        let mut watch = LogChecker::new(Members::new((1..=3).map(node)).unwrap(), &mut Pcg64Mcg::seed_from_u64(1));
         let mut save = |number, record| watch.logged(node(number), 1, &record).unwrap();
         (1..=3).for_each(|number| save(number, Record::Prove));
         (1..=2).for_each(|number| save(number, Record::Promise { epoch: epoch() }));
@@ -154,7 +157,7 @@ mod tests {
         let accepted = Some(Ballot { round: 1, node: node(2) });
         let mut watch = begun(&[1]);
         watch.ledger(1).voted(node(2), epoch(), (accepted, 5));
-        let leader = Who { node: node(1), life: 1, generation: 1, incarnation: 0 };
+        let leader = NodeIdentity { node: node(1), starts: 1, generation: 1, incarnation: 0 };
         let adopts = |length| watch.check_adopted(leader, epoch(), Beginning { accepted, length, start: length + 1 });
         assert_eq!([4, 5].map(adopts).map(broken), [rule::ADOPTS_HIGHEST, ""]);
     }

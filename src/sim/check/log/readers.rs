@@ -10,14 +10,14 @@ use rand_pcg::Pcg64Mcg;
 use super::rule;
 use crate::protocol::ask::Ask;
 use crate::protocol::types::{NodeId, RequestId};
-use crate::sim::check::{Call, Verdict, Who, ensure};
+use crate::sim::check::{Call, NodeIdentity, Verdict, ensure};
 
 /// Their request numbers begin here.
 const FIRST_REQUEST: u64 = 1 << 41;
 /// A tick, in milliseconds.
 const TICK_MS: u64 = 10;
 /// In how many of a thousand ticks one of them reads.
-const HASTE: u32 = 150;
+const CALL_RATE: u32 = 150;
 
 /// All readers.
 #[derive(Debug, Clone)]
@@ -40,9 +40,9 @@ impl Readers {
     }
 
     /// The read that one of them begins in this tick, if any.
-    pub(super) fn wish(&mut self) -> Option<(NodeId, Call)> {
+    pub(super) fn next_call(&mut self) -> Option<(NodeId, Call)> {
         self.ticks += 1;
-        if !self.rng.random_ratio(HASTE, 1000) {
+        if !self.rng.random_ratio(CALL_RATE, 1000) {
             return None;
         }
         let node = self.ids[self.rng.random_range(0..self.ids.len())];
@@ -63,7 +63,7 @@ impl Readers {
     }
 
     /// A node reports that it may answer a read from its state, which is that after the slot `applied`.
-    pub(super) fn readable(&mut self, who: Who, request: RequestId, applied: u64) -> Verdict {
+    pub(super) fn readable(&mut self, who: NodeIdentity, request: RequestId, applied: u64) -> Verdict {
         let Some((most_ticks, begun)) = self.open.remove(&request) else { return Ok(()) };
         self.answered += 1;
         let Some(known) = self.acknowledged.get(&who.generation) else { return Ok(()) };

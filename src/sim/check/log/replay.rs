@@ -10,7 +10,7 @@ use super::grants::Grants;
 use super::rule;
 use super::shadows::Shadows;
 use crate::protocol::log::entries::{Command as LogCommand, Entry};
-use crate::protocol::log::memory::Snapshot;
+use crate::protocol::log::state::Snapshot;
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command, RequestKey};
 use crate::protocol::service::reply::{Position, Refusal, Reply};

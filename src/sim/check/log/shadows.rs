@@ -5,7 +5,7 @@ use super::rule;
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Command, V6};
 use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{Position, Refusal, Reply, Standing};
+use crate::protocol::service::reply::{LockStatus, Position, Refusal, Reply};
 use crate::sim::check::{Verdict, ensure};
 
 /// The copies, from the first entry of the newest version on.
@@ -57,9 +57,8 @@ fn next_numbers(mut services: Services) -> [Option<u64>; 3] {
         let at = Position { counter: services.applied().counter + 1, ..services.applied() };
         match services.apply(at, &Command { request: None, time_ms: 0, author: 0, action }.encode(), &mut Vec::new()) {
             Reply::Opened { at } => Some(at.counter),
-            Reply::Lock { standing: Standing::Held { token: number, .. }, .. } | Reply::Put { version: number, .. } => {
-                Some(number)
-            }
+            Reply::Lock { standing: LockStatus::Held { token: number, .. }, .. }
+            | Reply::Put { version: number, .. } => Some(number),
             _ => None,
         }
     })

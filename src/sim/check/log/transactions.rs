@@ -1,6 +1,6 @@
 //! The transactions of the simulated clients, and what a history says of them.
 
-use super::wish::{key_name, value_text};
+use super::operation::{key_name, value_text};
 use crate::history::{Answer, Held, Op};
 use crate::protocol::service::command::{Action, Command, RequestKey};
 use crate::protocol::service::kv::KvEntry;

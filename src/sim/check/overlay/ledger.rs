@@ -3,22 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Key, KeyCall, Message, NodeId, Origin, Stamp, Value, Verdict, Which, Who, chord, ensure, flood, index, rule,
+    Key, KeyCall, Message, NodeId, NodeIdentity, Origin, OverlayKind, Stamp, Value, Verdict, chord, ensure, flood,
+    index, rule,
 };
-use crate::protocol::overlay::{Item, Memory, Overlay, Record, Shelf, Version};
+use crate::protocol::overlay::{DurableState, Item, Namespace, Overlay, Record, Version};
 use crate::sim::check::shown;
 
 /// A key of an overlay in a generation; each generation is checked separately.
-type Place = (u64, Shelf, Key);
+type ItemKey = (u64, Namespace, Key);
 
 /// All records.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ledger {
     origins: BTreeMap<Value, Origin>,
     /// The keys that a client asked to remove.
-    removals: BTreeSet<(u64, Which, Key)>,
+    removals: BTreeSet<(u64, OverlayKind, Key)>,
     /// Every version that a disk stored or a node sent.
-    versions: BTreeMap<(Place, Stamp), Option<Value>>,
+    versions: BTreeMap<(ItemKey, Stamp), Option<Value>>,
     /// The first stamp that left a node for each value of the hash table.
     first: BTreeMap<Value, Stamp>,
     /// Values that a node has decided to hold.
@@ -26,7 +27,7 @@ pub(super) struct Ledger {
     /// The hash table's copies that each node holds in its present life.
     copies: BTreeMap<(u64, NodeId, Key), Stamp>,
     /// The newest version of each key that each disk ever stored.
-    saved: BTreeMap<(Place, NodeId), Stamp>,
+    saved: BTreeMap<(ItemKey, NodeId), Stamp>,
     /// The entries of the index, as stored on its disk.
     entries: BTreeMap<(u64, Key), Stamp>,
     /// All entries that ever existed.
@@ -38,19 +39,19 @@ pub(super) struct Ledger {
     forgets: BTreeMap<(NodeId, u64), (Key, Stamp)>,
 }
 
-const fn which(shelf: Shelf) -> Which {
+const fn which(shelf: Namespace) -> OverlayKind {
     match shelf {
-        Shelf::Dht => Which::Dht,
-        Shelf::Flood => Which::Flood,
-        Shelf::Index | Shelf::Directory => Which::Index,
+        Namespace::Dht => OverlayKind::Dht,
+        Namespace::Flood => OverlayKind::Flood,
+        Namespace::Index | Namespace::Directory => OverlayKind::Index,
     }
 }
 
-const fn shelf(which: Which) -> Shelf {
+const fn shelf(which: OverlayKind) -> Namespace {
     match which {
-        Which::Dht => Shelf::Dht,
-        Which::Flood => Shelf::Flood,
-        Which::Index => Shelf::Index,
+        OverlayKind::Dht => Namespace::Dht,
+        OverlayKind::Flood => Namespace::Flood,
+        OverlayKind::Index => Namespace::Index,
     }
 }
 
@@ -73,13 +74,13 @@ impl Ledger {
 
     /// How many disks have stored this value of a hash table's key, or a newer one.
     pub(super) fn keepers(&self, generation: u64, key: &Key, value: &Value) -> usize {
-        let place = (generation, Shelf::Dht, key.clone());
+        let place = (generation, Namespace::Dht, key.clone());
         let Some(first) = self.first.get(value) else { return 0 };
         self.saved.iter().filter(|((saved, _), newest)| *saved == place && *newest >= first).count()
     }
 
     /// Whether a node's disk has ever stored this value.
-    pub(super) fn has_saved(&self, generation: u64, of: Which, node: NodeId, value: &Value) -> bool {
+    pub(super) fn has_saved(&self, generation: u64, of: OverlayKind, node: NodeId, value: &Value) -> bool {
         let Some(origin) = self.origins.get(value) else { return false };
         let place = (generation, shelf(of), origin.key.clone());
         let own = |(stamp, held): &(Stamp, &Option<Value>)| stamp.node == node && held.as_ref() == Some(value);
@@ -87,14 +88,14 @@ impl Ledger {
         self.saved.get(&(place, node)).is_some_and(|saved| *saved >= stamp)
     }
 
-    fn stamps(&self, place: &Place) -> impl Iterator<Item = (Stamp, &Option<Value>)> {
+    fn stamps(&self, place: &ItemKey) -> impl Iterator<Item = (Stamp, &Option<Value>)> {
         let first = (place.clone(), Stamp { counter: 0, node: NodeId::GUEST });
         let rows = self.versions.range(first..).take_while(|((of, _), _)| *of == *place);
         rows.map(|((_, stamp), value)| (*stamp, value)).collect::<Vec<_>>().into_iter()
     }
 
     /// The newest version of a key that any disk has stored; `None` if there is none.
-    pub(super) fn newest(&self, generation: u64, of: Which, key: &Key) -> Option<(Stamp, Option<&Value>)> {
+    pub(super) fn newest(&self, generation: u64, of: OverlayKind, key: &Key) -> Option<(Stamp, Option<&Value>)> {
         let place = (generation, shelf(of), key.clone());
         let of_it = self.saved.iter().filter(|((saved, _), _)| *saved == place);
         let stamp = of_it.map(|(_, stamp)| *stamp).max()?;
@@ -102,13 +103,13 @@ impl Ledger {
     }
 
     /// All keys of which any disk has stored a version.
-    pub(super) fn keys(&self, generation: u64, of: Which) -> BTreeSet<Key> {
+    pub(super) fn keys(&self, generation: u64, of: OverlayKind) -> BTreeSet<Key> {
         let of_it = self.saved.keys().filter(|((at, on, _), _)| *at == generation && *on == shelf(of));
         of_it.map(|((_, _, key), _)| key.clone()).collect()
     }
 
     /// Whether any client asked to remove it.
-    pub(super) fn may_be_removed(&self, generation: u64, of: Which, key: &Key) -> bool {
+    pub(super) fn may_be_removed(&self, generation: u64, of: OverlayKind, key: &Key) -> bool {
         self.removals.contains(&(generation, of, key.clone()))
     }
 
@@ -119,13 +120,13 @@ impl Ledger {
 
     /// The values that an entry may refer to: its own, and those with which its holder has replaced it.
     pub(super) fn entered_values(&self, generation: u64, key: &Key, entry: Stamp) -> BTreeSet<&Value> {
-        let from = ((generation, Shelf::Index, key.clone()), Stamp { counter: entry.counter, node: NodeId::GUEST });
+        let from = ((generation, Namespace::Index, key.clone()), Stamp { counter: entry.counter, node: NodeId::GUEST });
         let rows = self.versions.range(from.clone()..).take_while(|((of, _), _)| *of == from.0);
         rows.filter(|((_, stamp), _)| stamp.node == entry.node).filter_map(|(_, value)| value.as_ref()).collect()
     }
 
     /// A client's call reaches a node.
-    pub(super) fn asked(&mut self, generation: u64, which: Which, call: &KeyCall) {
+    pub(super) fn asked(&mut self, generation: u64, which: OverlayKind, call: &KeyCall) {
         let key = call.key().clone();
         match call {
             KeyCall::Set { value, .. } => {
@@ -138,11 +139,11 @@ impl Ledger {
     }
 
     /// A node has decided to store this record.
-    pub(super) fn emitted(&mut self, who: Who, record: &Record) -> Verdict {
+    pub(super) fn emitted(&mut self, who: NodeIdentity, record: &Record) -> Verdict {
         match record {
-            Record::Hold { shelf: Shelf::Directory, .. } => Ok(()),
+            Record::Hold { shelf: Namespace::Directory, .. } => Ok(()),
             Record::Hold { shelf, item } => self.holds(who, *shelf, item),
-            Record::Release { shelf: Shelf::Dht, key } => {
+            Record::Release { shelf: Namespace::Dht, key } => {
                 self.copies.remove(&(who.generation, who.node, key.clone()));
                 Ok(())
             }
@@ -150,8 +151,8 @@ impl Ledger {
         }
     }
 
-    fn holds(&mut self, who: Who, shelf: Shelf, Item { key, version }: &Item) -> Verdict {
-        if shelf == Shelf::Flood {
+    fn holds(&mut self, who: NodeIdentity, shelf: Namespace, Item { key, version }: &Item) -> Verdict {
+        if shelf == Namespace::Flood {
             self.forgets.retain(|(node, _), (of, _)| *node != who.node || of != key);
         }
         let about = || format!("{} holds {version:?} of '{key}' ({})", who.node, shelf.name());
@@ -164,7 +165,7 @@ impl Ledger {
             ensure(fits, rule::WRITTEN, about)?;
             ensure(!origin.is_some_and(|origin| origin.refused), rule::DEFINITE, about)?;
         }
-        if shelf == Shelf::Dht {
+        if shelf == Namespace::Dht {
             let before = self.copies.insert((who.generation, who.node, key.clone()), version.stamp);
             ensure(before < Some(version.stamp), rule::NEWER, || {
                 let [new, old] = [Some(version.stamp), before]
@@ -176,7 +177,7 @@ impl Ledger {
     }
 
     /// A version is known outside the memory of its node.
-    fn names(&mut self, node: NodeId, place: Place, version: &Version) -> Verdict {
+    fn names(&mut self, node: NodeId, place: ItemKey, version: &Version) -> Verdict {
         let key = place.2.clone();
         let before = self.versions.entry((place, version.stamp)).or_insert_with(|| version.value.clone());
         ensure(*before == version.value, rule::ONE_VALUE, || {
@@ -187,12 +188,12 @@ impl Ledger {
     /// The record has become durable.
     pub(super) fn saved(&mut self, generation: u64, node: NodeId, record: &Record) -> Verdict {
         match record {
-            Record::Hold { shelf: Shelf::Directory, item } => {
+            Record::Hold { shelf: Namespace::Directory, item } => {
                 let stamp = item.version.stamp;
                 self.entries.insert((generation, item.key.clone()), stamp);
                 self.entered.insert((generation, item.key.clone(), stamp));
             }
-            Record::Release { shelf: Shelf::Directory, key } => _ = self.entries.remove(&(generation, key.clone())),
+            Record::Release { shelf: Namespace::Directory, key } => _ = self.entries.remove(&(generation, key.clone())),
             Record::Hold { shelf, item } => {
                 self.names(node, (generation, *shelf, item.key.clone()), &item.version)?;
                 let newest =
@@ -205,7 +206,7 @@ impl Ledger {
     }
 
     /// A message reaches a node.
-    pub(super) fn heard(&mut self, who: Who, message: &Message) {
+    pub(super) fn heard(&mut self, who: NodeIdentity, message: &Message) {
         match message {
             Message::Dht(chord::Message::Copies { id: Some(id), items }) => {
                 for Item { key, version } in items {
@@ -227,18 +228,18 @@ impl Ledger {
     }
 
     /// A message leaves; `held` is the durable state, unless the node has lost it since.
-    pub(super) fn sent(&mut self, who: Who, message: &Message, held: Option<&Memory>) -> Verdict {
+    pub(super) fn sent(&mut self, who: NodeIdentity, message: &Message, held: Option<&DurableState>) -> Verdict {
         if let Message::Dht(chord::Message::Copies { items, .. }) = message {
             items.iter().try_for_each(|Item { key, version }| {
-                self.names(who.node, (who.generation, Shelf::Dht, key.clone()), version)
+                self.names(who.node, (who.generation, Namespace::Dht, key.clone()), version)
             })?;
         }
         let about = || format!("{} says {message:?}", who.node);
-        let saved = |shelf: Shelf, key: &Key| self.saved.get(&((who.generation, shelf, key.clone()), who.node));
+        let saved = |shelf: Namespace, key: &Key| self.saved.get(&((who.generation, shelf, key.clone()), who.node));
         match message {
             Message::Dht(chord::Message::Copied { id, kept: true }) => {
                 let Some((key, stamp)) = self.asked.get(&(who.node, *id)) else { return Ok(()) };
-                ensure(saved(Shelf::Dht, key) >= Some(stamp), rule::SAVED_FIRST, about)
+                ensure(saved(Namespace::Dht, key) >= Some(stamp), rule::SAVED_FIRST, about)
             }
             Message::Flood(flood::Message::Forgot { id }) => {
                 let (Some((key, upto)), Some(held)) = (self.forgets.get(&(who.node, *id)), held) else { return Ok(()) };
@@ -246,7 +247,7 @@ impl Ledger {
                 ensure(left.is_none_or(|left| left > *upto), rule::SAVED_FIRST, about)
             }
             Message::Index(index::Message::Enter { key, serial, .. }) => {
-                let is_saved = saved(Shelf::Index, key).is_some_and(|newest| newest.counter >= *serial);
+                let is_saved = saved(Namespace::Index, key).is_some_and(|newest| newest.counter >= *serial);
                 ensure(is_saved, rule::SAVED_FIRST, about)
             }
             Message::Index(index::Message::Entered { id, done: true, serial }) => {
@@ -264,7 +265,7 @@ impl Ledger {
         self.copies.retain(|(_, holder, _), _| *holder != node);
     }
 
-    pub(super) fn recovered(&mut self, who: Who, overlay: &Overlay) {
+    pub(super) fn recovered(&mut self, who: NodeIdentity, overlay: &Overlay) {
         for (key, version) in overlay.chord().items().iter() {
             self.copies.insert((who.generation, who.node, key.clone()), version.stamp);
         }
@@ -274,14 +275,15 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::registry::memory::Memory as _;
+    use crate::protocol::registry::state::Persistent as _;
 
     /// A value set while the release of an old one waits for its sync is a new copy, and must not be forgotten with the
     /// old one.
     #[test]
     fn a_new_copy_is_not_the_forgotten_one() {
         let node = |number| NodeId::new(number).unwrap();
-        let (who, key) = (Who { node: node(1), life: 1, generation: 1, incarnation: 0 }, Key::new("a").unwrap());
+        let (who, key) =
+            (NodeIdentity { node: node(1), starts: 1, generation: 1, incarnation: 0 }, Key::new("a").unwrap());
         let of = |counter, text| Item {
             key: key.clone(),
             version: Version { stamp: Stamp { counter, node: node(1) }, value: Some(Value::new(text)) },
@@ -290,17 +292,17 @@ mod tests {
         let mut ledger = Ledger::default();
         for Item { version, .. } in [&old, &new] {
             let value = version.value.clone().unwrap();
-            ledger.asked(1, Which::Flood, &KeyCall::Set { key: key.clone(), value });
+            ledger.asked(1, OverlayKind::Flood, &KeyCall::Set { key: key.clone(), value });
         }
-        let hold = |item: &Item| Record::Hold { shelf: Shelf::Flood, item: item.clone() };
-        let mut memory = Memory::default();
+        let hold = |item: &Item| Record::Hold { shelf: Namespace::Flood, item: item.clone() };
+        let mut memory = DurableState::default();
         ledger.emitted(who, &hold(&old)).unwrap();
         memory.apply(&hold(&old));
         let upto = Stamp { counter: 9, node: node(2) };
         ledger.heard(who, &Message::Flood(flood::Message::Forget { id: 7, key: key.clone(), upto }));
         let forgot = Message::Flood(flood::Message::Forgot { id: 7 });
         assert!(ledger.sent(who, &forgot, Some(&memory)).is_err(), "the old copy is there");
-        memory.apply(&Record::Release { shelf: Shelf::Flood, key: key.clone() });
+        memory.apply(&Record::Release { shelf: Namespace::Flood, key: key.clone() });
         assert!(ledger.sent(who, &forgot, Some(&memory)).is_ok());
         ledger.emitted(who, &hold(&new)).unwrap();
         memory.apply(&hold(&new));

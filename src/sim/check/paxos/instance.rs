@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Verdict, ensure, rule, shown};
-use crate::protocol::durable::Remembered;
+use crate::protocol::durable::InstanceState;
 use crate::protocol::types::{Ballot, Instance, NodeId, Value};
 
 /// The state of one instance in one generation.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Watched {
+pub(super) struct InstanceRecord {
     /// The values that clients proposed.
     pub(super) proposed: BTreeSet<Value>,
     /// The values whose clients were told that they are definitely not chosen.
@@ -50,7 +50,7 @@ pub(super) struct Run {
 
 impl Held {
     /// The node's promise must never decrease, nor be lower than one that it has sent.
-    pub(super) fn step(&mut self, node: NodeId, instance: &Instance, state: &Remembered) -> Verdict {
+    pub(super) fn step(&mut self, node: NodeId, instance: &Instance, state: &InstanceState) -> Verdict {
         ensure(self.promised.max(self.told) <= state.promised, rule::PROMISE_FALLS, || {
             let [had, has] = [self.promised.max(self.told), state.promised].map(shown);
             format!("{instance}: {node} had promised {had}, but now its promise is {has}")
@@ -61,11 +61,11 @@ impl Held {
 
     /// The node knows nothing of an instance: it must not have promised anything there.
     pub(super) fn gone(node: NodeId, held: Option<(&Instance, &mut Self)>) -> Verdict {
-        held.map_or(Ok(()), |(instance, held)| held.step(node, instance, &Remembered::default()))
+        held.map_or(Ok(()), |(instance, held)| held.step(node, instance, &InstanceState::default()))
     }
 }
 
-impl Watched {
+impl InstanceRecord {
     /// Invariant P2c: when the Accept is emitted, the owner must have promises from a majority, and the value must be
     /// that of the highest ballot accepted among them, or a client's if there is none.
     pub(super) fn accept(&mut self, node: NodeId, ballot: Ballot, value: &Value, majority: usize) -> Verdict {

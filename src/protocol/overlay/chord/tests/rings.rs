@@ -7,7 +7,7 @@ use super::{cluster, get, ring_of, set, settle};
 use crate::protocol::overlay::chord::{Chord, Message, Phase};
 use crate::protocol::overlay::net::id;
 use crate::protocol::overlay::ring::{Point, Position};
-use crate::protocol::overlay::{Memory, Message as Any, Options};
+use crate::protocol::overlay::{DurableState, Message as Any, Options};
 use crate::protocol::registry::Message as Registered;
 use crate::protocol::types::NodeId;
 use crate::protocol::{Effect, Message as AnyMessage, Out};
@@ -80,7 +80,7 @@ fn question(node: &mut Chord, out: &mut Out) -> (NodeId, u64, Position) {
 pub(crate) fn nobody_enters_before_it_has_its_places() {
     let (contact, dead) = (id(1), id(2));
     let (rng, mut out) = (Pcg64Mcg::seed_from_u64(1), Out::default());
-    let mut node = Chord::new(id(9), vec![contact], Options::default().chord, &mut Memory::default(), rng);
+    let mut node = Chord::new(id(9), vec![contact], Options::default().chord, &mut DurableState::default(), rng);
     let places: Vec<Position> = node.virtuals().iter().map(|table| table.at).collect();
     for (index, &place) in places.iter().enumerate() {
         let (asked, id, target) = question(&mut node, &mut out);

@@ -19,8 +19,8 @@ use std::{iter, str};
 use smol_str::SmolStr;
 use xxhash_rust::xxh64::xxh64;
 
+use crate::protocol::service::chunks::encode;
 use crate::protocol::service::kv::KvEntry;
-use crate::protocol::service::pieces::encode;
 use crate::protocol::service::reply::Position;
 use crate::protocol::types::Value;
 
@@ -66,17 +66,17 @@ pub(in crate::service) struct Row<'a> {
 /// The row of a key, if it has one, and where it is or belongs.
 pub(super) struct Found<'a> {
     pub(super) row: Option<Row<'a>>,
-    pub(super) place: Place,
+    pub(super) span: RowSpan,
 }
 
 /// What a row has of a block's bytes and large values; nothing, if it does not exist.
-pub(super) struct Place {
+pub(super) struct RowSpan {
     head: Range<usize>,
     text: Range<usize>,
     large: Range<usize>,
 }
 
-impl Place {
+impl RowSpan {
     /// The place of a new row before this one.
     const fn before(&self) -> Self {
         Self::empty(self.head.start, self.text.start, self.large.start)
@@ -111,7 +111,7 @@ impl Block {
         self.placed(low).map(|(row, _)| row)
     }
 
-    fn placed<'a>(&'a self, low: &'a str) -> impl Iterator<Item = (Row<'a>, Place)> {
+    fn placed<'a>(&'a self, low: &'a str) -> impl Iterator<Item = (Row<'a>, RowSpan)> {
         let (mut unread, mut text_at, mut large_at) = (&self.bytes[..self.heads], self.heads, 0);
         iter::from_fn(move || {
             let head_at = self.heads - unread.len();
@@ -119,56 +119,56 @@ impl Block {
             let (rest, length, details) =
                 (take_bytes(&mut unread)?, take_length(&mut unread)?, take_bytes(&mut unread)?);
             let large = if details.first() == Some(&LARGE) { self.large().get(large_at) } else { None };
-            let place = Place {
+            let span = RowSpan {
                 head: head_at..self.heads - unread.len(),
                 text: text_at..text_at + length,
                 large: large_at..large_at + usize::from(large.is_some()),
             };
-            (text_at, large_at) = (place.text.end, place.large.end);
-            Some((Row { common, rest, details, text: self.bytes.get(place.text.clone())?, large }, place))
+            (text_at, large_at) = (span.text.end, span.large.end);
+            Some((Row { common, rest, details, text: self.bytes.get(span.text.clone())?, large }, span))
         })
     }
 
     /// Looks for a key that is not below the low key.
     pub(super) fn find<'a>(&'a self, low: &'a str, key: &str) -> Found<'a> {
         let (common, rest) = divide(low, key);
-        for (row, place) in self.placed(low) {
+        for (row, span) in self.placed(low) {
             // No key is below the low key, so one that has more in common with it is lower.
             match common.cmp(&row.common.len()).then_with(|| row.rest.iter().cmp(rest)) {
                 Ordering::Less => {}
-                Ordering::Equal => return Found { row: Some(row), place },
-                Ordering::Greater => return Found { row: None, place: place.before() },
+                Ordering::Equal => return Found { row: Some(row), span },
+                Ordering::Greater => return Found { row: None, span: span.before() },
             }
         }
-        Found { row: None, place: Place::empty(self.heads, self.bytes.len(), self.large().len()) }
+        Found { row: None, span: RowSpan::empty(self.heads, self.bytes.len(), self.large().len()) }
     }
 
     /// Replaces what [`Block::find`] has found for this key: by an entry with the hash of its row, or by nothing.
-    pub(super) fn replace(&mut self, place: Place, low: &str, key: &str, entry: Option<(&KvEntry, u64)>) {
+    pub(super) fn replace(&mut self, span: RowSpan, low: &str, key: &str, entry: Option<(&KvEntry, u64)>) {
         let large = entry.map(|(entry, _)| &entry.value).filter(|value| value.as_str().len() > INLINE_BYTES);
-        if large.is_some() || !place.large.is_empty() {
-            Arc::make_mut(self.large.get_or_insert_default()).splice(place.large, large.cloned());
+        if large.is_some() || !span.large.is_empty() {
+            Arc::make_mut(self.large.get_or_insert_default()).splice(span.large, large.cloned());
         }
         let (mut head, mut text) = (Vec::with_capacity(key.len() + 2 * DETAILS_BYTES), &[][..]);
         if let Some((KvEntry { value, version, at }, digest)) = entry {
             let form;
             (form, text) = if large.is_some() { (LARGE, text) } else { without_tags(value.as_str()) };
-            let mut room = [0; DETAILS_BYTES];
+            let mut check_limit = [0; DETAILS_BYTES];
             let details = if value.as_str().len() > SHORT_BYTES {
-                postcard::to_slice(&(form, version, at, digest.to_le_bytes()), &mut room)
+                postcard::to_slice(&(form, version, at, digest.to_le_bytes()), &mut check_limit)
             } else {
-                postcard::to_slice(&(form, version, at), &mut room)
+                postcard::to_slice(&(form, version, at), &mut check_limit)
             };
             push_head(low, key, text.len(), details.unwrap_or_default(), &mut head);
         }
-        let is_as_long = (head.len(), text.len()) == (place.head.len(), place.text.len());
+        let is_as_long = (head.len(), text.len()) == (span.head.len(), span.text.len());
         if is_as_long && let Some(own) = Arc::get_mut(&mut self.bytes) {
-            own[place.head].copy_from_slice(&head);
-            own[place.text].copy_from_slice(text);
+            own[span.head].copy_from_slice(&head);
+            own[span.text].copy_from_slice(text);
         } else {
-            let (old, between) = (&self.bytes, place.head.end..place.text.start);
-            self.bytes = joined(&[&old[..place.head.start], &head, &old[between], text, &old[place.text.end..]]);
-            self.heads = self.heads - place.head.len() + head.len();
+            let (old, between) = (&self.bytes, span.head.end..span.text.start);
+            self.bytes = joined(&[&old[..span.head.start], &head, &old[between], text, &old[span.text.end..]]);
+            self.heads = self.heads - span.head.len() + head.len();
         }
     }
 
@@ -178,7 +178,7 @@ impl Block {
             return None;
         }
         let half = Some(self.rows(low).count() / 2).filter(|half| *half > 0)?;
-        let (first, place) = self.placed(low).nth(half)?;
+        let (first, span) = self.placed(low).nth(half)?;
         let (middle, mut heads) = (first.key(), Vec::with_capacity(self.heads));
         for row in self.rows(low).skip(half) {
             push_head(&middle, &row.key(), row.text.len(), row.details, &mut heads);
@@ -188,9 +188,9 @@ impl Block {
             heads: heads.len(),
             large: (!large.is_empty()).then(|| Arc::new(large.to_vec())),
         };
-        let (lower, upper) = self.large().split_at(place.large.start);
-        let second = block(&heads, &self.bytes[place.text.start..], upper);
-        *self = block(&self.bytes[..place.head.start], &self.bytes[self.heads..place.text.start], lower);
+        let (lower, upper) = self.large().split_at(span.large.start);
+        let second = block(&heads, &self.bytes[span.text.start..], upper);
+        *self = block(&self.bytes[..span.head.start], &self.bytes[self.heads..span.text.start], lower);
         Some((middle, second))
     }
 }

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::pieces::Place;
+use crate::protocol::service::chunks::FilePosition;
 use crate::protocol::service::reply::Position;
 use crate::protocol::service::table::Table;
 use crate::protocol::types::Value;
@@ -44,7 +44,7 @@ fn entry() -> impl Strategy<Value = KvEntry> {
 
 fn written(rows: &dyn Rows, earlier: &dyn Rows) -> Vec<u8> {
     let mut file = Vec::new();
-    let mut pieces = Pieces::after(Place::default(), &mut file);
+    let mut pieces = ChunkWriter::after(FilePosition::default(), &mut file);
     rows.changes(earlier, 3, &mut pieces).unwrap();
     pieces.finish().unwrap();
     file

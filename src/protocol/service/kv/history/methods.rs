@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{HistoryChange, HistoryUsage, KvSeen};
 use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{Caller, Method, Options, Place, Plan, Topic, deadline, method, methods};
+use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, Topic, deadline, method, methods};
 use crate::protocol::service::Services;
 use crate::protocol::service::calls::{Consistency, Freshness, ReadOptions, WriteOptions, after_read, log_of};
 use crate::protocol::service::command::Action;
@@ -21,7 +21,7 @@ use crate::xmlrpc::Fault;
 
 methods! {
     /// The methods about the history of keys.
-    HistoryMethods for Place: Look, Compact
+    HistoryMethods for NodeInfo: Look, Compact
 }
 
 /// The last argument of reads of keys.
@@ -174,11 +174,11 @@ pub struct KeyHistory {
 }
 
 impl Method for Look {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, _: &Caller<'_>) -> Result<Plan<KeyHistory>, Fault> {
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<KeyHistory>, Fault> {
         let Self { key, options } = self;
-        look_back(options.of_reads(), place, move |services, _| {
+        look_back(options.of_reads(), node_info, move |services, _| {
             let asked = options.at.filter(|at| *at != Revision::Now).map(|at| at.number(services));
             let oldest = services.check_changes(asked).map_err(|refusal| refusal.fault())?;
             let through = options.at.unwrap_or(Revision::Now).number(services);
@@ -195,12 +195,12 @@ method! {
 }
 
 impl Method for Compact {
-    type Node = Place;
+    type Node = NodeInfo;
 
-    fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let history = HistoryChange { compact: Some(self.revision), ..HistoryChange::default() };
         let action = Action::KvHistory { limits: KvLimitsChange::default(), history };
-        self.options.write(place, caller, action, Reply::wrote)
+        self.options.write(node_info, caller, action, Reply::wrote)
     }
 }
 
@@ -223,16 +223,16 @@ impl From<HistoryUsage> for HistoryRow {
 /// Reads a copy of the state in the caller's thread. For reads that may visit many more rows than they return.
 pub(in crate::service) fn look_back<A: Send + 'static>(
     options: ReadOptions,
-    place: &Place,
+    node_info: &NodeInfo,
     look: impl FnOnce(&Services, Freshness) -> Result<A, Fault> + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
-    let (ask, deadline_ticks, place) = (options.ask()?, deadline(options.deadline_ms)?, *place);
+    let (ask, deadline_ticks, node_info) = (options.ask()?, deadline(options.deadline_ms)?, *node_info);
     let study = move |strong: &Strong| {
         let (services, freshness) = (strong.services().clone(), options.freshness(strong));
         Ok(Plan::Wait(Box::new(move || look(&services, freshness))))
     };
     let start = if let Some(ask) = ask {
-        after_read(place, ask, deadline_ticks, "nothing was read", study)
+        after_read(node_info, ask, deadline_ticks, "nothing was read", study)
     } else {
         // It waits for no change, and looks once.
         let mut study = Some(study);

@@ -102,7 +102,7 @@ struct ListModel {
     waits: Vec<ModelWaiter>,
     items: Vec<ModelItem>,
     /// Each client's last request, and its present answer.
-    told: BTreeMap<&'static str, (u64, Result<Standing, Refusal>)>,
+    told: BTreeMap<&'static str, (u64, Result<LockStatus, Refusal>)>,
 }
 
 impl ListModel {
@@ -114,7 +114,7 @@ impl ListModel {
         self.waits.iter().filter(|waits| waits.acquisition.name == name).collect()
     }
 
-    fn grant(&mut self, acquisition: Acquisition) -> Standing {
+    fn grant(&mut self, acquisition: Acquisition) -> LockStatus {
         self.tokens += 1;
         let (token, ends_ms) = (self.tokens, self.time_ms + acquisition.ttl_ms);
         self.held.push(Held { acquisition, token, ends_ms });
@@ -123,7 +123,7 @@ impl ListModel {
                 self.items.iter_mut().find(|item| item.name == acquisition.name && item.token.is_none()).unwrap();
             (item.token, item.deliveries) = (Some(token), item.deliveries + 1);
         }
-        Standing::Held { token, expires_ms: ends_ms }
+        LockStatus::Held { token, expires_ms: ends_ms }
     }
 
     /// Whether one more may hold the lock.
@@ -155,7 +155,7 @@ impl ListModel {
     }
 
     /// The answer to a request changes when its wait ends, if it is still the client's last one.
-    fn settle(&mut self, waits: &ModelWaiter, standing: Standing) {
+    fn settle(&mut self, waits: &ModelWaiter, standing: LockStatus) {
         if let Some((sequence, told)) = self.told.get_mut(waits.acquisition.owner)
             && *sequence == waits.sequence
         {
@@ -167,7 +167,7 @@ impl ListModel {
         let (mut over, stay): (Vec<_>, Vec<_>) = self.waits.drain(..).partition(is_over);
         self.waits = stay;
         over.sort_by_key(|waits| waits.until_ms);
-        over.iter().for_each(|waits| self.settle(waits, Standing::Without));
+        over.iter().for_each(|waits| self.settle(waits, LockStatus::Without));
         over.iter().for_each(|waits| self.admit(waits.acquisition.name));
     }
 
@@ -188,11 +188,11 @@ impl ListModel {
         }
     }
 
-    fn take(&mut self, acquisition: Acquisition, sequence: u64) -> Result<Standing, Refusal> {
+    fn take(&mut self, acquisition: Acquisition, sequence: u64) -> Result<LockStatus, Refusal> {
         let Acquisition { name, owner, ttl_ms, wait_ms, share } = acquisition;
         let refuse = |has| Err(Refusal::OtherShare { name: name.into(), has, wanted: share });
         let knows = match self.told.get(owner) {
-            Some((_, Ok(Standing::Held { token, .. }))) => Some(*token),
+            Some((_, Ok(LockStatus::Held { token, .. }))) => Some(*token),
             _ => None,
         };
         let expires_ms = self.time_ms + ttl_ms;
@@ -202,7 +202,7 @@ impl ListModel {
                 return refuse(held.acquisition.share);
             }
             (held.ends_ms, held.acquisition.ttl_ms) = (expires_ms, ttl_ms);
-            return Ok(Standing::Held { token: held.token, expires_ms });
+            return Ok(LockStatus::Held { token: held.token, expires_ms });
         }
         if self.queue(name).is_empty() && !matches!(share, Share::Together(_)) && self.has_room(acquisition) {
             return Ok(self.grant(acquisition));
@@ -215,7 +215,7 @@ impl ListModel {
         let is_own = |waits: &ModelWaiter| (waits.acquisition.name, waits.acquisition.owner) == (name, owner);
         if wait_ms == 0 {
             self.give_up(is_own);
-            return Ok(Standing::Without);
+            return Ok(LockStatus::Without);
         }
         let waits = ModelWaiter { acquisition, until_ms: self.time_ms + wait_ms, sequence };
         match self.waits.iter_mut().find(|waits| is_own(waits)) {
@@ -223,7 +223,7 @@ impl ListModel {
             None => self.waits.push(waits),
         }
         let position = self.queue(name).iter().position(|waits| is_own(waits)).unwrap() as u64 + 1;
-        Ok(Standing::Queued { position })
+        Ok(LockStatus::Queued { position })
     }
 
     /// The grants with their queues, as a node lists them.

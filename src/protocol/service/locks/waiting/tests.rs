@@ -99,10 +99,10 @@ fn a_node_that_is_behind_does_not_take_an_old_grant_for_the_new_one() {
 fn nothing_waits_longer_than_a_lock_may_be_held() {
     let most = Limits::default().lock_ms;
     let (id, address) = (NodeId::new(1).unwrap(), "127.0.0.1:1".parse().unwrap());
-    let place = Place { id, process: 1, address, lab: false };
+    let node_info = NodeInfo { id, process: 1, address, lab: false };
     for (wait_ms, is_taken) in [(most, true), (most + 1, false)] {
         let (name, owner, options) = (NAME.to_owned(), "bob".to_owned(), LockOptions::default());
         let call = Acquire { name, owner, ttl_ms: MS, wait_ms: Some(wait_ms), options };
-        assert_eq!(call.start(&place, &Caller::default()).is_ok(), is_taken, "{wait_ms}");
+        assert_eq!(call.start(&node_info, &Caller::default()).is_ok(), is_taken, "{wait_ms}");
     }
 }

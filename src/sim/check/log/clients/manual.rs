@@ -3,7 +3,7 @@
 use rand::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 
-use super::{Client, Clients, Wish, key_name};
+use super::{Client, ClientOperation, Clients, key_name};
 use crate::protocol::service::Services;
 use crate::protocol::types::{NodeId, Value};
 use crate::sim::check::{Call, MANUAL_TICKS};
@@ -19,12 +19,12 @@ pub(crate) fn written(services: &Services) -> Option<Value> {
 impl Clients {
     /// A client that waits for nothing makes the call, and does not repeat it.
     pub(in crate::check::log) fn call_for(&mut self, node: NodeId, request: &Request) -> Option<Call> {
-        let wish = match request {
+        let client_op = match request {
             Request::Elect => return Some(Call::Elect),
-            Request::Read => Wish::Get { key: KEY },
+            Request::Read => ClientOperation::Get { key: KEY },
             Request::Write => {
                 self.next_value += 1;
-                Wish::Put { key: KEY, value: self.next_value, token: None }
+                ClientOperation::Put { key: KEY, value: self.next_value, token: None }
             }
             _ => return None,
         };
@@ -33,7 +33,7 @@ impl Clients {
         if at == self.clients.len() {
             self.clients.push(Client { name: format!("c{at}"), ..Client::default() });
         }
-        self.begin(at, wish, node, &mut Pcg64Mcg::seed_from_u64(0));
+        self.begin(at, client_op, node, &mut Pcg64Mcg::seed_from_u64(0));
         self.clients[at].open.as_ref().map(|open| open.call(MANUAL_TICKS))
     }
 }

@@ -7,13 +7,13 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
 use super::super::bound::PREFIX;
+use super::super::operation::{ClientOperation, lock_name};
 use super::super::rule;
-use super::super::wish::{Wish, lock_name};
 use super::Clients;
 use crate::protocol::service::Services;
 use crate::protocol::service::command::{Action, Lease, SessionKey};
 use crate::protocol::service::reply::{Refusal, Reply};
-use crate::sim::check::{Verdict, Who, ensure};
+use crate::sim::check::{NodeIdentity, Verdict, ensure};
 
 /// A client's session.
 #[derive(Debug, Clone)]
@@ -42,16 +42,16 @@ impl Bound {
         (key, lock): (u64, u64),
         is_txn: bool,
         chance: &mut Pcg64Mcg,
-    ) -> Wish {
+    ) -> ClientOperation {
         let ttl_ms = chance.random_range(20..=1500);
         let Some(&Session { id, .. }) = session else {
-            return Wish::Bound(if chance.random_bool(0.7) {
+            return ClientOperation::Bound(if chance.random_bool(0.7) {
                 Self::Open { ttl_ms }
             } else {
                 Self::PutFor { key, ttl_ms, is_txn }
             });
         };
-        Wish::Bound(match chance.random_range(0..12) {
+        ClientOperation::Bound(match chance.random_range(0..12) {
             0..5 => Self::Renew { id },
             5..8 => Self::Put { key, id, is_txn },
             8 => Self::PutFor { key, ttl_ms, is_txn },
@@ -91,10 +91,10 @@ impl Bound {
 
 impl Clients {
     /// A node that may answer a renewal has this state.
-    pub(super) fn renewed(&mut self, at: usize, who: Who, services: &Services) {
+    pub(super) fn renewed(&mut self, at: usize, who: NodeIdentity, services: &Services) {
         let client = &mut self.clients[at];
         let (Some(open), Some(session)) = (&client.open, &mut client.session) else { return };
-        let Wish::Bound(Bound::Renew { id }) = open.wish else { return };
+        let ClientOperation::Bound(Bound::Renew { id }) = open.client_op else { return };
         let is_open = services.sessions_list(id - 1, 1).entries.iter().any(|row| row.id == id);
         if !is_open {
             client.session = None;
@@ -104,20 +104,21 @@ impl Clients {
     }
 
     /// A client gets the answer to a command about its session.
-    pub(super) fn bound(&mut self, at: usize, who: Who, reply: &Reply) {
+    pub(super) fn bound(&mut self, at: usize, who: NodeIdentity, reply: &Reply) {
         let client = &mut self.clients[at];
         let Some(open) = &client.open else { return };
         let (generation, since) = (who.generation, open.begun_ms);
-        match (&open.wish, reply) {
-            (Wish::Bound(Bound::Open { ttl_ms }), Reply::Opened { at }) => {
+        match (&open.client_op, reply) {
+            (ClientOperation::Bound(Bound::Open { ttl_ms }), Reply::Opened { at }) => {
                 self.tally.sessions += 1;
                 client.session = Some(Session { generation, id: at.counter, ttl_ms: *ttl_ms, since });
             }
-            (Wish::Bound(Bound::Close { .. }), _) | (Wish::Bound(_), Reply::Refused(Refusal::NoSession { .. })) => {
+            (ClientOperation::Bound(Bound::Close { .. }), _)
+            | (ClientOperation::Bound(_), Reply::Refused(Refusal::NoSession { .. })) => {
                 client.session = None;
             }
-            (Wish::Bound(Bound::Put { .. }), Reply::Put { .. } | Reply::Txn { .. })
-            | (Wish::Bound(Bound::Acquire { .. }), Reply::Lock { .. }) => {
+            (ClientOperation::Bound(Bound::Put { .. }), Reply::Put { .. } | Reply::Txn { .. })
+            | (ClientOperation::Bound(Bound::Acquire { .. }), Reply::Lock { .. }) => {
                 client.session.iter_mut().for_each(|session| session.since = since);
             }
             _ => {}

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use super::super::wish::{QUEUE, Wish};
+use super::super::operation::{ClientOperation, QUEUE};
 use crate::protocol::service::locks::Share;
 
 /// The locks before the queue, by number; those that one client holds at a time have lower ones.
@@ -14,18 +14,18 @@ const SEMAPHORE: u64 = QUEUE - 2;
 const READ_WRITE: u64 = QUEUE - 3;
 
 /// The next wish of a client that knows these tokens.
-pub(super) fn draw(tokens: &BTreeMap<u64, u64>, value: u64, chance: &mut Pcg64Mcg) -> Wish {
+pub(super) fn draw(tokens: &BTreeMap<u64, u64>, value: u64, chance: &mut Pcg64Mcg) -> ClientOperation {
     // An item is done only after three calls that fit together. By chance alone that would hardly ever happen.
     if let Some(&token) = tokens.get(&QUEUE).filter(|_| chance.random_bool(0.7)) {
-        return Wish::Acknowledge { token };
+        return ClientOperation::Acknowledge { token };
     }
     let lock = if chance.random_bool(0.3) { QUEUE } else { chance.random_range(READ_WRITE..=QUEUE) };
     let (token, act) = (tokens.get(&lock).copied(), chance.random_range(0..12));
     match act {
-        2..7 if lock == QUEUE => Wish::Enqueue { value },
-        0 => Wish::Renew { lock },
-        1..4 => Wish::Release { lock, token: token.filter(|_| chance.random_bool(0.7)) },
-        4 => Wish::Put { key: 0, value, token },
+        2..7 if lock == QUEUE => ClientOperation::Enqueue { value },
+        0 => ClientOperation::Renew { lock },
+        1..4 => ClientOperation::Release { lock, token: token.filter(|_| chance.random_bool(0.7)) },
+        4 => ClientOperation::Put { key: 0, value, token },
         _ => {
             let share = match lock {
                 READ_WRITE if chance.random_bool(0.7) => Share::Shared,
@@ -35,7 +35,7 @@ pub(super) fn draw(tokens: &BTreeMap<u64, u64>, value: u64, chance: &mut Pcg64Mc
                 _ => Share::Alone,
             };
             let wait_ms = [0, 200, 1500, 1500][chance.random_range(0..4)];
-            Wish::Take { lock, ttl_ms: chance.random_range(20..=1500), wait_ms, share }
+            ClientOperation::Take { lock, ttl_ms: chance.random_range(20..=1500), wait_ms, share }
         }
     }
 }

@@ -1,3 +1,0 @@
-//! The former path of [`About`], kept for compatibility.
-
-pub use crate::protocol::about::About;

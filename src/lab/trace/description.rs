@@ -1,0 +1,3 @@
+//! The former path of [`Description`], kept for compatibility.
+
+pub use crate::protocol::description::Description;

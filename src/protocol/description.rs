@@ -1,0 +1,186 @@
+//! What an event is about. A node's driver takes this from messages, records and news, and makes no text of it: the lab does,
+//! when a client reads the trace. Each protocol describes its own messages and records.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+
+use serde::{Deserialize, Serialize};
+
+use super::eventual::state::Stamp;
+use super::types::{Ballot, Instance, Value};
+use super::values;
+use crate::xmlrpc::any_u64;
+
+/// So much of a value is kept: a trace must not hold on to megabytes.
+const MAX_VALUE_BYTES: usize = 200;
+
+/// What an event is about; what does not apply is absent.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Description {
+    /// Its name; that of a message is its method.
+    pub name: Option<Cow<'static, str>>,
+    /// The single value that it is about.
+    pub instance: Option<Instance>,
+    /// The ballot or epoch.
+    pub ballot: Option<Ballot>,
+    /// The value, in its form on the wire.
+    pub value: Option<Value>,
+    /// Where the value, or the log, was accepted.
+    pub accepted: Option<Ballot>,
+    /// What was promised instead.
+    pub promised: Option<Ballot>,
+    /// The last entry.
+    pub counter: Option<u64>,
+    /// How many entries.
+    pub entries: Option<u64>,
+    /// Up to where the log is chosen.
+    pub committed: Option<u64>,
+    /// The call that is passed on or answered.
+    pub call: Option<u64>,
+    /// The entry of the eventual board.
+    pub entry: Option<Stamp>,
+    /// The stamp of the operation.
+    pub stamp: Option<Stamp>,
+    /// What else there is to say.
+    pub note: Option<Cow<'static, str>>,
+}
+
+impl Description {
+    /// Only words.
+    #[must_use]
+    pub fn text(text: impl Into<Cow<'static, str>>) -> Self {
+        Self { note: Some(text.into()), ..Self::default() }
+    }
+
+    /// A name, and words.
+    #[must_use]
+    pub fn named(name: &'static str, note: impl Into<Cow<'static, str>>) -> Self {
+        Self { name: Some(Cow::Borrowed(name)), note: Some(note.into()), ..Self::default() }
+    }
+
+    pub(super) fn new(name: &'static str, ballot: Option<Ballot>) -> Self {
+        Self { name: Some(Cow::Borrowed(name)), ballot, ..Self::default() }
+    }
+
+    pub(super) fn single(name: &'static str, instance: &Instance, ballot: Ballot) -> Self {
+        Self { instance: Some(instance.clone()), ..Self::new(name, Some(ballot)) }
+    }
+
+    pub(super) fn with_value(self, value: &Value) -> Self {
+        Self { value: Some(shortened(value)), ..self }
+    }
+
+    pub(super) fn with_note(self, note: impl Into<Cow<'static, str>>) -> Self {
+        Self { note: Some(note.into()), ..self }
+    }
+
+    /// What a client proposes.
+    #[must_use]
+    pub fn wish(instance: &Instance, value: &Value) -> Self {
+        Self { instance: Some(instance.clone()), ..Self::new("propose", None).with_value(value) }
+    }
+
+    pub(super) fn entries(name: &'static str, epoch: Option<Ballot>, after: u64, entries: usize) -> Self {
+        let entries = entries as u64;
+        Self { counter: Some(after + entries), entries: Some(entries), ..Self::new(name, epoch) }
+    }
+}
+
+pub(super) fn shortened(value: &Value) -> Value {
+    let text = value.as_str();
+    if text.len() <= MAX_VALUE_BYTES {
+        return value.clone();
+    }
+    let end = (0..=MAX_VALUE_BYTES).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0);
+    Value::new(&format!("{}…", &text[..end]))
+}
+
+/// An [`Description`] as strings, the form that a trace stores.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Facts {
+    /// The instance, for single-decree Paxos.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance: Option<String>,
+    /// The ballot or epoch: `3.8000`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ballot: Option<String>,
+    /// The value as shown to people, cut after some hundred bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// In a Promise: the ballot in which the acceptor accepted the value or the log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<String>,
+    /// In a Reject: the ballot that the acceptor has promised instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promised: Option<String>,
+    /// The counter of the last log entry concerned.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
+    pub counter: Option<u64>,
+    /// The number of entries.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
+    pub entries: Option<u64>,
+    /// The sender's commit index.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
+    pub committed: Option<u64>,
+    /// The entry of the eventual board: `7.8000`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry: Option<String>,
+    /// The stamp of the operation on that entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stamp: Option<String>,
+    /// A short remark.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+impl From<&Description> for Facts {
+    fn from(about: &Description) -> Self {
+        let shown = |ballot: Option<Ballot>| ballot.map(|ballot| ballot.to_string());
+        Self {
+            instance: about.instance.as_ref().map(ToString::to_string),
+            ballot: shown(about.ballot),
+            value: about.value.as_ref().map(values::shown),
+            accepted: shown(about.accepted),
+            promised: shown(about.promised),
+            counter: about.counter,
+            entries: about.entries,
+            committed: about.committed,
+            entry: about.entry.map(|entry| entry.to_string()),
+            stamp: about.stamp.map(|stamp| stamp.to_string()),
+            note: about.note.as_ref().map(ToString::to_string).or_else(|| about.call.map(|id| format!("call {id}"))),
+        }
+    }
+}
+
+impl Facts {
+    /// The full description after the name: `Promise(3.8001, accepted 'red' in 1.8000) in default`.
+    #[must_use]
+    pub fn words(&self, name: Option<&str>) -> String {
+        let mut parts: Vec<String> = self.ballot.iter().cloned().collect();
+        match (&self.accepted, &self.value) {
+            (Some(ballot), Some(value)) => parts.push(format!("accepted '{value}' in {ballot}")),
+            (Some(ballot), None) => parts.push(format!("accepted {ballot}")),
+            (None, Some(value)) => parts.push(format!("'{value}'")),
+            (None, None) => {}
+        }
+        parts.extend(self.promised.as_ref().map(|promised| format!("promised {promised}")));
+        match (self.counter, self.entries) {
+            (Some(last), Some(entries @ 2..)) => parts.push(format!("entries {} to {last}", last - entries + 1)),
+            (Some(last), Some(1)) => parts.push(format!("entry {last}")),
+            (Some(last), _) => parts.push(format!("up to {last}")),
+            (None, _) => {}
+        }
+        parts.extend(self.committed.map(|committed| format!("chosen up to {committed}")));
+        parts.extend(self.note.clone());
+        let Some(name) = name else { return parts.join(", ") };
+        let mut words = name.to_owned();
+        if !parts.is_empty() {
+            // Writing to a String cannot fail, here and below.
+            _ = write!(words, "({})", parts.join(", "));
+        }
+        if let Some(instance) = &self.instance {
+            _ = write!(words, " in {instance}");
+        }
+        words
+    }
+}

@@ -1,0 +1,158 @@
+//! Anti-entropy: a node asks another one for the operations that it lacks, and answers such questions.
+
+use std::collections::BTreeSet;
+
+use super::message::{Ask, Message, Tell};
+use super::state::{Entry, Operation, Stamp};
+use super::{Eventual, Out};
+use crate::protocol::clock::VectorClock;
+use crate::protocol::types::NodeId;
+
+/// A running repair: the answers of one other node.
+#[derive(Debug, Clone)]
+pub(super) struct Repair {
+    /// Its number.
+    number: u64,
+    /// Whether it asks for everything.
+    whole: bool,
+    /// `None` until the first page has arrived.
+    target: Option<Target>,
+    /// The last entry received.
+    after: Option<Stamp>,
+    /// The entries received, if the repair asks for everything.
+    told: BTreeSet<Stamp>,
+}
+
+/// What this node will cover after the last page.
+#[derive(Debug, Clone)]
+struct Target {
+    /// The version vector of the other node at the first page.
+    versions: VectorClock,
+    /// The deletes that the other node had forgotten at the last page.
+    forgotten: VectorClock,
+    /// See [`Tell::era`].
+    era: u64,
+}
+
+impl Eventual {
+    /// Asks another node, or repeats the question if there was no answer, because either message may be lost.
+    pub(super) fn repair(&mut self, peer: NodeId, out: &mut Out) {
+        if !self.repairs.contains_key(&peer) {
+            self.next_repair += 1;
+            let (number, whole) = (self.next_repair, self.is_astray_for(peer) || self.disagrees_with(peer));
+            let repair = Repair { number, whole, target: None, after: None, told: BTreeSet::new() };
+            self.repairs.insert(peer, repair);
+        }
+        let have = self.have();
+        if let Some(repair) = self.repairs.get(&peer) {
+            let ask = Ask { have, repair: repair.number, whole: repair.whole, after: repair.after };
+            out.send(peer, Message::Ask(ask));
+        }
+    }
+
+    pub(super) fn on_ask(&mut self, from: NodeId, ask: Ask, out: &mut Out) {
+        let is_theirs_older = !ask.have.versions.covers_all(&self.board.memory().forgotten);
+        if self.is_astray_for(from) && !is_theirs_older && !ask.whole {
+            // If both nodes need everything from each other, both send it, and neither removes an entry that it should
+            // keep.
+            out.ignore(from, "this node was away for too long, and must be told everything first");
+        } else {
+            let whole = (ask.whole || is_theirs_older) && !mutant!(NeverAstray);
+            let tell = self.page(&ask, whole);
+            out.send(from, Message::Tell(tell));
+        }
+        if !self.board.memory().versions.covers_all(&ask.have.versions) && !self.repairs.contains_key(&from) {
+            self.repair(from, out);
+        }
+    }
+
+    /// Creates a page of the winning operations that the other node does not cover, or of all. If the boards differ,
+    /// this includes operations that this node does not cover either: if their server fails for good while it sends
+    /// them, no node will ever cover them.
+    fn page(&self, ask: &Ask, whole: bool) -> Tell {
+        let (have, Ask { have: theirs, repair, after, .. }) = (self.have(), ask);
+        let differs = have.digest != theirs.digest && !mutant!(UncoveredUntold);
+        let lacks = |entry: &Entry| {
+            whole || (!theirs.versions.covers(entry.stamp) && (differs || have.versions.covers(entry.stamp)))
+        };
+        let mut rows = self.board.entries(*after).filter(|(_, entry)| lacks(entry)).peekable();
+        let (mut operations, mut bytes) = (Vec::new(), 0);
+        while operations.len() < self.options.page && bytes < self.options.page_bytes {
+            let Some((id, entry)) = rows.next() else { break };
+            bytes += entry.text.as_ref().map_or(0, |text| text.len());
+            operations.push(Operation { id, stamp: entry.stamp, text: entry.text.clone() });
+        }
+        let (repair, after, more) = (*repair, *after, rows.peek().is_some());
+        Tell { have, repair, after, era: self.era, whole, more, operations }
+    }
+
+    pub(super) fn on_tell(&mut self, from: NodeId, tell: Tell, out: &mut Out) {
+        let clock = self.clock;
+        let Some(repair) = self.repairs.get_mut(&from).filter(|repair| repair.number == tell.repair) else {
+            return out.ignore(from, "no repair waits for this answer");
+        };
+        let ids: Vec<Stamp> = tell.operations.iter().map(|operation| operation.id).collect();
+        let follows = ids.first().is_none_or(|first| repair.after < Some(*first)) && ids.is_sorted();
+        if tell.after != repair.after || !follows {
+            return out.ignore(from, "this part was told before");
+        }
+        let is_continued = repair.takes(&tell, clock);
+        if let Some(reason) = tell.operations.iter().find_map(|operation| self.is_credible(operation).err()) {
+            self.repairs.remove(&from);
+            return out.ignore(from, reason);
+        }
+        tell.operations.iter().for_each(|operation| self.board.put(operation, tell.whole));
+        if !is_continued || (tell.more && ids.is_empty()) {
+            // The other node has removed entries meanwhile, or was restarted, so the repair starts again.
+            self.repairs.remove(&from);
+            self.save(out);
+        } else if tell.more && !mutant!(CoversBeforeTheEnd) {
+            self.save(out);
+            self.repair(from, out);
+        } else {
+            let was_unsure = self.is_unsure();
+            self.finish(from);
+            self.save(out);
+            if was_unsure && !self.is_unsure() {
+                self.repeat_own(out);
+            }
+        }
+    }
+
+    /// The last page has arrived: this node now covers what the other one covered.
+    fn finish(&mut self, from: NodeId) {
+        let Some(Repair { whole, target: Some(target), told, .. }) = self.repairs.remove(&from) else { return };
+        let Target { versions, forgotten, .. } = target;
+        if whole {
+            let durable = self.board.memory();
+            // Entries that the other node covers but does not have were deleted there.
+            let gone = durable.entries.keys().filter(|id| versions.covers(**id) && !told.contains(id));
+            let gone: Vec<Stamp> = gone.copied().collect();
+            self.era += u64::from(!gone.is_empty());
+            gone.into_iter().for_each(|id| self.board.drop_entry(id));
+            self.lost = self.lost.filter(|own| versions.of(self.id) < *own && !mutant!(LossForgiven));
+        }
+        self.board.reach(&versions, &forgotten);
+        self.on_full_state(from);
+    }
+}
+
+impl Repair {
+    /// Takes a page. `false` if it does not continue the previous ones, because the other node's board has changed too
+    /// much.
+    fn takes(&mut self, tell: &Tell, clock: u64) -> bool {
+        let Tell { have, era, whole, .. } = tell;
+        let target = self.target.get_or_insert_with(|| {
+            self.whole = *whole;
+            Target { versions: have.versions.capped(clock), forgotten: VectorClock::default(), era: *era }
+        });
+        // A tombstone that every member has seen, and that was removed since the first page, is no longer sent; so this
+        // node must also learn that it was removed.
+        target.forgotten.join(&have.forgotten.capped(clock));
+        self.after = tell.operations.last().map(|operation| operation.id).or(self.after);
+        if *whole {
+            self.told.extend(tell.operations.iter().map(|operation| operation.id));
+        }
+        self.whole == *whole && (target.era == *era || mutant!(ErasIgnored))
+    }
+}

@@ -1,0 +1,230 @@
+//! The durable state of the eventual board: the winning operation of each entry, and the version vector.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::clock::VectorClock;
+use crate::protocol::description::Description;
+use crate::protocol::recovery::state::Part;
+use crate::protocol::registry::state::{Field, Persistent, Table, Writer};
+use crate::protocol::types::NodeId;
+use crate::protocol::wire::as_numbered;
+
+/// Identifies an operation; a post's stamp also identifies its entry. Formatted as `7.8000`. Stamps are ordered by
+/// clock and then by server, so no two operations have the same one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Stamp {
+    /// The logical clock of the operation: one above the highest that its server had seen.
+    pub clock: u64,
+    /// The node that took the operation from a client.
+    pub server: NodeId,
+}
+
+as_numbered!(Stamp { clock, server }, "the id of an entry: write clock.server, as in 7.8000");
+
+/// A client's operation on an entry. A modification contains the whole text, so it does not depend on others.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Operation {
+    /// The entry, identified by its post's stamp.
+    pub id: Stamp,
+    /// The stamp of the operation.
+    pub stamp: Stamp,
+    /// The new text; `None` for a delete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text: Option<Arc<str>>,
+}
+
+impl Operation {
+    /// Whether this operation wins against another one on the same entry, on every node and in any order: a delete wins
+    /// against everything but a later delete, and of two texts the one with the higher stamp wins. (Two operations have
+    /// the same stamp only if a node has lost its memory; then the text decides, so that all nodes agree.)
+    #[must_use]
+    pub fn beats(&self, other: &Self) -> bool {
+        let rank = |operation: &Self| (operation.text.is_none(), operation.stamp);
+        let (mine, theirs) = (rank(self), rank(other));
+        if mutant!(LastArrivalWins) {
+            return true;
+        }
+        if mutant!(StampsBeatDeletes) {
+            return self.stamp > other.stamp;
+        }
+        mine > theirs || (mine == theirs && self.text > other.text)
+    }
+}
+
+/// An entry as the node stores it: the winning operation.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Entry {
+    /// The stamp of the winning operation.
+    pub stamp: Stamp,
+    /// The text; `None` for a tombstone.
+    pub text: Option<Arc<str>>,
+}
+
+/// The state of the board on a node.
+///
+/// - `versions` covers a stamp if this node knows every operation of that server up to it: the operation won, another
+///   one on its entry won, or the entry was deleted.
+/// - If an entry's post is covered but the entry does not exist, it was deleted, and its tombstone was removed.
+/// - `forgotten` covers the deletes whose tombstones were removed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct DurableState {
+    /// The winning operations, by entry.
+    pub entries: BTreeMap<Stamp, Entry>,
+    /// The version vector.
+    pub versions: VectorClock,
+    /// The deletes whose tombstones were removed.
+    pub forgotten: VectorClock,
+    /// The number of visible changes on this node; it never decreases, even when the lab restarts.
+    pub changes: u64,
+}
+
+/// The changes of a step in their final form, so that replaying the record needs no decisions.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Record {
+    /// The new winning operations.
+    pub put: Vec<Operation>,
+    /// The entries that were removed with their tombstones.
+    pub gone: Vec<Stamp>,
+    /// The new version vector.
+    pub versions: VectorClock,
+    /// The deletes whose tombstones were removed so far.
+    pub forgotten: VectorClock,
+    /// The new number of changes.
+    pub changes: u64,
+}
+
+/// A row for each entry. Stamps are stored as `7.8000`, version vectors as `8000:12,8001:4`.
+const ENTRIES: Table = Table {
+    name: "eventual",
+    columns: &["id", "stamp", "deleted", "text"],
+    keys: 1,
+    part: Part::Board,
+    is_copy: false,
+    sql: "CREATE TABLE eventual (
+        id TEXT PRIMARY KEY, stamp TEXT NOT NULL, deleted TEXT NOT NULL, text TEXT NOT NULL, crc INTEGER NOT NULL
+    ) WITHOUT ROWID",
+};
+
+/// A row for each version vector, and one for the number of changes.
+const REACH: Table = Table {
+    name: "eventual_reach",
+    columns: &["name", "value"],
+    keys: 1,
+    part: Part::Board,
+    is_copy: false,
+    sql: "CREATE TABLE eventual_reach (name TEXT PRIMARY KEY, value TEXT NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID",
+};
+
+fn write_reach<W: Writer>(writer: &mut W, name: &str, value: &impl fmt::Display) -> Result<(), W::Error> {
+    writer.put(REACH.name, &[Field::Text(name), Field::Text(&value.to_string())])
+}
+
+impl Persistent for DurableState {
+    type Record = Record;
+    const TABLES: &'static [Table] = &[ENTRIES, REACH];
+
+    fn apply(&mut self, record: &Record) {
+        for Operation { id, stamp, text } in &record.put {
+            self.entries.insert(*id, Entry { stamp: *stamp, text: text.clone() });
+        }
+        for id in &record.gone {
+            self.entries.remove(id);
+        }
+        self.versions = record.versions.clone();
+        self.forgotten = record.forgotten.clone();
+        self.changes = record.changes;
+    }
+
+    fn write<W: Writer>(record: &Record, writer: &mut W) -> Result<(), W::Error> {
+        for Operation { id, stamp, text } in &record.put {
+            let (deleted, text) = if let Some(text) = text { ("no", &**text) } else { ("yes", "") };
+            let (id, stamp) = (id.to_string(), stamp.to_string());
+            writer.put(ENTRIES.name, &[id.as_str(), &stamp, deleted, text].map(Field::Text))?;
+        }
+        record.gone.iter().try_for_each(|id| writer.remove(ENTRIES.name, &[Field::Text(&id.to_string())]))?;
+        write_reach(writer, "changes", &record.changes)?;
+        write_reach(writer, "forgotten", &record.forgotten)?;
+        write_reach(writer, "versions", &record.versions)
+    }
+
+    fn read(&mut self, _: &str, table: &str, row: &[Field<'_>]) -> Option<()> {
+        match (table, row) {
+            ("eventual", &[Field::Text(id), Field::Text(stamp), Field::Text(deleted), Field::Text(text)]) => {
+                let text = match deleted {
+                    "no" => Some(text.into()),
+                    "yes" => None,
+                    _ => return None,
+                };
+                self.entries.insert(id.parse().ok()?, Entry { stamp: stamp.parse().ok()?, text });
+            }
+            ("eventual_reach", &[Field::Text(name), Field::Text(value)]) => match name {
+                "changes" => self.changes = value.parse().ok()?,
+                "forgotten" => self.forgotten = value.parse().ok()?,
+                "versions" => self.versions = value.parse().ok()?,
+                _ => return None,
+            },
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Resets the version vectors. The entries stay, and are sent to other nodes like any others.
+    fn forget(&mut self) {
+        (self.versions, self.forgotten) = Default::default();
+    }
+
+    fn write_forgetting<W: Writer>(writer: &mut W) -> Result<(), W::Error> {
+        write_reach(writer, "forgotten", &VectorClock::default())?;
+        write_reach(writer, "versions", &VectorClock::default())
+    }
+
+    fn about(record: &Record) -> Description {
+        record.about()
+    }
+
+    fn weight(record: &Record) -> usize {
+        let texts = record.put.iter().map(|operation| operation.text.as_ref().map_or(0, |text| text.len()) + 128);
+        4096 + texts.sum::<usize>()
+    }
+}
+
+impl DurableState {
+    /// Whether the state is empty, apart from the number of changes.
+    #[must_use]
+    pub fn is_blank(&self) -> bool {
+        let none = VectorClock::default();
+        self.entries.is_empty() && self.versions == none && self.forgotten == none
+    }
+
+    /// The number of the last change after everything is forgotten. Forgetting counts as a change of its own that no
+    /// client is told; so a client that continues from an earlier number learns that it has missed something.
+    #[must_use]
+    pub fn changes_once_forgotten(&self) -> u64 {
+        self.changes + u64::from(!self.is_blank())
+    }
+
+    /// The highest clock of any known operation.
+    #[must_use]
+    pub fn clock(&self) -> u64 {
+        let stamps = self.entries.iter().map(|(id, entry)| id.clock.max(entry.stamp.clock));
+        stamps.chain(self.versions.iter().map(|(_, clock)| clock)).max().unwrap_or(0)
+    }
+}
+
+impl VectorClock {
+    /// Whether the version vector covers a stamp.
+    #[must_use]
+    pub fn covers(&self, stamp: Stamp) -> bool {
+        self.of(stamp.server) >= stamp.clock
+    }
+
+    /// Whether the version vector covers all that another one covers.
+    #[must_use]
+    pub fn covers_all(&self, other: &Self) -> bool {
+        other.iter().all(|(node, clock)| self.of(node) >= clock)
+    }
+}

@@ -1,0 +1,249 @@
+//! A node's durable state of the log, and how each record changes it.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::entries::{Command, Entries, Entry};
+use super::members::Membership;
+use crate::protocol::service::Services;
+use crate::protocol::types::Ballot;
+
+/// The services' state after a slot.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Snapshot {
+    /// The last slot that it covers.
+    pub slot: u64,
+    /// The hash of the chain up to that slot.
+    pub hash: u64,
+    /// A copy of the state, which shares structure with the present one.
+    pub state: Services,
+    /// The membership at that slot; `None` for the founding members.
+    pub members: Option<Arc<Membership>>,
+}
+
+/// The records that a node saves about the log.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Record {
+    /// The node promises to accept nothing of an epoch below this one.
+    Promise {
+        /// The epoch.
+        epoch: Ballot,
+    },
+    /// More entries of the epoch accepted last.
+    Append {
+        /// The slot before the first.
+        after: u64,
+        /// The entries.
+        entries: Vec<Entry>,
+    },
+    /// The initial log of an epoch, taken from the leader as a whole and never in part.
+    Sync {
+        /// The epoch, which this record promises and accepts.
+        epoch: Ballot,
+        /// The last slot that is kept.
+        after: u64,
+        /// The entries after it.
+        entries: Vec<Entry>,
+    },
+    /// The same if the leader has discarded some of the missing entries.
+    Install {
+        /// The epoch, which this record promises and accepts.
+        epoch: Ballot,
+        /// The snapshot that replaces all earlier entries.
+        snapshot: Snapshot,
+        /// The entries after it.
+        entries: Vec<Entry>,
+    },
+    /// A new snapshot of the services; entries up to `through` are discarded.
+    Compact {
+        /// The snapshot.
+        snapshot: Snapshot,
+        /// The last entry discarded.
+        through: u64,
+    },
+    /// All entries up to this slot are chosen.
+    Commit {
+        /// The slot.
+        slot: u64,
+    },
+    /// Damaged entries, restored from another node: they continue the intact part, and lead to the entries after the
+    /// gap.
+    Fill {
+        /// The slot before the first.
+        after: u64,
+        /// The entries.
+        entries: Vec<Entry>,
+    },
+    /// Another node's log, which replaces this one: it contains everything that this node may have accepted, and
+    /// perhaps more.
+    Restore {
+        /// The epoch that the other node accepted last.
+        accepted: Ballot,
+        /// The snapshot that replaces earlier entries, if the other node had discarded them.
+        snapshot: Option<Snapshot>,
+        /// The last slot that is kept, or the snapshot's slot.
+        after: u64,
+        /// The entries after it.
+        entries: Vec<Entry>,
+    },
+    /// This node may vote.
+    Prove,
+}
+
+impl Record {
+    /// The snapshot that it makes valid.
+    #[must_use]
+    pub const fn snapshot(&self) -> Option<&Snapshot> {
+        match self {
+            Self::Install { snapshot, .. } | Self::Compact { snapshot, .. } => Some(snapshot),
+            Self::Restore { snapshot, .. } => snapshot.as_ref(),
+            _ => None,
+        }
+    }
+}
+
+/// The durable state of a node's log.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub struct DurableState {
+    /// The highest epoch promised.
+    pub promised: Option<Ballot>,
+    /// The epoch whose leader's log this is, at least at its beginning.
+    pub accepted: Option<Ballot>,
+    /// The entries after the discarded ones.
+    pub entries: Entries,
+    /// The commit index: all entries up to this slot are known to be chosen.
+    pub committed: u64,
+    /// The newest snapshot.
+    pub snapshot: Option<Snapshot>,
+    /// Whether the node is known to remember everything that it ever promised and accepted, except for the gaps.
+    pub proven: bool,
+    /// The damaged ranges after `entries`, in order. A node with a gap does not vote.
+    pub gaps: VecDeque<Gap>,
+}
+
+/// A range of damaged entries, described by its end and the entries after it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Gap {
+    /// Its last slot.
+    pub through: u64,
+    /// The hash of the chain up to that slot, by which replacements are verified.
+    pub hash: u64,
+    /// The intact entries after it, up to the next gap.
+    pub rest: Vec<Entry>,
+}
+
+impl DurableState {
+    /// Applies a record.
+    pub fn apply(&mut self, record: &Record) {
+        match record {
+            Record::Promise { epoch } => self.promised = Some(*epoch),
+            Record::Append { after, entries } => self.replace(*after, entries),
+            Record::Sync { epoch, after, entries } => {
+                (self.promised, self.accepted) = (Some(*epoch), Some(*epoch));
+                self.gaps.clear();
+                self.replace(*after, entries);
+            }
+            Record::Install { epoch, snapshot, entries } => {
+                (self.promised, self.accepted) = (Some(*epoch), Some(*epoch));
+                self.install(snapshot, entries);
+            }
+            Record::Fill { after, entries } => {
+                self.replace(*after, entries);
+                self.close_gaps();
+            }
+            Record::Restore { accepted, snapshot, after, entries } => {
+                self.promised = self.promised.max(Some(*accepted));
+                self.accepted = Some(*accepted);
+                match snapshot {
+                    Some(snapshot) => self.install(snapshot, entries),
+                    None => {
+                        self.gaps.clear();
+                        self.replace(*after, entries);
+                    }
+                }
+            }
+            Record::Compact { snapshot, through } => {
+                self.entries.forget(*through);
+                self.committed = self.committed.max(snapshot.slot);
+                self.snapshot = Some(snapshot.clone());
+            }
+            Record::Commit { slot } => self.committed = self.committed.max(*slot),
+            Record::Prove => self.proven = true,
+        }
+    }
+
+    fn install(&mut self, snapshot: &Snapshot, entries: &[Entry]) {
+        self.entries = Entries::after(snapshot.slot, snapshot.hash);
+        self.gaps.clear();
+        self.replace(snapshot.slot, entries);
+        self.committed = self.committed.max(snapshot.slot);
+        self.snapshot = Some(snapshot.clone());
+    }
+
+    /// Appends the entries after a gap that has been filled.
+    fn close_gaps(&mut self) {
+        while let Some(gap) = self.gaps.front()
+            && (gap.through, gap.hash) == (self.entries.length(), self.entries.last_hash())
+        {
+            let rest = self.gaps.pop_front().map(|gap| gap.rest).unwrap_or_default();
+            self.replace(self.entries.length(), &rest);
+        }
+    }
+
+    /// Whether this node may vote: it remembers everything that it ever promised and accepted.
+    #[must_use]
+    pub fn votes(&self) -> bool {
+        self.proven && self.gaps.is_empty()
+    }
+
+    /// The end of the log that this node has accepted, damaged entries included, and the hash of the chain up to there.
+    #[must_use]
+    pub fn end(&self) -> (u64, u64) {
+        let Some(gap) = self.gaps.back() else { return (self.entries.length(), self.entries.last_hash()) };
+        let last = gap.rest.last().map_or(gap.hash, |entry| entry.hash);
+        (gap.through + gap.rest.len() as u64, last)
+    }
+
+    fn replace(&mut self, after: u64, entries: &[Entry]) {
+        self.entries.truncate(after);
+        for entry in entries {
+            assert!(self.entries.extend(entry.clone()), "an entry that was checked does not fit the chain");
+        }
+    }
+
+    /// The last slot.
+    #[must_use]
+    pub fn length(&self) -> u64 {
+        self.entries.length()
+    }
+
+    /// The membership at a slot not before the snapshot's: the last one in the log up to there, or else the snapshot's;
+    /// `None` for the founding members.
+    #[must_use]
+    pub fn members_at(&self, slot: u64) -> Option<&Arc<Membership>> {
+        let covered = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
+        let entry = self.entries.members(covered, slot).map(|(_, members)| members);
+        entry.or_else(|| self.snapshot.as_ref()?.members.as_ref())
+    }
+
+    /// Whether the last membership in the log is not known to be chosen.
+    #[must_use]
+    pub fn is_changing(&self) -> bool {
+        self.entries.members(self.committed, self.length()).is_some()
+    }
+
+    /// The rank of this log: among the logs of a majority, the longest one of the highest epoch contains every entry
+    /// that may be chosen.
+    #[must_use]
+    pub fn rank(&self) -> (Option<Ballot>, u64) {
+        (self.accepted, self.length())
+    }
+
+    /// The commands of the services after a slot, newest first.
+    pub(crate) fn commands_after(&self, slot: u64) -> impl Iterator<Item = &[u8]> {
+        (slot + 1..=self.length()).rev().filter_map(|slot| match &self.entries.get(slot)?.command {
+            Command::Service(command) => Some(&**command),
+            Command::Noop | Command::Members(_) | Command::Identify(_) => None,
+        })
+    }
+}

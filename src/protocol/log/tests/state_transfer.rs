@@ -1,0 +1,91 @@
+//! A state transfer outlasts elections and silent sources.
+
+use super::changes::{TestNode, epoch};
+use super::recovering::chain;
+use super::*;
+use crate::protocol::log::state::Gap;
+
+/// Node 1 of five, whose entries 2 to 5 of 6 are corrupt.
+fn repairing(entries: &[Entry]) -> TestNode {
+    let mut durable = DurableState { proven: true, ..DurableState::default() };
+    durable.apply(&Record::Sync { epoch: epoch(1, 2), after: 0, entries: entries[..1].to_vec() });
+    durable.gaps.push_back(Gap { through: 5, hash: entries[4].hash, rest: entries[5..].to_vec() });
+    let members = Members::new((1..=5).map(node)).unwrap();
+    TestNode { log: Log::new(node(1), members, Options::default(), durable), sent: Vec::new() }
+}
+
+/// Ticks until the node asks; returns whom, and after which slot.
+fn next_request(one: &mut TestNode) -> (u32, u64) {
+    for _ in 0..1000 {
+        let asked = one.sent.drain(..).find_map(|(to, message)| match message {
+            Message::Fetch { after, .. } => Some((to.number(), after)),
+            _ => None,
+        });
+        match asked {
+            Some(asked) => return asked,
+            None => one.step(Log::on_tick),
+        }
+    }
+    panic!("the node asks no more");
+}
+
+fn send(one: &mut TestNode, from: u32, epoch: Option<Ballot>, after: usize, entries: &[Entry]) {
+    one.hear(
+        from,
+        Message::Fetched { epoch, piece: Piece::Entries { after: after as u64, entries: entries.to_vec() } },
+    );
+}
+
+#[test]
+pub(crate) fn a_repair_goes_on_through_elections() {
+    let entries = chain(epoch(1, 2), 6);
+    let mut one = repairing(&entries);
+    for after in 1..5 {
+        assert_eq!(next_request(&mut one), (2, after as u64));
+        one.hear(3, Message::Prepare { epoch: epoch(1 + after as u64, 3) });
+        send(&mut one, 2, None, after, &entries[after..=after]);
+    }
+    assert!(one.log.votes());
+}
+
+#[test]
+pub(crate) fn a_repair_resumes_with_the_next_source() {
+    let entries = chain(epoch(1, 2), 6);
+    let mut one = repairing(&entries);
+    assert_eq!(next_request(&mut one), (2, 1));
+    send(&mut one, 2, None, 1, &entries[1..3]);
+    assert_eq!([(); 6].map(|()| next_request(&mut one)), [(2, 3), (3, 3), (4, 3), (5, 3), (2, 3), (3, 3)]);
+    send(&mut one, 3, None, 3, &entries[3..]);
+    assert!(one.log.votes());
+}
+
+#[test]
+fn entries_of_another_log_do_not_disqualify_the_next_source() {
+    let entries = chain(epoch(1, 2), 6);
+    let mut one = repairing(&entries);
+    next_request(&mut one);
+    send(&mut one, 2, None, 1, &[Entry::after(entries[0].hash, epoch(1, 3), Command::Noop)]);
+    assert_eq!([(); 2].map(|()| next_request(&mut one)), [(2, 2), (3, 2)]);
+    send(&mut one, 3, None, 2, &entries[2..]);
+    assert_eq!(next_request(&mut one), (3, 1));
+    send(&mut one, 3, None, 1, &entries[1..]);
+    assert!(one.log.votes());
+}
+
+#[test]
+fn a_follower_resumes_with_the_next_leader() {
+    let mut entries = chain(epoch(1, 2), 5);
+    entries.push(Entry::after(entries[4].hash, epoch(2, 3), Command::Noop));
+    let mut one = TestNode::of(3);
+    let announce = |epoch, accepted, length, start: u64| {
+        let (began, hash) = (Some(Beginning { accepted, length, start }), entries[start as usize - 1].hash);
+        Message::Accept { epoch, began, after: start, hash, entries: Vec::new(), committed: 0 }
+    };
+    one.hear(2, announce(epoch(1, 2), None, 4, 5));
+    send(&mut one, 2, Some(epoch(1, 2)), 0, &entries[..3]);
+    one.sent.clear();
+    one.hear(3, announce(epoch(2, 3), Some(epoch(1, 2)), 5, 6));
+    assert_eq!(next_request(&mut one), (3, 3));
+    send(&mut one, 3, Some(epoch(2, 3)), 3, &entries[3..]);
+    assert_eq!(one.log.memory().rank(), (Some(epoch(2, 3)), 6));
+}

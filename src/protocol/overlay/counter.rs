@@ -1,0 +1,160 @@
+//! Numbers that a node never uses twice.
+
+use super::{Namespace, Record, Stamp};
+use crate::protocol::Out;
+
+/// How many numbers are reserved with one save; a crash loses the unused ones.
+const AHEAD: u64 = 1000;
+/// By how much a received number may exceed the node's own, so that no single message can exhaust them.
+const MAX_LEAP: u64 = 1 << 40;
+/// More than the numbers used before a node first loses its memory.
+const FIRST_INCARNATION_LIMIT: u64 = 1 << 30;
+/// Above `FIRST_INCARNATION_LIMIT` a node uses only every `STEP`-th number; the remainder is the number of its memory losses.
+const STEP: u64 = 1 << 10;
+
+/// A counter that never repeats a number, even after a crash, because its limit is saved in advance.
+///
+/// Two versions of a key must never have the same stamp, or their copies would count as equal and stay different. The
+/// reachable versions do not show which numbers are used: another call of this node may be about to write, and a
+/// version from before a crash may be on a node that does not answer.
+///
+/// A node that has lost its memory cannot know its last number, because numbers follow those of other nodes, and
+/// perhaps no reachable node has seen them. So it advances at least to [`FIRST_INCARNATION_LIMIT`]; from there on the remainder of
+/// its numbers by [`STEP`] is the number of its losses, so that two lives of a node share no number. (After 1024 losses
+/// the remainders repeat.) It also advances above all numbers that it still holds, because a holder distinguishes its
+/// newer copy from the older one by their numbers.
+#[derive(Debug, Clone)]
+pub(super) struct DurableCounter {
+    shelf: Namespace,
+    last: u64,
+    reserved: u64,
+}
+
+impl DurableCounter {
+    /// Continues after the reserved numbers.
+    pub(super) const fn new(shelf: Namespace, reserved: u64) -> Self {
+        Self { shelf, last: reserved, reserved }
+    }
+
+    /// The node has lost its memory this many times, and holds numbers up to `held`: ensures that it uses no earlier
+    /// number again.
+    pub(super) fn renew(&mut self, losses: u64, held: u64, out: &mut Out) {
+        let upto = renewed(self.reserved.max(held), losses);
+        (self.last, self.reserved) = (upto, upto);
+        out.save(Record::Reserve { shelf: self.shelf, upto }.into());
+    }
+
+    /// Whether no number was ever used.
+    pub(super) const fn is_blank(&self) -> bool {
+        self.reserved == 0
+    }
+
+    /// The next number above this one; `None` if that exceeds the limit.
+    pub(super) fn next(&mut self, above: u64, out: &mut Out) -> Option<u64> {
+        if above > self.last.saturating_add(MAX_LEAP) {
+            return None;
+        }
+        let last = if mutant!(NumbersFollowWhatIsHeld) { 0 } else { self.last };
+        let remainder = if self.reserved < FIRST_INCARNATION_LIMIT { 0 } else { self.reserved % STEP };
+        let next = following(last.max(above), remainder);
+        if next > Stamp::MAX_COUNTER {
+            return None;
+        }
+        self.last = next;
+        if self.last > self.reserved {
+            self.reserved = if next < FIRST_INCARNATION_LIMIT {
+                (next + AHEAD).min(FIRST_INCARNATION_LIMIT - 1)
+            } else {
+                next + AHEAD * STEP
+            };
+            if !mutant!(NumbersUnreserved) {
+                out.save(Record::Reserve { shelf: self.shelf, upto: self.reserved }.into());
+            }
+        }
+        Some(self.last)
+    }
+}
+
+/// The next number above this one with the required remainder; in the first life any number qualifies.
+const fn following(number: u64, remainder: u64) -> u64 {
+    let next = number.saturating_add(1);
+    if next < FIRST_INCARNATION_LIMIT { next } else { next.saturating_add((remainder + STEP - next % STEP) % STEP) }
+}
+
+/// The last number that counts as used for a node that has lost its memory this many times and still knows this
+/// reservation.
+pub(super) const fn renewed(reserved: u64, losses: u64) -> u64 {
+    let least = if reserved > FIRST_INCARNATION_LIMIT { reserved } else { FIRST_INCARNATION_LIMIT };
+    following(least, losses % STEP)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::protocol::Effect;
+    use crate::protocol::overlay::{DurableState, Overlay};
+    use crate::protocol::registry::Registered;
+    use crate::protocol::registry::state::Persistent as _;
+
+    /// The tests that must also find the planted defects.
+    pub(crate) const TABLES: &[(&str, fn())] = &[("no_number_is_given_twice", no_number_is_given_twice)];
+
+    #[test]
+    fn given_once() {
+        no_number_is_given_twice();
+    }
+
+    fn no_number_is_given_twice() {
+        let mut durable = DurableState::default();
+        let mut given = std::collections::BTreeSet::new();
+        for above in [0, 0, 7, 3, 20_000, 0] {
+            let mut numbers = DurableCounter::new(Namespace::Dht, durable.reserved(Namespace::Dht));
+            for _ in 0..1500 {
+                let mut out = Out::default();
+                let number = numbers.next(above, &mut out).unwrap();
+                assert!(number > above && given.insert(number), "{number} above {above}");
+                for effect in out.drain() {
+                    let Effect::Save(record) = effect else { panic!("{effect:?}") };
+                    durable.apply(Overlay::saved(&record).unwrap());
+                }
+                assert!(durable.reserved(Namespace::Dht) >= number && durable.reserved(Namespace::Flood) == 0);
+            }
+        }
+        assert!(given.len() == 9000 && given.last() < Some(&100_000), "few are lost");
+    }
+
+    #[test]
+    fn a_leap_is_not_believed() {
+        let mut numbers = DurableCounter::new(Namespace::Dht, 0);
+        let mut out = Out::default();
+        assert_eq!(numbers.next(Stamp::MAX_COUNTER, &mut out), None);
+        assert_eq!(numbers.next(u64::MAX, &mut out), None);
+        assert_eq!(numbers.next(0, &mut out), Some(1), "what was not believed has changed nothing");
+        let mut numbers = DurableCounter::new(Namespace::Dht, Stamp::MAX_COUNTER - STEP);
+        assert_eq!(numbers.next(Stamp::MAX_COUNTER - 1, &mut out), Some(Stamp::MAX_COUNTER));
+        assert_eq!(numbers.next(0, &mut out), None, "they are used up");
+    }
+
+    /// The node follows another one with high numbers, loses its own, and follows the same node again.
+    #[test]
+    fn lives_have_no_number_in_common() {
+        let mut given = std::collections::BTreeSet::new();
+        let mut give = |numbers: &mut DurableCounter| {
+            let mut out = Out::default();
+            for above in [0, FIRST_INCARNATION_LIMIT - 2, 0, 0, 3 * FIRST_INCARNATION_LIMIT + 7, 0] {
+                let number = numbers.next(above, &mut out).unwrap();
+                assert!(number > above && given.insert(number), "{number} was given before");
+            }
+            numbers.reserved
+        };
+        give(&mut DurableCounter::new(Namespace::Dht, 0));
+        let mut reserved = 0;
+        for losses in 1..100 {
+            // After a loss the memory is empty or old.
+            let mut numbers = DurableCounter::new(Namespace::Dht, if losses % 3 == 0 { reserved } else { 0 });
+            numbers.renew(losses, 0, &mut Out::default());
+            reserved = give(&mut numbers);
+            assert_eq!(give(&mut DurableCounter::new(Namespace::Dht, reserved)) % STEP, losses, "after a crash, too");
+        }
+    }
+}

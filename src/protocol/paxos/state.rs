@@ -1,0 +1,30 @@
+//! A node's durable state of one instance.
+
+use crate::protocol::types::{Ballot, Value};
+
+/// What is remembered of one instance. Lamport's acceptor keeps the first two.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub struct InstanceState {
+    /// The highest ballot promised.
+    pub promised: Option<Ballot>,
+    /// The highest ballot accepted, and its value.
+    pub accepted: Option<(Ballot, Value)>,
+    /// Whether the accepted value was taken over from another node, in place of what this one forgot. It is told to
+    /// proposers like any other, but it is no vote of this node in that ballot.
+    pub is_inherited: bool,
+    /// What was chosen, and the ballot in which this node learned it.
+    pub decided: Option<(Ballot, Value)>,
+}
+
+// Traces contain this output, so it keeps the name that releases printed.
+impl std::fmt::Debug for InstanceState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { promised, accepted, is_inherited, decided } = self;
+        f.debug_struct("Remembered")
+            .field("promised", promised)
+            .field("accepted", accepted)
+            .field("is_inherited", is_inherited)
+            .field("decided", decided)
+            .finish()
+    }
+}

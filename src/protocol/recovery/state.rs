@@ -1,0 +1,368 @@
+//! What a node stores about its own memory and those of the other nodes: lives, incarnations, and forgotten parts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::str::FromStr;
+
+use crate::protocol::cluster::Stored;
+use crate::protocol::types::{Malformed, NodeId, digits};
+
+/// One start of a node's process with one history of its disk. Formatted as `incarnation.start.nonce.progress`.
+///
+/// A node that continues from its disk keeps its incarnation and increments its start. A node whose disk has forgotten
+/// something takes a new incarnation, above all that any node knows.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BootId {
+    /// Identifies the memory: 0 for the one with which the cluster was founded. The upper half is a counter
+    /// ([`BootId::count`]). In the lower half, the first 8 bits tell how many incarnations ago everything was forgotten,
+    /// and the others are random, so that two memories never share a number.
+    pub incarnation: u64,
+    /// The number of the start, from 1; 0 if the node was never started.
+    pub start: u64,
+    /// The random bits of this start, preceded by those of the last few starts: see [`BootId::goes_on_from`].
+    pub nonce: u64,
+    /// How many batches the node had synced at this start.
+    pub progress: u64,
+}
+
+// Traces contain this output, so it keeps the name that releases printed.
+impl fmt::Debug for BootId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { incarnation, start, nonce, progress } = self;
+        f.debug_struct("Life")
+            .field("incarnation", incarnation)
+            .field("start", start)
+            .field("nonce", nonce)
+            .field("progress", progress)
+            .finish()
+    }
+}
+
+impl BootId {
+    /// How many times the node has lost its memory.
+    #[must_use]
+    pub const fn count(&self) -> u64 {
+        self.incarnation >> 32
+    }
+
+    /// The next incarnation after `highest`, with 24 random bits.
+    #[must_use]
+    pub const fn renewed(highest: u64, random: u64, forgot_all: bool) -> u64 {
+        let known = (highest >> 24) & NEVER;
+        let ago = if forgot_all { 0 } else { known + (known < NEVER) as u64 };
+        (((highest >> 32) + 1) << 32) | (ago << 24) | (random & 0xff_ffff)
+    }
+
+    /// Whether a node has forgotten everything after the first of these incarnations and up to the second.
+    #[must_use]
+    pub const fn has_lost_all_between(earlier: u64, later: u64) -> bool {
+        let ago = (later >> 24) & NEVER;
+        ago < NEVER && (later >> 32).saturating_sub(ago) > earlier >> 32
+    }
+
+    /// The life of the next start.
+    #[must_use]
+    pub const fn next(self, random: u64, progress: u64) -> Self {
+        let nonce = (self.nonce << NONCE_BITS) | (random & ((1 << NONCE_BITS) - 1));
+        Self { incarnation: self.incarnation, start: self.start + 1, nonce, progress }
+    }
+
+    /// Whether this life can have continued from an earlier one, some starts later: then its nonce contains the random
+    /// bits of the earlier starts. After a rollback the bits differ, even if the number of starts has caught up.
+    #[must_use]
+    pub const fn goes_on_from(self, earlier: Self) -> bool {
+        let Some(starts) = self.start.checked_sub(earlier.start) else { return false };
+        // Of a life with start 0 nothing is stored, and of an old one no random bits are left.
+        if earlier.start == 0 || starts > KNOWN_STARTS {
+            return true;
+        }
+        let later = starts as u32 * NONCE_BITS;
+        self.nonce >> later == earlier.nonce & (u64::MAX >> later)
+    }
+
+    /// Whether this life covers everything that the node said in an earlier one: it remembers that, or knows that it
+    /// forgot it.
+    #[must_use]
+    pub const fn accounts_for(self, earlier: Self) -> bool {
+        self.incarnation >= earlier.incarnation
+            && (self.goes_on_from(earlier) || Self::has_lost_all_between(earlier.incarnation, self.incarnation))
+    }
+}
+
+/// Stands for this many incarnations or more.
+const NEVER: u64 = 0xff;
+/// How many random bits a start adds to the nonce.
+const NONCE_BITS: u32 = 12;
+/// The most starts over which nonces are compared; 16 of the earlier bits are left then.
+const KNOWN_STARTS: u64 = 4;
+
+impl fmt::Display for BootId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { incarnation, start, nonce, progress } = self;
+        write!(f, "{incarnation}.{start}.{nonce}.{progress}")
+    }
+}
+
+impl FromStr for BootId {
+    type Err = Malformed;
+
+    /// Parses `0.3.4711.120`.
+    fn from_str(text: &str) -> Result<Self, Malformed> {
+        let parse = || {
+            let mut numbers = text.split('.').map(digits);
+            let mut next = || numbers.next()?;
+            let life = Self { incarnation: next()?, start: next()?, nonce: next()?, progress: next()? };
+            numbers.next().is_none().then_some(life)
+        };
+        parse()
+            .ok_or_else(|| Malformed::new(text, "a life: write incarnation.start.nonce.progress, as in 0.3.4711.120"))
+    }
+}
+
+/// A part of a node's memory that can be forgotten and recovered separately.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Part {
+    /// The promises, acceptances and decisions of single-decree Paxos.
+    Single,
+    /// The promises and acceptances of the replicated log.
+    Log,
+    /// The quorum registers.
+    Register,
+    /// The eventual board.
+    Board,
+    /// The numbers that the overlays have assigned.
+    Overlay,
+}
+
+impl Part {
+    /// All parts.
+    pub const ALL: [Self; 5] = [Self::Single, Self::Log, Self::Register, Self::Board, Self::Overlay];
+
+    /// Whether the acceptors hold it, and hand it off when the members change.
+    #[must_use]
+    pub const fn is_founders(self) -> bool {
+        matches!(self, Self::Single | Self::Register)
+    }
+
+    /// The name on disk, in messages and for people.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Single => "single",
+            Self::Log => "log",
+            Self::Register => "register",
+            Self::Board => "board",
+            Self::Overlay => "overlay",
+        }
+    }
+}
+
+impl Part {
+    /// What may be wrong if a person gives this part up.
+    pub(super) const fn lost(self) -> &'static str {
+        match self {
+            Self::Single => {
+                "single decisions: promises and acceptances may be missing, so that in an instance in which this node took part \
+                 a second value may be chosen beside the first"
+            }
+            Self::Log => {
+                "the log: entries that this node acknowledged may be missing, and what was committed with its vote may be \
+                 replaced by other entries"
+            }
+            Self::Register => "registers: values that were written with this node's vote may be read no more",
+            Self::Board => "the eventual board: posts of this node are gone, and their ids may be given again",
+            Self::Overlay => "overlays: versions of keys may be made twice under one stamp",
+        }
+    }
+}
+
+impl fmt::Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for Part {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Self, Malformed> {
+        let found = Self::ALL.into_iter().find(|part| part.name() == text);
+        found.ok_or_else(|| Malformed::new(text, "a part of a node's memory"))
+    }
+}
+
+/// A record that was found damaged.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Corruption {
+    /// The table or file.
+    pub table: String,
+    /// The key, the slots, or another description of the records.
+    pub what: String,
+    /// The local time of the discovery.
+    pub at: String,
+}
+
+impl Corruption {
+    /// Used instead of a table for data that a person has given up.
+    pub const BY_HAND: &str = "recover";
+}
+
+/// The stored state of another node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct PeerState {
+    /// Its newest known life.
+    pub life: BootId,
+    /// The number of batches that it last reported as synced.
+    pub progress: u64,
+}
+
+/// The records that a node saves about memories.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Record {
+    /// The process has started.
+    Start {
+        /// The life of the process.
+        life: BootId,
+    },
+    /// The node belongs to a founded cluster, and its memory was rightly empty before.
+    Found,
+    /// These parts may have lost data: the node takes no part in their protocols until they are recovered.
+    Forget {
+        /// The parts.
+        parts: BTreeSet<Part>,
+    },
+    /// The node takes a new incarnation.
+    Renew {
+        /// The incarnation.
+        incarnation: u64,
+    },
+    /// A part was recovered.
+    Recover {
+        /// The part.
+        part: Part,
+    },
+    /// A person has given up data that could not be recovered; the mark stays as a record of this.
+    Mark {
+        /// A description of the data.
+        what: String,
+        /// The local time.
+        at: String,
+    },
+    /// Another node's state has changed.
+    Hear {
+        /// The node.
+        node: NodeId,
+        /// Its new state.
+        heard: PeerState,
+    },
+    /// The node knows more of its cluster.
+    Cluster(Box<Stored>),
+}
+
+/// The durable state of the recovery. The default is that of a new member of a founded cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct DurableState {
+    /// This node's life.
+    pub life: BootId,
+    /// Whether the node belongs to a founded cluster. If not, and no damage was found, it may be new.
+    pub is_founded: bool,
+    /// The parts that may have forgotten something.
+    pub forgotten: BTreeSet<Part>,
+    /// The states of the other nodes.
+    pub heard: BTreeMap<NodeId, PeerState>,
+    /// The damage that is not repaired yet, oldest first.
+    pub damages: Vec<Corruption>,
+    /// The cluster's identity and acceptors.
+    pub cluster: Stored,
+}
+
+impl Default for DurableState {
+    fn default() -> Self {
+        let (forgotten, heard, damages) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
+        Self { life: BootId::default(), is_founded: true, forgotten, heard, damages, cluster: Stored::default() }
+    }
+}
+
+impl DurableState {
+    /// The state of an empty disk.
+    #[must_use]
+    pub fn empty() -> Self {
+        Self { is_founded: false, ..Self::default() }
+    }
+
+    /// Whether the disk is empty, and the node does not know yet whether it ever held state.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        !self.is_founded && self.forgotten.is_empty() && self.damages.is_empty()
+    }
+
+    /// Applies a record.
+    pub fn apply(&mut self, record: &Record) {
+        match record {
+            Record::Start { life } => self.life = *life,
+            Record::Found => self.is_founded = true,
+            Record::Forget { parts } => self.forgotten.extend(parts),
+            Record::Renew { incarnation } => self.life.incarnation = *incarnation,
+            Record::Recover { part } => {
+                self.forgotten.remove(part);
+                self.is_founded = true;
+            }
+            Record::Mark { what, at } => {
+                let (what, at) = (what.clone(), at.clone());
+                self.damages.push(Corruption { table: Corruption::BY_HAND.to_owned(), what, at });
+            }
+            Record::Hear { node, heard } => _ = self.heard.insert(*node, *heard),
+            Record::Cluster(stored) => self.cluster.clone_from(stored),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lives_are_read_as_they_are_shown() {
+        let life = BootId { incarnation: (2 << 32) | 7, start: 3, nonce: u64::MAX, progress: 0 };
+        assert_eq!(life.to_string().parse(), Ok(life));
+        assert_eq!((life.count(), BootId::renewed(life.incarnation, u64::MAX, false) >> 32), (2, 3));
+        for text in ["", "1.2.3", "1.2.3.4.5", "1.2.3.x", "-1.2.3.4"] {
+            assert!(text.parse::<BootId>().is_err(), "{text}");
+        }
+        for part in Part::ALL {
+            assert_eq!(part.name().parse(), Ok(part));
+        }
+    }
+
+    /// Tries all ways to roll a disk back by some starts and then start it again several times.
+    #[test]
+    fn a_life_does_not_go_on_from_one_that_was_lost() {
+        let random = |number: u64| number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let after =
+            |life: BootId, starts: u64, from: u64| (0..starts).fold(life, |life, n| life.next(random(from + n), 0));
+        let copy = after(BootId::default(), 5, 1);
+        for lost in 1..=4 {
+            let heard = after(copy, lost, 100);
+            for again in 0..=lost + KNOWN_STARTS {
+                let (kept, back) = (after(heard, again, 200), after(copy, again, 300));
+                assert!(kept.accounts_for(heard), "{lost} {again}");
+                assert!(!back.accounts_for(heard), "{lost} {again}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_life_after_a_loss_of_everything_accounts_for_all_before_it() {
+        let founded = BootId { start: 9, nonce: 9, ..BootId::default() };
+        let of = |incarnation| BootId { incarnation, start: 1, ..BootId::default() };
+        let renewed = |life: BootId, forgot_all| of(BootId::renewed(life.incarnation, u64::MAX, forgot_all));
+        let mut after_all = renewed(of(0), true);
+        let mut after_a_part = renewed(of(0), false);
+        for losses in 1..1000 {
+            // After too many incarnations the random bits are gone, and the node forgets everything once more.
+            assert_eq!(after_all.accounts_for(founded), losses <= NEVER, "{losses}");
+            assert!(!after_a_part.accounts_for(founded), "{losses}");
+            (after_all, after_a_part) = (renewed(after_all, false), renewed(after_a_part, false));
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The file of a state: rows in pieces, each with a hash of its content and of all pieces before it.
+//!
+//! A piece begins with its length (4 bytes) and this hash (8 bytes), both little-endian. So a reader that knows the
+//! length of a file and its last hash notices any other byte in it.
+
+use std::io::{self, ErrorKind, Read, Write};
+
+use serde::Serialize;
+use xxhash_rust::xxh3::Xxh3Default;
+
+/// The size at which a piece is written. Only its last row may exceed it.
+const CHUNK_BYTES: usize = 64 << 10;
+const HEAD_BYTES: usize = 12;
+
+/// A place in a file, and the hash of all that precedes it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct FilePosition {
+    /// The number of bytes before it.
+    pub end: u64,
+    /// The hash of the last piece before it.
+    pub hash: u64,
+}
+
+/// Collects rows, and writes them in pieces.
+pub(super) struct ChunkWriter<'a> {
+    rows: Vec<u8>,
+    file_position: FilePosition,
+    to: &'a mut dyn Write,
+}
+
+impl<'a> ChunkWriter<'a> {
+    pub(super) fn after(file_position: FilePosition, to: &'a mut dyn Write) -> Self {
+        Self { rows: Vec::new(), file_position, to }
+    }
+
+    pub(super) fn add(&mut self, tag: u8, row: &impl Serialize) -> io::Result<()> {
+        self.add_with(tag, |rows| encode(row, rows))
+    }
+
+    /// Adds the row that `encode` appends.
+    pub(super) fn add_with(&mut self, tag: u8, encode: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
+        self.rows.push(tag);
+        encode(&mut self.rows);
+        if self.rows.len() >= CHUNK_BYTES { self.write() } else { Ok(()) }
+    }
+
+    fn write(&mut self) -> io::Result<()> {
+        self.file_position = write(&self.rows, self.file_position, self.to)?;
+        self.rows.clear();
+        Ok(())
+    }
+
+    /// Writes the rest, and returns the place after it.
+    pub(super) fn finish(mut self) -> io::Result<FilePosition> {
+        self.write()?;
+        Ok(self.file_position)
+    }
+}
+
+/// Writes rows as one piece, and returns the place after it.
+#[doc(hidden)]
+pub fn write(rows: &[u8], after: FilePosition, to: &mut dyn Write) -> io::Result<FilePosition> {
+    // A row is part of a request, whose limit is far below 4 GiB.
+    let length = u32::try_from(rows.len()).map_err(|_| ErrorKind::InvalidInput)?;
+    let hash = chained(after.hash, rows);
+    to.write_all(&[&length.to_le_bytes()[..], &hash.to_le_bytes()].concat())?;
+    to.write_all(rows)?;
+    Ok(FilePosition { end: after.end + (HEAD_BYTES + rows.len()) as u64, hash })
+}
+
+/// Reads the rows between two places, piece by piece.
+///
+/// # Errors
+/// `UnexpectedEof` or `InvalidData` if the file is not what was written; the text names the piece.
+#[doc(hidden)]
+pub fn read(
+    mut from: impl Read,
+    mut now: FilePosition,
+    end: FilePosition,
+    mut take: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut rows = Vec::new();
+    while now.end < end.end {
+        let next = read_chunk(&mut from, now, &mut rows).and_then(|next| take(&rows).map(|()| next));
+        now = next.map_err(|error| {
+            io::Error::new(error.kind(), format!("in the piece that begins at byte {}: {error}", now.end))
+        })?;
+    }
+    if now == end { Ok(()) } else { Err(damaged("the last piece is another one")) }
+}
+
+fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -> io::Result<FilePosition> {
+    let (mut length, mut hash) = ([0; 4], [0; 8]);
+    from.read_exact(&mut length)?;
+    from.read_exact(&mut hash)?;
+    rows.clear();
+    // The vector grows with what is there, whatever a damaged length says.
+    let length = u64::from(u32::from_le_bytes(length));
+    from.take(length).read_to_end(rows)?;
+    let hash = u64::from_le_bytes(hash);
+    if rows.len() as u64 != length || hash != chained(now.hash, rows) {
+        return Err(damaged("its checksum does not match"));
+    }
+    Ok(FilePosition { end: now.end + (HEAD_BYTES + rows.len()) as u64, hash })
+}
+
+fn damaged(what: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, what)
+}
+
+fn chained(previous: u64, rows: &[u8]) -> u64 {
+    let mut hasher = Xxh3Default::new();
+    hasher.update(&previous.to_le_bytes());
+    hasher.update(rows);
+    hasher.digest()
+}
+
+/// Appends a value's postcard form. This cannot fail for the plain types of the state.
+pub(super) fn encode(value: &(impl Serialize + ?Sized), out: &mut Vec<u8>) {
+    _ = postcard::serialize_with_flavor(value, Appending(out));
+}
+
+/// Appends postcard's output to a vector.
+struct Appending<'a>(&'a mut Vec<u8>);
+
+impl postcard::ser_flavors::Flavor for Appending<'_> {
+    type Output = ();
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,159 @@
+//! Positions in a history, which clients pass from one call to the next.
+//!
+//! A counter alone does not identify its log: after a lab restart, in another cluster, or after a backup was restored,
+//! the same counter is another position. So if a client gives its `since` as text, the answer contains a `position`: a
+//! text with the generation, the counter, and the hash of the log's chain up to there. A node can then tell whether the
+//! position belongs to its own history. Plain counters work as well; but a node can reject them only if they are ahead
+//! of the newest state.
+//!
+//! The eventual board has no log: each node numbers the changes as it learns of them. There the position names the
+//! process that assigned the number, and any other process refuses it. A plain number also works with the node's next
+//! process.
+//!
+//! # Caveats
+//!
+//! The node no longer knows the hash of a position that a snapshot has replaced. There it compares only the generation.
+
+use std::fmt;
+
+use serde::de::{self, Deserialize, Deserializer, IntoDeserializer, Visitor};
+
+use crate::protocol::faults::OTHER_HISTORY;
+use crate::protocol::method::typed;
+use crate::protocol::strong::Strong;
+use crate::xmlrpc::{Fault, any_u64};
+
+/// The position after which a client wants events.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct WatchCursor {
+    pub(crate) counter: u64,
+    /// 0 if the client gives none.
+    generation: u64,
+    hash: Option<u64>,
+    /// Whether the client wants its next position as text.
+    pub(crate) is_text: bool,
+}
+
+/// How a position relates to this node's history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Found {
+    /// It may belong to this history.
+    Here,
+    /// This node has not reached it yet, and may be behind.
+    Ahead,
+    /// It belongs to another history.
+    Elsewhere,
+}
+
+impl WatchCursor {
+    /// Compares the position with this node's history; `generation` is the node's, 0 if unknown.
+    pub(super) fn found(self, strong: &Strong, generation: u64) -> Found {
+        if self.generation != 0 && generation != 0 && self.generation != generation {
+            return if self.generation > generation { Found::Ahead } else { Found::Elsewhere };
+        }
+        if self.counter > strong.applied() {
+            return Found::Ahead;
+        }
+        if strong.services().skipped(self.counter).is_some() {
+            return Found::Elsewhere;
+        }
+        let known = strong.log().memory().entries.hash_at(self.counter);
+        match (self.hash, known) {
+            (Some(hash), Some(known)) if hash != known => Found::Elsewhere,
+            _ => Found::Here,
+        }
+    }
+
+    /// The fault for a position of another history.
+    pub(crate) fn fault(self, strong: &Strong) -> Fault {
+        OTHER_HISTORY.fault(format!(
+            "the position {self} is not one of this history, which is at counter {}: it is from before a restart, or from \
+             another cluster; nothing is known of what happened since; list anew, and go on from there",
+            strong.applied()
+        ))
+    }
+
+    /// Whether this may be a position among the changes numbered by the process with this nonce.
+    pub(crate) fn is_of(self, nonce: u64) -> bool {
+        self.hash.is_none_or(|hash| hash == nonce)
+    }
+
+    /// The next position on the same process, if the client wants text.
+    pub(crate) fn next_of(self, nonce: u64, counter: u64) -> Option<String> {
+        self.is_text.then(|| Self { counter, hash: Some(nonce), ..self }.to_string())
+    }
+
+    /// The next position, if the client wants text.
+    pub(crate) fn next(self, strong: &Strong, generation: u64, counter: u64) -> Option<String> {
+        let hash = strong.log().memory().entries.hash_at(counter);
+        self.is_text.then(|| Self { counter, generation, hash, is_text: true }.to_string())
+    }
+}
+
+impl fmt::Display for WatchCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.generation, self.hash) {
+            (0, None) => write!(f, "{}", self.counter),
+            (generation, None) => write!(f, "{generation}.{}", self.counter),
+            (generation, Some(hash)) => write!(f, "{generation}.{}.{hash:016x}", self.counter),
+        }
+    }
+}
+
+typed! { "int", "string" => WatchCursor; }
+
+impl<'de> Deserialize<'de> for WatchCursor {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(WatchCursorVisitor)
+    }
+}
+
+struct WatchCursorVisitor;
+
+impl Visitor<'_> for WatchCursorVisitor {
+    type Value = WatchCursor;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a counter, or a position as a node told it")
+    }
+
+    fn visit_u64<E: de::Error>(self, counter: u64) -> Result<WatchCursor, E> {
+        Ok(WatchCursor { counter, ..WatchCursor::default() })
+    }
+
+    fn visit_i64<E: de::Error>(self, counter: i64) -> Result<WatchCursor, E> {
+        let counter = u64::try_from(counter).map_err(|_| E::invalid_value(de::Unexpected::Signed(counter), &self))?;
+        self.visit_u64(counter)
+    }
+
+    /// The form in which a node sends a counter beyond 32 bits.
+    fn visit_f64<E: de::Error>(self, counter: f64) -> Result<WatchCursor, E> {
+        self.visit_u64(any_u64(counter.into_deserializer())?)
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<WatchCursor, E> {
+        let number = |text: &str| -> Option<u64> {
+            text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
+        };
+        let parts: Vec<&str> = text.split('.').collect();
+        let read = || {
+            let since = WatchCursor { is_text: true, ..WatchCursor::default() };
+            Some(match *parts.as_slice() {
+                // An empty text means the beginning.
+                [""] => since,
+                [counter] => WatchCursor { counter: number(counter)?, ..since },
+                [generation, counter] => {
+                    WatchCursor { generation: number(generation)?, counter: number(counter)?, ..since }
+                }
+                [generation, counter, hash] => WatchCursor {
+                    generation: number(generation)?,
+                    counter: number(counter)?,
+                    hash: Some(u64::from_str_radix(hash, 16).ok().filter(|_| hash.len() == 16)?),
+                    ..since
+                },
+                _ => return None,
+            })
+        };
+        read().ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
+    }
+}

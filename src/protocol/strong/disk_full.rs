@@ -1,0 +1,170 @@
+//! How a node acts when its disk is full.
+//!
+//! The driver distinguishes two cases:
+//!
+//! - *Nearly full* (`Strong::set_disk_low`): the records of the protocols can still be saved, with the space of a reserve.
+//!   So the node promises, accepts and confirms as before, and a leader still serves reads. Clients' commands would use
+//!   up the reserve. The node refuses them before they become entries, so that they definitely have no effect. From
+//!   time to time such a leader lets the others lead for a moment: if one of them has room it takes over, and writes
+//!   continue too. If none has (the nodes may share a disk), one of them leads again afterwards, for the reads.
+//! - *A save has failed* (`Strong::on_disk_full`): the memory is ahead of the disk, and must have no further effect. The
+//!   driver rebuilds the node from its disk, as if it had crashed during the batch. Effects before the save have left,
+//!   and those after it never will. Before that, the waiting clients are told what is known.
+//!
+//! After a failed save a command certainly has no effect if it never became an entry, or if its entry is neither on
+//! this node's disk nor on any other node. This does not apply if an earlier leader had the command.
+
+use super::Failure;
+use crate::protocol::log::Log;
+use crate::protocol::service::reply::Reply;
+use crate::protocol::types::NodeId;
+
+/// How long a leader with a nearly full disk lets others lead, in ticks: long enough for several elections, because the
+/// next winner's disk may be full too, and shorter than a client's wait.
+const YIELD_TICKS: u64 = 200;
+/// How long it then leads before it does so again.
+const YIELD_AGAIN_TICKS: u64 = 2000;
+
+/// Whether a node's disk is nearly full, and when the node therefore yields its leadership.
+#[derive(Debug, Clone, Default)]
+pub(super) struct DiskState {
+    is_low: bool,
+    /// Until which tick this node lets others lead, or last did.
+    yields_until: Option<u64>,
+}
+
+impl DiskState {
+    /// Sets whether the disk is nearly full.
+    pub(super) fn set_low(&mut self, is_low: bool, log: &Log, now_ticks: u64) {
+        if is_low != self.is_low {
+            *self = Self { is_low, yields_until: None };
+            self.yield_if_full(log, now_ticks);
+        }
+    }
+
+    pub(super) const fn is_low(&self) -> bool {
+        self.is_low
+    }
+
+    /// Whether this node leads, and has no room for clients' commands.
+    pub(super) fn is_full(&self, log: &Log) -> bool {
+        self.is_low && log.leads().is_some()
+    }
+
+    /// A leader without room lets others lead, unless it has recently done so; but it first completes the entries that
+    /// it has sent.
+    pub(super) fn yield_if_full(&mut self, log: &Log, now_ticks: u64) {
+        if self.is_to_yield(log, now_ticks) && !log.is_writing() {
+            self.yields_until = Some(now_ticks + YIELD_TICKS);
+        }
+    }
+
+    /// Whether other nodes shall lead. In a cluster of one there are none.
+    pub(super) fn yields(&self, log: &Log, now_ticks: u64) -> bool {
+        self.yields_until.is_some_and(|until| now_ticks < until) && log.members().len() > 1
+    }
+
+    /// Whether another node may soon lead, and take the commands that this one refuses.
+    pub(super) fn others_may_lead(&self, log: &Log, now_ticks: u64) -> bool {
+        self.is_to_yield(log, now_ticks) || self.yields(log, now_ticks)
+    }
+
+    fn is_to_yield(&self, log: &Log, now_ticks: u64) -> bool {
+        let rests = self.yields_until.is_some_and(|until| now_ticks < until + YIELD_AGAIN_TICKS);
+        self.is_full(log) && !rests && log.members().len() > 1
+    }
+}
+
+/// The answer to a client whose original answer waited for a failed save on this node; entries up to `reached` may be
+/// on some disk.
+///
+/// # Errors
+/// Always: the call had no effect, or its outcome is unknown.
+pub fn withheld(
+    node: NodeId,
+    result: Result<Reply, Failure>,
+    entry: Option<u64>,
+    reached: u64,
+) -> Result<Reply, Failure> {
+    match (result, entry) {
+        (Err(failure), _) => Err(failure),
+        (Ok(_), Some(slot)) if slot > reached || mutant!(WithheldIsRefused) => Err(Failure::NoRoom { node }),
+        (Ok(_), _) => Err(Failure::Unknown),
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::protocol::ask::Done;
+    use crate::protocol::service::reply::Refusal;
+    use crate::protocol::strong::snapshots::tests::Alone;
+    use crate::protocol::strong::{Message, Strong};
+    use crate::protocol::types::RequestId;
+    use crate::protocol::{Event, Out};
+
+    /// The answer to the last command.
+    fn answered(alone: &mut Alone) -> (Result<Reply, Failure>, Option<u64>) {
+        match alone.told.pop() {
+            Some(Done::Applied { result, entry }) => (result, entry),
+            other => panic!("no answer: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_leader_short_of_room_takes_no_commands_and_reads_go_on() {
+        let mut alone = Alone::new();
+        alone.put(1);
+        assert!(answered(&mut alone).0.is_ok());
+        let length = alone.strong.log().memory().length();
+        alone.strong.set_disk_low(true);
+        let refused = Err(Failure::NoRoom { node: alone.strong.id });
+        for _ in 0..3 {
+            alone.put(1);
+            assert_eq!(answered(&mut alone), (refused.clone(), None));
+            alone.step(|strong, out| strong.read(RequestId(99), None, 100, out));
+            assert_eq!(alone.told.pop(), Some(Done::Readable(Ok(()))));
+            (0..2 * YIELD_TICKS).for_each(|_| alone.step(Strong::on_tick));
+        }
+        assert_eq!(alone.strong.log().memory().length(), length, "nothing became an entry");
+        assert!(alone.strong.log().leads().is_some());
+        alone.strong.set_disk_low(false);
+        alone.put(1);
+        assert!(answered(&mut alone).0.is_ok());
+    }
+
+    #[test]
+    pub(crate) fn what_was_not_saved_and_has_not_left_did_not_happen() {
+        let mut alone = Alone::new();
+        alone.put(1);
+        let kept = alone.strong.log().memory().length();
+        assert!(answered(&mut alone).0.is_ok());
+        alone.put(1);
+        let (result, entry) = answered(&mut alone);
+        assert!(result.is_ok() && entry == Some(kept + 1));
+        let reached = alone.strong.on_disk_full(kept, &mut Out::default());
+        let node = alone.strong.id;
+        assert_eq!(withheld(node, result.clone(), entry, reached), Err(Failure::NoRoom { node }));
+        // The entry is on this disk or another node's, or another leader appended it, so the outcome is unknown.
+        assert_eq!(withheld(node, result.clone(), entry, kept + 1), Err(Failure::Unknown));
+        assert_eq!(withheld(node, result, None, reached), Err(Failure::Unknown));
+        assert_eq!(withheld(node, Err(Failure::NoMember), None, reached), Err(Failure::NoMember));
+    }
+
+    #[test]
+    fn a_refusal_of_the_leader_is_definite_unless_another_had_the_call() {
+        let (leader, before) = (NodeId::new(2).unwrap(), NodeId::new(3).unwrap());
+        for (had_before, told) in [(false, Failure::NoRoom { node: leader }), (true, Failure::Unknown)] {
+            let mut alone = Alone::new();
+            alone.strong.log.resign();
+            let mut out = Out::default();
+            alone.strong.wait_with(RequestId(7), &[before, leader][usize::from(!had_before)..]);
+            let reply = Some(Reply::Refused(Refusal::NoRoom).encode());
+            alone.strong.on_call(leader, Message::Answer { id: 7, reply }, &mut out);
+            let effects: Vec<_> = out.drain().collect();
+            let done = Done::Applied { result: Err(told), entry: None };
+            let event = Event::Done { request: RequestId(7), done };
+            assert_eq!(effects, [crate::protocol::Effect::Notify(event)]);
+        }
+    }
+}

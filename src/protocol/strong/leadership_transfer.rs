@@ -1,0 +1,169 @@
+//! A leadership transfer that a client has requested at this node. [`crate::protocol::log`] describes the leader's part.
+
+use super::Message;
+use crate::protocol::Out;
+use crate::protocol::log::Log;
+use crate::protocol::types::NodeId;
+
+/// How often a node asks for a transfer, in ticks: a leader may be missing, or the member may not take the place at once.
+pub(super) const ASK_TICKS: u64 = 20;
+
+/// A transfer that this node keeps requesting until its target leads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct PendingTransfer {
+    /// The member that is to lead.
+    pub(super) node: NodeId,
+    pub(super) until_ticks: u64,
+}
+
+impl PendingTransfer {
+    /// Requests the transfer from the leader, which may be the node `id` itself.
+    pub(super) fn ask(self, id: NodeId, leader: NodeId, log: &mut Log, out: &mut Out) {
+        if leader == self.node {
+            return;
+        }
+        if leader == id {
+            log.hand_over(Some(self.node));
+        } else {
+            out.send(leader, Message::Transfer { node: self.node });
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::collections::VecDeque;
+
+    use rand::SeedableRng;
+    use rand_pcg::Pcg64Mcg;
+
+    use super::*;
+    use crate::protocol::log::state::DurableState;
+    use crate::protocol::quorum::Members;
+    use crate::protocol::strong::{Options, Strong};
+    use crate::protocol::types::Ballot;
+    use crate::protocol::{self, Effect};
+
+    /// Three nodes on a network that loses nothing and takes no time.
+    #[derive(Clone)]
+    struct Three {
+        nodes: Vec<Strong>,
+        /// The last epoch whose leader each node has named.
+        named: [Option<Ballot>; 3],
+        /// The node that stalls when it begins to lead, as on a slow disk: it gets no ticks, and what it sends waits here.
+        slow: Option<usize>,
+        waiting: Sent,
+    }
+
+    /// Messages, each with its sender and its receiver.
+    type Sent = VecDeque<(NodeId, NodeId, protocol::Message)>;
+
+    fn id(at: usize) -> NodeId {
+        NodeId::new(u32::try_from(at).unwrap() + 1).unwrap()
+    }
+
+    impl Three {
+        fn led(seed: u64) -> Self {
+            let members = Members::new((0..3).map(id)).unwrap();
+            let start = |at| {
+                let durable = DurableState { proven: true, ..DurableState::default() };
+                Strong::new(id(at), members.clone(), Options::default(), durable, Pcg64Mcg::seed_from_u64(seed))
+            };
+            let mut three =
+                Self { nodes: (0..3).map(start).collect(), named: [None; 3], slow: None, waiting: Sent::new() };
+            three.pass(3 * ASK_TICKS);
+            three
+        }
+
+        /// A step at one node, and all that follows from it.
+        fn step(&mut self, at: usize, step: impl FnOnce(&mut Strong, &mut Out)) {
+            let mut sent = Sent::new();
+            self.batch(at, step, &mut sent);
+            self.deliver(sent);
+        }
+
+        fn deliver(&mut self, mut sent: Sent) {
+            while let Some((from, to, message)) = sent.pop_front() {
+                let at = (0..3).find(|at| id(*at) == to).unwrap();
+                self.batch(at, |strong, out| strong.on_message(from, message, out), &mut sent);
+            }
+        }
+
+        fn batch(&mut self, at: usize, step: impl FnOnce(&mut Strong, &mut Out), sent: &mut Sent) {
+            let (strong, mut out) = (&mut self.nodes[at], Out::default());
+            step(strong, &mut out);
+            strong.flush(&mut out);
+            let sent = if self.slow == Some(at) && strong.log.leads().is_some() { &mut self.waiting } else { sent };
+            for effect in out.drain() {
+                if let Effect::Send { to, message } = effect {
+                    sent.push_back((id(at), to, message));
+                }
+            }
+            if let Some((_, epoch)) = strong.leader() {
+                assert!(self.named[at].replace(epoch) <= Some(epoch), "{} names the earlier leader {epoch}", id(at));
+            }
+        }
+
+        fn pass(&mut self, ticks: u64) {
+            let slow = self.slow;
+            (0..ticks).flat_map(|_| 0..3).filter(|at| Some(*at) != slow).for_each(|at| self.step(at, Strong::on_tick));
+        }
+
+        /// The slow node goes on.
+        fn release(&mut self) {
+            self.slow = None;
+            let waiting = std::mem::take(&mut self.waiting);
+            self.deliver(waiting);
+        }
+
+        /// The epoch that all follow.
+        fn epoch(&self) -> Ballot {
+            let (_, epoch) = self.nodes[0].leader().unwrap();
+            assert!(self.nodes.iter().all(|strong| strong.leader() == Some((epoch.node, epoch))));
+            epoch
+        }
+
+        /// Tries every way to go on with so many transfers, each as soon as the one before is answered.
+        fn transfer_in_every_way(&self, transfers: usize) {
+            let mut calm = self.clone();
+            calm.pass(2 * ASK_TICKS);
+            assert_eq!(calm.epoch(), self.epoch(), "the place goes on to another node, and no client waits for that");
+            let ways = (0..3).flat_map(|asked| (0..3).map(move |to| (asked, id(to))));
+            for (asked, to) in ways.filter(|(_, to)| transfers > 0 && *to != self.epoch().node) {
+                let mut next = self.clone();
+                next.step(asked, |strong, out| strong.transfer(to, 500, out));
+                assert_eq!(next.epoch(), Ballot { round: self.epoch().round + 1, node: to });
+                next.transfer_in_every_way(transfers - 1);
+            }
+        }
+    }
+
+    /// A test on processes failed by two faults. Nodes went on asking for transfers that were answered, and took the place from
+    /// each other for seconds. And a leader that had just lost its place named the one before it, whose last word was still fresh.
+    #[test]
+    pub(crate) fn transfers_in_a_row_take_one_epoch_each_and_the_last_one_stands() {
+        Three::led(1).transfer_in_every_way(3);
+    }
+
+    #[test]
+    pub(crate) fn a_successor_with_a_slow_disk_keeps_the_place() {
+        for seed in 0..10 {
+            let mut three = Three { slow: Some(0), ..Three::led(seed) };
+            let before = three.epoch();
+            three.step(0, |strong, out| strong.transfer(id(0), 500, out));
+            // The third node has promised, and has not heard yet who leads. It must not answer a transfer with the old leader.
+            assert!(three.nodes[1].leader() == Some((before.node, before)) && !three.nodes[1].is_led_by(before.node));
+            three.pass(22);
+            three.release();
+            three.pass(2 * ASK_TICKS);
+            assert_eq!(three.epoch(), Ballot { round: before.round + 1, node: id(0) }, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn a_refused_transfer_leaves_nothing_behind() {
+        let mut three = Three::led(1);
+        three.step(0, |strong, out| strong.transfer(id(7), 500, out));
+        assert_eq!(three.nodes[0].transfer, None);
+    }
+}

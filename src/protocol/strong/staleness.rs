@@ -1,0 +1,61 @@
+//! How old this node's state is at most.
+//!
+//! When a read is confirmed, the state here has everything that was committed when the read began. So the node knows how
+//! old its state is at most, by its own clock alone. A read that allows for this age is answered at once. Any other read
+//! asks the leader, and so makes the state new again.
+//!
+//! *Caveat*: the clock stands still while the machine sleeps. Ticks would not do: a process that was stopped makes up for
+//! only a few of them.
+
+/// The clock, and the time of the newest confirmed state by it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Staleness {
+    now_ms: u64,
+    known_ms: Option<u64>,
+}
+
+impl Staleness {
+    /// Advances the clock; it never goes back.
+    pub(super) fn set_clock(&mut self, now_ms: u64) {
+        self.now_ms = self.now_ms.max(now_ms);
+    }
+
+    pub(super) const fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+
+    /// A read that began at this time is confirmed, and the state here contains what it must show.
+    pub(super) fn note_confirmed(&mut self, begun_ms: u64) {
+        let begun_ms = if mutant!(AgeSinceTheAnswer) { self.now_ms } else { begun_ms };
+        self.known_ms = self.known_ms.max(Some(begun_ms));
+    }
+
+    /// The upper bound on the staleness of the state, if there is one.
+    pub(super) fn behind_ms(&self) -> Option<u64> {
+        self.known_ms.map(|known| self.now_ms - known)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use crate::protocol::ask::Done;
+    use crate::protocol::strong::snapshots::tests::Alone;
+    use crate::protocol::types::RequestId;
+
+    #[test]
+    pub(crate) fn the_state_is_as_old_as_the_read_that_confirmed_it() {
+        let mut alone = Alone::new();
+        assert_eq!(alone.strong.behind_ms(), None);
+        alone.strong.set_clock(100);
+        alone.step(|strong, out| {
+            strong.read(RequestId(1), None, 100, out);
+            strong.set_clock(700);
+        });
+        assert_eq!(alone.strong.behind_ms(), Some(600));
+        alone.step(|strong, out| strong.read_within(RequestId(2), 600, 100, out));
+        assert_eq!(alone.strong.behind_ms(), Some(600), "it is answered without the leader");
+        alone.step(|strong, out| strong.read_within(RequestId(3), 599, 100, out));
+        assert_eq!(alone.strong.behind_ms(), Some(0));
+        assert_eq!(alone.told, [const { Done::Readable(Ok(())) }; 3]);
+    }
+}

@@ -1,0 +1,165 @@
+//! What a node remembers: its accounts, what it has voted for, and what it has decided.
+//!
+//! The rows in the database are JSON by key: `account/A` is 100, `prepared/3.8000` is `{"A":-20}`, `committed/3.8000` is
+//! `[8001]`, `ended/2.8000` is `true`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::TransactionId;
+use crate::protocol::registry::state::{Change, Rows};
+use crate::protocol::types::NodeId;
+
+/// A node remembers this many ended transactions per coordinator, to recognise late messages and to answer clients.
+const KEPT: usize = 1000;
+
+/// What a step makes durable, all of it or nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[allow(missing_docs, reason = "the variants say what their fields are")]
+pub enum Record {
+    /// An account was opened with this balance.
+    Opened { account: Arc<str>, balance: i64 },
+    /// Participant: this node votes for a transaction that changes these accounts. They are locked.
+    Prepared { id: TransactionId, changes: BTreeMap<Arc<str>, i64> },
+    /// Participant: this node knows the decision, and has made the changes or dropped them.
+    Ended { id: TransactionId, commits: bool },
+    /// Coordinator: counters up to this one may have been given.
+    Reserved { counter: u64 },
+    /// Coordinator: a transaction commits, and these are to be told. There is no record of one that aborts.
+    Committed { id: TransactionId, participants: BTreeSet<NodeId> },
+    /// Coordinator: a participant has committed too.
+    Acknowledged { id: TransactionId, by: NodeId },
+}
+
+/// All of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct DurableState {
+    /// What each account of this node holds.
+    pub accounts: BTreeMap<Arc<str>, i64>,
+    /// The sum of all balances with which accounts were opened.
+    pub opened: i64,
+    /// Participant: the transactions that this node has voted for without knowing the decision, and their changes here.
+    pub prepared: BTreeMap<TransactionId, BTreeMap<Arc<str>, i64>>,
+    /// Coordinator: the committed transactions, each with the participants that have not acknowledged it.
+    pub committed: BTreeMap<TransactionId, BTreeSet<NodeId>>,
+    /// By coordinator and counter: the ended transactions, and whether each was committed.
+    pub ended: BTreeMap<NodeId, BTreeMap<u64, bool>>,
+    /// Coordinator: counters up to this one may have been given.
+    pub reserved: u64,
+    /// The node's incarnation when it began this memory.
+    pub incarnation: u64,
+}
+
+/// Collects the rows of a change.
+#[derive(Default)]
+struct Writer(BTreeMap<Arc<str>, Option<Arc<str>>>);
+
+impl Writer {
+    fn put(&mut self, key: impl Into<Arc<str>>, value: &impl Serialize) {
+        // Numbers, flags, and maps with texts as keys: all of it is JSON.
+        let text = serde_json::to_string(value).unwrap_or_default();
+        self.0.insert(key.into(), Some(text.into()));
+    }
+
+    fn remove(&mut self, key: String) {
+        self.0.insert(key.into(), None);
+    }
+}
+
+impl DurableState {
+    /// What the rows come to; `None` if one of them is not a row of this protocol.
+    #[must_use]
+    pub fn of(rows: &Rows) -> Option<Self> {
+        fn read<'a, T: Deserialize<'a>>(text: &'a str) -> Option<T> {
+            serde_json::from_str(text).ok()
+        }
+        let mut durable = Self::default();
+        for (key, text) in rows {
+            let (kind, name) = key.split_once('/').unwrap_or((key, ""));
+            match kind {
+                "account" => _ = durable.accounts.insert(name.into(), read(text)?),
+                "opened" => durable.opened = read(text)?,
+                "prepared" => _ = durable.prepared.insert(name.parse().ok()?, read(text)?),
+                "committed" => _ = durable.committed.insert(name.parse().ok()?, read(text)?),
+                "ended" => {
+                    let id: TransactionId = name.parse().ok()?;
+                    durable.ended.entry(id.coordinator).or_default().insert(id.counter, read(text)?);
+                }
+                "reserved" => durable.reserved = read(text)?,
+                "incarnation" => durable.incarnation = read(text)?,
+                _ => return None,
+            }
+        }
+        Some(durable)
+    }
+
+    /// Takes one record more, and returns the rows to save.
+    pub fn apply(&mut self, record: &Record) -> Change {
+        let mut rows = Writer::default();
+        rows.put("incarnation", &self.incarnation);
+        match record {
+            Record::Opened { account, balance } => {
+                self.opened += balance;
+                self.accounts.insert(account.clone(), *balance);
+                rows.put("opened", &self.opened);
+                rows.put(format!("account/{account}"), balance);
+            }
+            Record::Prepared { id, changes } => {
+                rows.put(format!("prepared/{id}"), changes);
+                self.prepared.insert(*id, changes.clone());
+            }
+            Record::Ended { id, commits } => {
+                let changes = self.prepared.remove(id).filter(|_| *commits).unwrap_or_default();
+                for (account, change) in changes {
+                    let balance = self.accounts.entry(account.clone()).or_default();
+                    *balance += change;
+                    rows.put(format!("account/{account}"), balance);
+                }
+                rows.remove(format!("prepared/{id}"));
+                self.end(*id, *commits, &mut rows);
+            }
+            Record::Reserved { counter } => {
+                rows.put("reserved", counter);
+                self.reserved = *counter;
+            }
+            Record::Committed { id, participants } => {
+                rows.put(format!("committed/{id}"), participants);
+                self.committed.insert(*id, participants.clone());
+            }
+            Record::Acknowledged { id, by } => {
+                if let Some(silent) = self.committed.get_mut(id) {
+                    silent.remove(by);
+                    rows.put(format!("committed/{id}"), silent);
+                    if silent.is_empty() {
+                        self.committed.remove(id);
+                        rows.remove(format!("committed/{id}"));
+                        self.end(*id, true, &mut rows);
+                    }
+                }
+            }
+        }
+        Change { protocol: super::NAME, rows: rows.0 }
+    }
+
+    fn end(&mut self, id: TransactionId, commits: bool, rows: &mut Writer) {
+        let ended = self.ended.entry(id.coordinator).or_default();
+        ended.insert(id.counter, commits);
+        rows.put(format!("ended/{id}"), &commits);
+        if ended.len() > KEPT
+            && let Some((counter, _)) = ended.pop_first()
+        {
+            rows.remove(format!("ended/{}", TransactionId { counter, ..id }));
+        }
+    }
+
+    /// Whether a transaction has ended here, or may have: what is older than all that is remembered may.
+    #[must_use]
+    pub fn has_ended(&self, id: TransactionId) -> bool {
+        self.ended.get(&id.coordinator).is_some_and(|ended| {
+            let oldest = ended.first_key_value().filter(|_| ended.len() >= KEPT);
+            ended.contains_key(&id.counter) || oldest.is_some_and(|(&oldest, _)| id.counter < oldest)
+        })
+    }
+}

@@ -1,0 +1,88 @@
+//! Full disks.
+
+use super::{Event, Pending, SenderIdentity, World};
+use crate::protocol::host::Host;
+use crate::protocol::{Effect, Event as News, Out};
+use crate::sim::check::Verdict;
+use crate::sim::faults::FaultRng;
+use crate::sim::trace::{About, Kind};
+
+impl World {
+    /// Leaves only the reserve on a node's disk, or makes room again.
+    pub(super) fn set_disk_low(&mut self, at: usize, disk_low: bool) {
+        self.nodes[at].host.iter_mut().for_each(|host| host.set_disk_low(disk_low));
+    }
+
+    /// Acts like the driver when the disk has no room for a batch: none of its records are stored, but the messages
+    /// before the first `Save` have left. Clients are told what is known, and the node is unavailable until there is
+    /// room.
+    pub(super) fn on_disk_full(
+        &mut self,
+        at: usize,
+        pending: Vec<(SenderIdentity, Pending)>,
+        mut fault_rng: FaultRng,
+    ) -> Verdict {
+        let id = self.nodes[at].id;
+        let (mut ends, mut saves) = (Vec::new(), false);
+        for (speaker, pending) in pending {
+            let who = speaker.who;
+            match pending {
+                // The node's messages to itself are lost with its inbox, and no other node ever sees them.
+                Pending::Effect(Effect::Send { to, message }) if !saves && to != id => {
+                    self.send(at, speaker, to, message)?
+                }
+                Pending::Effect(Effect::Save(_)) => saves = true,
+                Pending::Effect(Effect::Notify(News::Done { request, done })) => ends.push((who, request, done)),
+                Pending::Effect(Effect::Send { .. } | Effect::Note(_) | Effect::Notify(_)) => {}
+                // The node returns to the state on disk, so there is nothing to check.
+                Pending::Answer(..) => {}
+            }
+        }
+        self.note(Some(at), Kind::Crash, || About::text("its disk is full: it goes back to what is on it"));
+        let kept = self.nodes[at].disk.sync();
+        self.subjects.check(|subject| subject.saved(id, &kept))?;
+        let durable = self.nodes[at].disk.durable().clone();
+        let mut out = Out::default();
+        let Some(host) = self.nodes[at].host.as_mut() else { return Ok(()) };
+        let reached = host.on_disk_full(durable.clone(), &mut out);
+        for (who, request, done) in ends {
+            let event = News::Done { request, done: done.withheld(host, reached) };
+            self.subjects.check(|subject| subject.on_event(who, &event, &durable))?;
+        }
+        let speaker = self.speaker(at);
+        let who = speaker.who;
+        for effect in out.drain().collect::<Vec<_>>() {
+            if matches!(effect, Effect::Notify(_)) {
+                // The node may have other addresses now.
+                self.is_addressed(at, &effect, &mut None);
+            }
+            match effect {
+                Effect::Send { to, message } => self.send(at, speaker.clone(), to, message)?,
+                Effect::Notify(event) => {
+                    self.subjects.check(|subject| subject.on_event(who, &event, &durable))?;
+                }
+                Effect::Save(_) | Effect::Note(_) => {
+                    unreachable!("what is said when nothing can be saved asks for a save")
+                }
+            }
+        }
+        let node = &mut self.nodes[at];
+        self.queue.push(self.now + fault_rng.within(1..=300), Event::Recover { at });
+        // Sometimes the operator who makes room also restarts the node.
+        node.blocked = node.host.take().filter(|_| !fault_rng.is_one_of(4));
+        node.stop();
+        self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
+        Ok(())
+    }
+
+    /// The disk of a blocked node has room again. To the other nodes it is the same life; to the checks it is a new one, because
+    /// the node has lost all that was not on its disk.
+    pub(super) fn unblock(&mut self, at: usize, mut host: Host) -> Verdict {
+        host.set_disk_low(false);
+        let node = &mut self.nodes[at];
+        (node.starts, node.host) = (node.starts + 1, Some(host));
+        self.note(Some(at), Kind::Start, || About::text("its disk has room again"));
+        let who = self.who(at);
+        self.nodes[at].host.iter().try_for_each(|host| self.subjects.check(|subject| subject.recovered(who, host)))
+    }
+}

@@ -1,0 +1,220 @@
+//! Starts, crashes and resumes nodes.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use super::{Event, Input, MAX_LATE_TICKS, World};
+use crate::protocol::Record;
+use crate::protocol::cluster::{Cluster, Stored};
+use crate::protocol::host::{Host, Options as HostOptions};
+use crate::protocol::paxos::Options as PaxosOptions;
+use crate::protocol::recovery::StartContext;
+use crate::protocol::recovery::state::{Part, Record as RecoveryRecord};
+use crate::protocol::strong::Strong;
+use crate::sim::check::{NodeIdentity, Verdict};
+use crate::sim::disk::{Disk, DiskFault, Recovered};
+use crate::sim::faults::{Fault, FaultRng};
+use crate::sim::trace::{About, Kind};
+
+impl World {
+    pub(super) fn start(&mut self, at: usize) -> Verdict {
+        if self.nodes[at].host.is_some() {
+            return Ok(());
+        }
+        if let Some(host) = self.nodes[at].blocked.take() {
+            return self.unblock(at, host);
+        }
+        #[cfg(test)]
+        if self.blind {
+            self.nodes[at].disk.recover_blindly();
+        }
+        let Recovered { records, cut, harmed } = self.nodes[at].disk.recover();
+        self.tally.cut_tails += u64::from(cut);
+        let id = self.nodes[at].id;
+        self.subjects.check(|subject| subject.saved(id, &records))?;
+        if let Some(harmed) = harmed {
+            self.tally.distrusted += u64::from(harmed.noticed);
+            self.tally.quarantined += u64::from(harmed.noticed);
+            self.note(Some(at), Kind::Quarantine, || About::text(format!("its disk is not what it was: {harmed:?}")));
+            let durable = self.nodes[at].disk.durable();
+            self.subjects.iter_mut().for_each(|subject| subject.lost(id, durable, harmed));
+        }
+        let node = &mut self.nodes[at];
+        node.starts += 1;
+        // A separate random stream, so that it does not depend on other events.
+        let mut hasher = DefaultHasher::new();
+        (self.seed, at, node.starts).hash(&mut hasher);
+        let is_new = self.is_new && node.starts == 1;
+        let joins = !self.members.contains(id);
+        let beginning =
+            StartContext { is_new: is_new && !joins, joins, progress: node.disk.progress(), random: hasher.finish() };
+        for record in node.disk.durable().begin(beginning) {
+            node.disk.write(&record);
+        }
+        if beginning.is_new {
+            let cluster = Cluster { initial: Some(self.members.clone()), ..Cluster::default() };
+            let stored = Stored { cluster, generation: 1, ..Stored::default() };
+            node.disk.write(&Record::Recovery(RecoveryRecord::Cluster(Box::new(stored))));
+        }
+        let begun = node.disk.sync();
+        self.subjects.check(|subject| subject.saved(id, &begun))?;
+        let node = &mut self.nodes[at];
+        let lab = self.is_lab;
+        let paxos = PaxosOptions { max_instances: 100, ..PaxosOptions::default() };
+        // The options that `synod serve` uses.
+        let paxos = if lab { paxos } else { paxos.for_service() };
+        let strong = self.replicated.map(|replicated| replicated.options);
+        let registry = self.subjects[0].registry();
+        let options = HostOptions { lab, paxos, strong, registry };
+        let host = Host::new(node.id, self.members.clone(), options, node.disk.durable().clone(), hasher.finish());
+        node.lines = self.members.iter().chain(host.addresses().unwrap_or_default().into_keys()).collect();
+        let (generation, incarnation) = (host.generation(), host.identity().life.incarnation);
+        let who = NodeIdentity { node: node.id, starts: node.starts, generation, incarnation };
+        let again = node.starts > 1;
+        self.tally.recoveries += u64::from(again);
+        self.note(Some(at), Kind::Start, || {
+            About::text(format!("life {}{}", who.starts, if cut { ", a torn record was cut off" } else { "" }))
+        });
+        let host = self.nodes[at].host.insert(host);
+        if again { self.subjects.check(|subject| subject.recovered(who, host)) } else { Ok(()) }
+    }
+
+    /// Starts to write the state of a due snapshot while the node goes on: it completes at once, or after a delay in which
+    /// the node may change or crash.
+    pub(super) fn begin_snapshot(&mut self, at: usize) {
+        let node = &mut self.nodes[at];
+        let Some(due) = node.host.as_mut().and_then(Host::strong_mut).and_then(Strong::take_due) else { return };
+        // Not drawn from the common stream, so that snapshots do not affect other random decisions.
+        let mut hasher = DefaultHasher::new();
+        (self.seed, at, self.steps).hash(&mut hasher);
+        let takes = [0, 0, 1, 5, 50, 200][hasher.finish() as usize % 6];
+        node.disk.write_state(due.state());
+        self.queue.push(self.now + takes, Event::StateWritten { at, starts: node.starts, due: Box::new(due) });
+    }
+
+    /// A node crashes: it loses its memory and part of the unsynced records, and its disk may be harmed.
+    pub(super) fn crash(&mut self, at: usize, mut fault_rng: FaultRng) -> Verdict {
+        let node = &mut self.nodes[at];
+        if !node.stop() {
+            return Ok(());
+        }
+        let id = node.id;
+        self.tally.count(Fault::Crash);
+        // If only the process is killed, all written records survive; if the machine fails, some are lost at random.
+        let unsynced = node.disk.unsynced();
+        let alone = fault_rng.is_one_of(3);
+        let survive = if alone { unsynced } else { fault_rng.within(0..=unsynced as u64) as usize };
+        let torn = survive < unsynced && self.chances.strikes(Fault::Tear).is_some();
+        if torn {
+            self.tally.count(Fault::Tear);
+        }
+        self.nodes[at].disk.lose(survive, torn);
+        at.hash(&mut self.hasher);
+        self.note(Some(at), Kind::Crash, || {
+            About::text(format!(
+                "{survive} of {unsynced} unsynced records survive{}",
+                if torn { ", one torn" } else { "" }
+            ))
+        });
+        self.corrupt_disk(at);
+        self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
+        if alone {
+            // The kernel closes the connections of a killed process.
+            (0..self.nodes.len()).filter(|&other| other != at).for_each(|other| self.may_notice(other, at));
+        }
+        self.queue.push(self.now + fault_rng.within(1..=150), Event::Recover { at });
+        Ok(())
+    }
+
+    /// Damages, rolls back or wipes a disk if the other nodes can compensate: enough of them remember their state that
+    /// this node can ask N − m + 1, and another node has every damaged entry.
+    fn corrupt_disk(&mut self, at: usize) {
+        let id = self.ids[at];
+        // Every fault draws from its stream, even if it is disabled.
+        let rot = self.chances.strikes(Fault::Rot);
+        let stale = self.chances.strikes(Fault::Stale);
+        let wipe = self.chances.strikes(Fault::Wipe);
+        let hosts: Vec<&Host> = self.nodes.iter().filter_map(|node| node.host.as_ref()).collect();
+        let parts: Vec<Part> = self.subjects.iter().flat_map(|subject| subject.parts()).copied().collect();
+        if parts.is_empty() {
+            return;
+        }
+        let expendable = self.subjects.iter().all(|subject| subject.may_lose(id, &hosts));
+        let others = || self.nodes.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, node)| &node.disk);
+        // This node must not have the last intact copy of entries that are damaged elsewhere.
+        let whole = others().filter(|disk| !disk.is_impaired() && !disk.lacks_entries()).count();
+        let remembered = self.subjects.iter().all(|subject| subject.may_forget(id));
+        // If members change, the subject decides which nodes must be intact. It learns of a loss only when the node
+        // restarts.
+        let remembered = remembered && !(self.changes && others().any(Disk::is_corrupt));
+        let is_unsaid = self.chances.rate(Fault::Unsaid) > 0;
+        // With an even number of nodes the log needs one answer more. This is computed without the protocol's own
+        // function, because a mutant of that must not change the faults.
+        let count = self.members.len();
+        let asks_more = parts.contains(&Part::Log) && count > 2 && count.is_multiple_of(2);
+        let enough = self.changes || whole > count - self.members.majority() + usize::from(asks_more);
+        // A run without incarnations is meant to show the consequences.
+        let bearable = is_unsaid || (remembered && enough);
+        let disk = &self.nodes[at].disk;
+        if disk.is_impaired() && !disk.durable().recovery.is_founded {
+            return;
+        }
+        let mut disk_fault = None;
+        let mut fault = Fault::Rot;
+        if let Some(mut fault_rng) = rot {
+            disk_fault = disk.draw_rot(&mut fault_rng, &parts).filter(|disk_fault| match disk_fault {
+                DiskFault::Entries(from, through) => {
+                    let hash = disk.durable().log.entries.hash_at(*through);
+                    remembered && hash.is_some_and(|hash| others().any(|other| other.holds(*from, *through, hash)))
+                }
+                _ => bearable,
+            });
+        } else if let Some(mut fault_rng) = stale {
+            fault = Fault::Stale;
+            let copy = disk.draw_copy(&mut fault_rng);
+            disk_fault = copy.map(|copy| {
+                // Only nodes that remember a later state notice a rollback. So all must, or the node could vote before
+                // one tells it.
+                let is_shown = is_unsaid
+                    || others().all(|other| {
+                        other.remembers(id).is_some_and(|(boot_id, progress)| disk.shows(copy, boot_id, progress))
+                    });
+                // A node that finds itself the only member listens for a moment, but the others may be down just then.
+                let is_shown = is_shown && (is_unsaid || !self.changes || !disk.was_alone(copy, &self.members));
+                match fault_rng.within(0..=2) {
+                    0 if is_shown => DiskFault::SetBack(copy),
+                    0 | 1 => DiskFault::File(copy),
+                    _ => DiskFault::Part(parts[fault_rng.within(0..=parts.len() as u64 - 1) as usize], copy),
+                }
+            });
+            disk_fault = disk_fault.filter(|_| bearable);
+        } else if wipe.is_some() {
+            fault = Fault::Wipe;
+            disk_fault = bearable.then_some(DiskFault::Wiped);
+        }
+        let disk_fault = disk_fault.filter(|disk_fault| expendable || matches!(disk_fault, DiskFault::Part(..)));
+        if let Some(disk_fault) = disk_fault {
+            self.tally.count(fault);
+            self.note(Some(at), Kind::Quarantine, || About::text(format!("its disk is harmed: {disk_fault:?}")));
+            self.nodes[at].disk.corrupt(disk_fault);
+        }
+    }
+
+    /// A suspended node continues: it catches up with some of the missed ticks and processes the waiting inputs.
+    pub(super) fn resume(&mut self, at: usize) -> Verdict {
+        let node = &mut self.nodes[at];
+        if !std::mem::take(&mut node.paused) {
+            return Ok(());
+        }
+        let missed = std::mem::take(&mut node.missed_ticks).min(MAX_LATE_TICKS);
+        let inbox = std::mem::take(&mut node.inbox);
+        let flushing = node.flushing;
+        self.note(Some(at), Kind::Resume, || About::text(format!("goes on; {} inputs waited", inbox.len())));
+        if flushing {
+            self.flush(at)?;
+        }
+        for input in inbox {
+            self.input(at, input)?;
+        }
+        (0..missed).try_for_each(|_| self.input(at, Input::Tick))
+    }
+}

@@ -1,0 +1,119 @@
+//! Sends messages and determines when they arrive.
+
+use rand::RngExt;
+
+use super::{Event, Input, SenderIdentity, World, index};
+use crate::protocol::Message;
+use crate::protocol::types::NodeId;
+use crate::sim::check::Verdict;
+use crate::sim::faults::Fault;
+use crate::sim::trace::Kind;
+
+impl World {
+    /// An input reaches a node that is down.
+    pub(super) fn turn_away(&mut self, at: usize, input: &Input) {
+        match input {
+            Input::Message { from, id, message, .. } => {
+                self.tally.unreachable += 1;
+                let peer = self.ids[*from].number();
+                self.note_message(Some(at), Kind::Lose, *id, peer, message);
+                // The process of a blocked node lives, and so do its connections.
+                if *from != at && self.nodes[at].blocked.is_none() {
+                    self.may_notice(*from, at);
+                }
+            }
+            Input::Call(call) => self.subjects.iter_mut().for_each(|subject| subject.turned_away(call)),
+            Input::Disconnected(_) | Input::Snapshot(_) | Input::Tick | Input::Restart => {}
+        }
+    }
+
+    /// The present identity of a node.
+    pub(super) fn speaker(&self, at: usize) -> SenderIdentity {
+        let identity = self.nodes[at].host.as_ref().map(|host| host.identity().clone()).unwrap_or_default();
+        SenderIdentity { who: self.who(at), identity }
+    }
+
+    /// A node has the opportunity to notice that another's process has ended, because a connection was closed or
+    /// refused.
+    pub(super) fn may_notice(&mut self, at: usize, peer: usize) {
+        let Some(notices) = self.notices else { return };
+        if self.wires.random_range(0..1000) < notices && !self.network.is_cut(peer, at) {
+            self.queue.push(self.now, Event::Disconnect { at, peer });
+        }
+    }
+
+    pub(super) fn send(&mut self, from: usize, speaker: SenderIdentity, to: NodeId, message: Message) -> Verdict {
+        let SenderIdentity { who, identity } = speaker;
+        let disk = self.nodes[from].disk.durable();
+        self.subjects.check(|subject| subject.sent(who, &message, disk))?;
+        let to = index(to);
+        if to >= self.nodes.len() {
+            return Ok(());
+        }
+        self.messages += 1;
+        let (id, generation) = (self.messages, who.generation);
+        let peer = self.ids[to].number();
+        self.manual.iter_mut().for_each(|manual| manual.look_at((from, to), id, &message));
+        self.note_message(Some(from), Kind::Send, id, peer, &message);
+        if from == to {
+            self.arrange(self.now, Event::Deliver { from, to, generation, identity, message, id });
+            return Ok(());
+        }
+        let spared = self.spared[from] && self.spared[to];
+        let mut copies = 1;
+        if !spared {
+            if self.network.is_cut(from, to) {
+                self.tally.unreachable += 1;
+                self.note_message(None, Kind::Lose, id, peer, &message);
+                return Ok(());
+            }
+            let loss = self.network.link(from, to).loss;
+            if self.chances.strikes_at(Fault::Loss, loss).is_some() {
+                self.tally.count(Fault::Loss);
+                self.note_message(None, Kind::Lose, id, peer, &message);
+                return Ok(());
+            }
+            let once = matches!(&message, Message::Strong(call) if call.is_sent_once());
+            if !once && self.chances.strikes(Fault::Duplication).is_some() {
+                self.tally.count(Fault::Duplication);
+                self.note_message(None, Kind::Double, id, peer, &message);
+                copies = 2;
+            }
+        }
+        for _ in 1..copies {
+            let time = self.due(from, to, spared);
+            let (identity, message) = (identity.clone(), message.clone());
+            self.arrange(time, Event::Deliver { from, to, generation, identity, message, id });
+        }
+        let time = self.due(from, to, spared);
+        self.arrange(time, Event::Deliver { from, to, generation, identity, message, id });
+        Ok(())
+    }
+
+    /// The arrival time of a message sent now: after earlier ones on its link, unless it is delayed or reordered.
+    fn due(&mut self, from: usize, to: usize, spared: bool) -> u64 {
+        let time = self.now + self.wires.random_range(0..=1);
+        if spared {
+            return time;
+        }
+        let mut late = 0;
+        if let Some(mut fault_rng) = self.chances.strikes(Fault::Delay) {
+            self.tally.count(Fault::Delay);
+            if fault_rng.is_one_of(40) {
+                // A message so late that no node waits for it any more.
+                return time + fault_rng.within(1..=600);
+            }
+            late = fault_rng.within(1..=self.delay);
+        }
+        let (time, last) = (time + late, self.network.link(from, to).last_due);
+        if time < last {
+            if self.chances.strikes(Fault::Reorder).is_some() {
+                self.tally.count(Fault::Reorder);
+                return time;
+            }
+            return last;
+        }
+        self.network.link(from, to).last_due = time;
+        time
+    }
+}

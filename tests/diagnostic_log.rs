@@ -1,0 +1,154 @@
+//! What a node in service tells its operator by its log.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::thread;
+
+use serde::de::IgnoredAny;
+use synod::api::{KvLimitsChange, Wrote};
+use synod::protocol::faults::UNAVAILABLE;
+use synod::rpc::client::{Calling, Client};
+use tempfile::TempDir;
+
+use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, fault};
+use crate::support::ports::Ports;
+use crate::support::process::{Process, Ran};
+use crate::support::shell::Sandbox;
+use crate::support::{until, until_so};
+
+/// Waits until a node has logged a line with all these texts.
+#[track_caller]
+fn tells(nodes: &Nodes, node: usize, texts: &[&str]) {
+    tells_after(nodes, node, 0, texts);
+}
+
+/// The same, after it had logged so many bytes.
+#[track_caller]
+fn tells_after(nodes: &Nodes, node: usize, before: usize, texts: &[&str]) {
+    until_so(&texts.join(" … "), || {
+        nodes.logged(node)[before..].lines().any(|line| texts.iter().all(|text| line.contains(text)))
+    });
+}
+
+#[test]
+fn a_node_tells_who_leads_who_is_lost_and_what_is_slow() {
+    let mut nodes = Nodes::service(3);
+    let named = |nodes: &Nodes, node: usize| {
+        let port = nodes.ports.at(node);
+        format!("node {port} at {}", address_of(port))
+    };
+    let leader = until("a leader", || {
+        let leader = nodes.status(0).log?.leader?;
+        nodes.all().find(|&node| u32::from(nodes.ports.at(node)) == leader.number())
+    });
+    for node in nodes.all() {
+        tells(&nodes, node, &["listens on 127.0.0.1:", "without TLS, for service", "its data is in /"]);
+        tells(&nodes, node, &[&named(&nodes, leader), "leads, in epoch"]);
+    }
+    // A call that waits for a change is not slow.
+    let changed = nodes.client(leader).call::<_, IgnoredAny>("kv.watch", &("none", 0, 1500));
+    assert!(changed.is_ok(), "{changed:?}");
+
+    // Another one leads, and then none.
+    let [last, other] = [1, 2].map(|step| (leader + step) % 3);
+    let before = nodes.logged(last).len();
+    nodes.kill(leader);
+    tells_after(&nodes, last, before, &[&named(&nodes, leader), "does not answer"]);
+    let old = u32::from(nodes.ports.at(leader));
+    until_so("another leader", || {
+        nodes.status(last).log.and_then(|log| log.leader).is_some_and(|new| new.number() != old)
+    });
+    nodes.kill(other);
+    tells(&nodes, last, &["no leader is known"]);
+    assert_eq!(fault(nodes.try_propose(last, "x", "x", 1200)).code, UNAVAILABLE.code);
+    tells(&nodes, last, &["a call of propose took", "ms"]);
+    assert!(nodes.all().all(|node| !nodes.logged(node).contains("kv.watch")));
+
+    let before = nodes.logged(last).len();
+    nodes.start_those_down();
+    for back in [leader, other] {
+        tells_after(&nodes, last, before, &[&named(&nodes, back), "answers again"]);
+    }
+    // A node that is removed may be the one that leads.
+    let client = Client::new(&address_of(nodes.ports.at(last)), TIMEOUT);
+    let removed = format!("{} was removed", named(&nodes, other));
+    until_so("the cluster to remove a node", || {
+        // This fails if an earlier try has removed the node, and its answer was lost.
+        _ = client.call::<_, Wrote>("cluster.remove", &(i64::from(nodes.ports.at(other)),));
+        nodes.logged(last).contains(&removed)
+    });
+    tells(&nodes, last, &["the members have changed", &removed]);
+
+    nodes.process(last).signal("TERM");
+    nodes.ended(last);
+    tells(&nodes, last, &["is stopping: SIGTERM"]);
+    assert!(nodes.logged(last).lines().last().unwrap().contains("has stopped"), "{}", nodes.logged(last));
+}
+
+/// Users read the logs of nodes that a shell has started only when something is wrong.
+#[test]
+fn the_nodes_of_a_shell_are_quiet() {
+    let sandbox = Sandbox::new();
+    let port = sandbox.port(0);
+    sandbox.shell().commands([format!("set value 5 on {port}"), format!("crash {port}"), "status".to_owned()]).good();
+    for port in sandbox.ports.all() {
+        let log = fs::read_to_string(sandbox.data.path().join(port.to_string()).join("node.log")).unwrap();
+        assert_eq!(log, "", "node {port}");
+    }
+}
+
+#[test]
+fn a_log_in_a_file_can_be_rotated() {
+    let dir = TempDir::new().unwrap();
+    let [file, old] = ["node.log", "node.log.1"].map(|name| dir.path().join(name));
+    let mut nodes = Nodes::guarded(1, false, &["--log".into(), file.clone().into()], Calling::plain(TIMEOUT));
+    let has = |file: &Path, text: &str| fs::read_to_string(file).is_ok_and(|log| log.contains(text));
+    until_so("the first line", || has(&file, "listens on"));
+    fs::rename(&file, &old).unwrap();
+    nodes.process(0).signal("USR1");
+    until_so("a new file", || has(&file, "was opened again"));
+    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+    nodes.process(0).signal("TERM");
+    nodes.ended(0);
+    assert!(has(&file, "has stopped") && !has(&old, "is stopping"), "{}", fs::read_to_string(&old).unwrap());
+    assert_eq!(nodes.logged(0), "");
+
+    nodes.give(0, &[]);
+    // A file that cannot be opened is said at once.
+    let mut command = nodes.command(0, nodes.ports.at(0), &nodes.data_of(0));
+    let ran = Ran::of(command.env("SYNOD_LOG", "/nowhere/node.log"), "");
+    ran.ended_with(2);
+    ran.complains(&["no log can be written to ", "name another file with --log"]);
+}
+
+/// A pipe that is not read takes some lines, and then none. Those of the audit log wait until it is read.
+#[test]
+fn a_node_does_not_wait_for_the_reader_of_its_log() {
+    let (ports, dir) = (Ports::take(1), TempDir::new().unwrap());
+    let address = address_of(ports.first());
+    let mut command = Command::new(SYNOD);
+    command.args(["serve", "--new", "--id", "1", "--listen", &address, "--member", &format!("1={address}"), "--data"]);
+    command.arg(dir.path()).arg("--until-stdin-closes");
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut node = Process(command.spawn().unwrap());
+    let client = Client::new(&address, TIMEOUT);
+    until("the node to take writes", || client.call::<_, Wrote>("kv.put", &("k", 0)).ok());
+    // Each of these has a line in the audit log: more than the pipe and the queue take together.
+    let limits = KvLimitsChange { keys: Some(1000), ..KvLimitsChange::default() };
+    let count = 6000;
+    for number in 0..count {
+        let set = client.call::<_, Wrote>("kv.set_limits", &(&limits,));
+        assert!(set.is_ok(), "{number}: {set:?}");
+    }
+    let lines = BufReader::new(node.0.stderr.take().unwrap()).lines().map_while(Result::ok);
+    let written = Arc::new(AtomicU32::new(0));
+    let seen = Arc::clone(&written);
+    let acts = lines.filter(|line| line.contains("kv.set_limits"));
+    thread::spawn(move || acts.for_each(|_| _ = seen.fetch_add(1, Ordering::Relaxed)));
+    until_so("all lines of the audit log", || written.load(Ordering::Relaxed) == count);
+}
