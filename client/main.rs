@@ -37,9 +37,8 @@ mod tls;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::CommandFactory;
-
 use args::{Action, Args};
+use clap::CommandFactory;
 use status::Status;
 
 fn main() -> ExitCode {

@@ -47,42 +47,35 @@
 //! [`node::driver`] for how it meets a disk and a network, and [`sim`] for how it meets much worse ones. `client/` is the
 //! program: arguments and the shell. The races are in [`control::race`].
 //!
-//! # Code map
+//! # Crates
 //!
-//! | module | what it is |
-//! |---|---|
-//! | [`protocol`] | the protocols, pure: inputs in, ordered effects out |
-//! | [`protocol::service`] | what the replicated log feeds: keys and values, board, files, locks, exactly once |
-//! | [`xmlrpc`] | the wire format: a serde data format over quick-xml |
-//! | [`rpc`] | the transport: server (HTTP in), peers and client (HTTP out), the method table, faults |
-//! | `web` | the stage and the other pages, their forms and live panels; health and metrics |
-//! | [`control`] | what shell and page do to a lab: the races, restart, crash and start |
-//! | [`store`] | what a node remembers: SQLite, its twin in memory, the decided files; backups |
-//! | [`node`] | the driver: batches, each saved before its messages leave; timers |
-//! | [`lab`] | gates and links that fail on demand; what happened: its trace, its pictures, its steps with their quiz, its explanations; the quorum x-ray |
-//! | [`sim`] | the world in which the same protocols run simulated, by a seed or by hand; the museum of mistakes |
-//! | `sync` | the locks, threads and clock of the files that `tests/threads` runs under many schedules |
-//! | [`mutants`] | defects put in on purpose, for tests and for the museum, and the proof that each is found |
-//! | `record` | only in tests: what must not change while the code does, as golden files |
-//! | [`history`] | what clients saw: a recorder, and a checker for linearizability |
-//! | [`formats`] | the versions of the stored formats that this build reads and writes |
-//! | `compat` | deprecated paths of earlier releases |
-//! | [`guide`] | how to use it, chapter by chapter: here, in a terminal and on every node |
+//! This crate is a facade: it re-exports the crates of the workspace, and `client/` is the program. Items that are
+//! hidden from the documentation are public only for a sibling crate, and may change.
 //!
-//! # Invariants, as absences
+//! | crate | path here | contents | depends on |
+//! |---|---|---|---|
+//! | `synod-xmlrpc` | [`xmlrpc`] | the XML-RPC codec, a serde data format | |
+//! | `synod-history` | [`history`] | histories of client operations, and the linearizability checker | |
+//! | `synod-http` | [`rpc::http`] | the HTTP server | |
+//! | `synod-protocol` | [`protocol`], [`mutants`] | pure state machines with their RPC methods; deliberate defects | xmlrpc |
+//! | `synod-store` | [`store`] | persistent state in SQLite, snapshots, backups, migrations | protocol |
+//! | `synod-lab` | [`lab`] | gates, traces, diagrams, explanations | protocol |
+//! | `synod-sim` | [`sim`] | the simulator, explorer and museum | history, lab |
+//! | `synod-server` | [`server`], [`node`], [`rpc`], [`api`], [`control`], [`formats`], [`guide`] | start-up, driver, transport, web pages | http, store, lab, history |
+//! | `synod-grade` | | the grader and the lab kit | lab |
 //!
-//! - Nothing in [`protocol`] or [`protocol::service`] names a socket, a thread, a file, a clock or an unseeded random number.
-//! - Nothing but the driver touches a protocol or the store, and one thread at a time has the driver; so neither has a
-//!   lock of its own.
-//! - Nothing that rests on a record leaves the node before the record is synced.
+//! `synod-base` has their logging macros and a few shared utilities. Log targets are the paths in this crate.
+//!
+//! # Invariants
+//!
+//! - [`protocol`] uses no socket, thread, file, lock, clock or unseeded random number.
+//! - Only the driver touches a protocol or the store, and one thread at a time owns the driver; so neither has a lock.
+//! - No message that depends on a record leaves the node before the record is synced.
 //! - Nothing waits for a peer: what its connection does not take at once waits in a queue that drops its oldest when full.
-//! - Nothing that comes from the wire or from a file is `unwrap`ped, and nothing grows with it beyond a stated bound.
-//! - Nothing in [`xmlrpc`] knows of Paxos, and nothing in [`protocol`] knows of XML.
+//! - Input from the wire or a file is never `unwrap`ped, and no memory grows with it beyond a stated bound.
+//! - In `synod-server`, imports go one way: `startup` → `web` → `control` → `rpc` → `node`.
 //!
-//! - No folder names one that stands on it: `server` → `web` → `control` → `rpc` → `node` → `store`, `lab` → `protocol` → `xmlrpc`, and
-//!   `sim` → `history`, `lab`, `protocol`.
-//!
-//! A test (`tests/tidy.rs`) keeps the first and the last one true. The threads of a node are listed in [`node`].
+//! `tests/tidy.rs` checks the first and the last. The threads of a node are listed in [`node`].
 
 mod compat;
 

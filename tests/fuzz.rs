@@ -1,8 +1,8 @@
 //! The codec against whatever comes: fuzz targets for reading calls and responses.
 //!
 //! The seeds in `tests/corpus` are replayed as they are. Then the seeds are bent, by edits that mostly keep to the joints
-//! of the markup, because bytes at random hardly ever get past the first tag. `cargo test` tries some thousands of such
-//! bends, and names the seed of the one that fails; `cargo bolero test fuzz::bent_calls` searches for as long as one likes.
+//! of the markup, because bytes at random hardly ever get past the first tag. The slow tests try some thousands of such
+//! bends, and names the seed of the one that fails; `cargo bolero test --features slow-tests fuzz::bent_calls` searches for as long as one likes.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use synod::xmlrpc::{
     to_response_with_nil,
 };
 
-/// Bends tried by one `cargo test`.
+/// Bends tried by one run.
 const TRIES: usize = 2_000;
 
 /// The seeds of one kind, in the order of their names.

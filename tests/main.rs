@@ -1,8 +1,8 @@
 //! The integration tests: the program as its users meet it, as processes on loopback.
 //!
 //! Every test has nodes, ports and directories of its own, so all run at once; nothing of them outlives the test
-//! process, not even if that is killed. There is one binary, because linking is what takes time; only `tests/threads`,
-//! which needs neither a node nor the library, has its own. What each module asks:
+//! process, not even if that is killed. `cargo test` runs the first group of modules below; `tests/slow` adds the
+//! others with the feature `slow-tests`. What each module asks:
 //!
 //! - [`races`]: do the four textbook races end as the textbook says, the same way every time, and leave no gate behind?
 //! - [`shell`]: what do the shell's commands print, and with which exit code does a script end?
@@ -64,62 +64,113 @@
 //!
 //! [`support`] holds what they share: ports, nodes, shells, and waiting for what must happen.
 
-mod access;
-mod addresses;
-mod backup;
-mod bench;
-mod call_costs;
-mod certificates;
-mod clients;
+#[cfg_attr(not(feature = "slow-tests"), allow(dead_code, reason = "the slow tests use the rest"))]
+mod support;
+
 mod compat;
-mod diagnostic_log;
-mod directories;
-mod doctor;
 mod durability;
-mod expiry;
-mod explore;
 mod failures;
-mod fuzz;
-mod generations;
-mod grade_class;
-mod grade_paxos;
-mod guarantees;
-mod histories;
-mod host_names;
-#[cfg(target_os = "linux")]
-mod http_server;
-mod identity;
-mod json;
-mod leaderless;
-mod limits;
-mod links;
-mod locks;
-mod members;
-mod output;
-mod overlays;
-mod packaging;
-mod pictures;
-mod python;
 mod races;
-mod readback;
-mod recipes;
-mod recovery;
-mod replicated_log;
-mod restarts;
 mod services;
 mod shell;
-mod shell_sessions;
-mod shell_startup;
-mod simulate;
-mod stalls;
-mod support;
-mod terminal;
 mod tidy;
-mod trace_commands;
-mod transactions;
-mod two_phase_commit;
 mod upgrade;
+
+#[cfg(feature = "slow-tests")]
+mod access;
+#[cfg(feature = "slow-tests")]
+mod addresses;
+#[cfg(feature = "slow-tests")]
+mod backup;
+#[cfg(feature = "slow-tests")]
+mod bench;
+#[cfg(feature = "slow-tests")]
+mod call_costs;
+#[cfg(feature = "slow-tests")]
+mod certificates;
+#[cfg(feature = "slow-tests")]
+mod clients;
+#[cfg(feature = "slow-tests")]
+mod diagnostic_log;
+#[cfg(feature = "slow-tests")]
+mod directories;
+#[cfg(feature = "slow-tests")]
+mod doctor;
+#[cfg(feature = "slow-tests")]
+mod expiry;
+#[cfg(feature = "slow-tests")]
+mod explore;
+#[cfg(feature = "slow-tests")]
+mod fuzz;
+#[cfg(feature = "slow-tests")]
+mod generations;
+#[cfg(feature = "slow-tests")]
+mod grade_class;
+#[cfg(feature = "slow-tests")]
+mod grade_paxos;
+#[cfg(feature = "slow-tests")]
+mod guarantees;
+#[cfg(feature = "slow-tests")]
+mod histories;
+#[cfg(feature = "slow-tests")]
+mod host_names;
+#[cfg(all(feature = "slow-tests", target_os = "linux"))]
+mod http_server;
+#[cfg(feature = "slow-tests")]
+mod identity;
+#[cfg(feature = "slow-tests")]
+mod json;
+#[cfg(feature = "slow-tests")]
+mod leaderless;
+#[cfg(feature = "slow-tests")]
+mod limits;
+#[cfg(feature = "slow-tests")]
+mod links;
+#[cfg(feature = "slow-tests")]
+mod locks;
+#[cfg(feature = "slow-tests")]
+mod members;
+#[cfg(feature = "slow-tests")]
+mod output;
+#[cfg(feature = "slow-tests")]
+mod overlays;
+#[cfg(feature = "slow-tests")]
+mod packaging;
+#[cfg(feature = "slow-tests")]
+mod pictures;
+#[cfg(feature = "slow-tests")]
+mod python;
+#[cfg(feature = "slow-tests")]
+mod readback;
+#[cfg(feature = "slow-tests")]
+mod recipes;
+#[cfg(feature = "slow-tests")]
+mod recovery;
+#[cfg(feature = "slow-tests")]
+mod replicated_log;
+#[cfg(feature = "slow-tests")]
+mod restarts;
+#[cfg(feature = "slow-tests")]
+mod shell_sessions;
+#[cfg(feature = "slow-tests")]
+mod shell_startup;
+#[cfg(feature = "slow-tests")]
+mod simulate;
+#[cfg(feature = "slow-tests")]
+mod stalls;
+#[cfg(feature = "slow-tests")]
+mod terminal;
+#[cfg(feature = "slow-tests")]
+mod trace_commands;
+#[cfg(feature = "slow-tests")]
+mod transactions;
+#[cfg(feature = "slow-tests")]
+mod two_phase_commit;
+#[cfg(feature = "slow-tests")]
 mod watch_cursors;
+#[cfg(feature = "slow-tests")]
 mod web;
+#[cfg(feature = "slow-tests")]
 mod wire;
+#[cfg(feature = "slow-tests")]
 mod xray;

@@ -1,7 +1,10 @@
 //! The four textbook races, through the shell's stdin, on five processes.
 
+#[cfg(feature = "slow-tests")]
 mod exact;
+#[cfg(feature = "slow-tests")]
 mod resets;
+#[cfg(feature = "slow-tests")]
 mod walks;
 
 use crate::support::files::decided_file;

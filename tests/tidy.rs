@@ -1,4 +1,4 @@
-//! What `src/lib.rs` claims of the folders: what is pure stays pure, and what stands on what.
+//! The rules of `src/lib.rs` that crate boundaries cannot enforce.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -39,31 +39,25 @@ fn protocols_name_nothing_of_the_outside() {
     assert!(looked_at > 5, "only {looked_at} files were looked at");
 }
 
-/// The folders, each with those that it may name. Each stands below the ones that name it, so there is no circle.
-const FOLDERS: [(&str, &[&str]); 14] = [
-    ("server", &["web", "rpc", "node", "lab", "store", "protocol", "xmlrpc"]),
-    ("web", &["control", "rpc", "api", "guide", "node", "lab", "protocol", "xmlrpc"]),
-    ("control", &["api", "rpc", "lab", "protocol"]),
-    ("api", &["rpc", "protocol", "xmlrpc"]),
-    ("rpc", &["formats", "node", "lab", "protocol", "xmlrpc"]),
-    ("formats", &["store", "history", "lab", "protocol"]),
-    ("node", &["store", "lab", "protocol"]),
-    ("sim", &["history", "lab", "protocol"]),
-    ("guide", &["lab"]),
-    ("store", &["protocol"]),
-    ("lab", &["protocol", "xmlrpc"]),
-    ("protocol", &["xmlrpc"]),
-    ("history", &[]),
-    ("xmlrpc", &[]),
+/// The modules of the server's crate, each with those that it may import. A module is listed before those it imports.
+const FOLDERS: [(&str, &[&str]); 8] = [
+    ("startup", &["web", "rpc", "node"]),
+    ("web", &["control", "rpc", "api", "guide", "node"]),
+    ("control", &["api", "rpc"]),
+    ("api", &["rpc"]),
+    ("rpc", &["formats", "node"]),
+    ("formats", &[]),
+    ("node", &[]),
+    ("guide", &[]),
 ];
 
 #[test]
-fn folders_name_only_what_they_stand_on() {
+fn the_servers_modules_form_no_cycle() {
     for (number, (folder, below)) in FOLDERS.iter().enumerate() {
         let is_later = |name: &&str| FOLDERS[number + 1..].iter().any(|(later, _)| later == name);
         assert!(below.iter().all(is_later), "{folder} and something that it may name form a circle");
     }
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/server");
     let mut looked_at = 0;
     for (folder, below) in FOLDERS {
         let mut files = rust_files(&source.join(folder));
@@ -86,7 +80,7 @@ fn folders_name_only_what_they_stand_on() {
             }
         }
     }
-    assert!(looked_at > 200, "only {looked_at} files were looked at");
+    assert!(looked_at > 50, "only {looked_at} files were looked at");
 }
 
 /// A file up to its tests.
@@ -110,11 +104,13 @@ fn variants(file: &Path) -> BTreeSet<String> {
 fn messages_are_named_in_their_protocols_folder_only() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let protocols = source.join("protocol");
-    let of_all = variants(&protocols.join("mod.rs"));
+    let of_all = variants(&protocols.join("lib.rs"));
     let (mut looked_at, mut known) = (0, 0);
     for file in rust_files(&source) {
         let place = file.strip_prefix(&source).unwrap().to_str().unwrap();
-        let is_for_tests = ["mutants.rs", "record", "rpc/exchange.rs"].iter().any(|start| place.starts_with(start));
+        let is_for_tests = ["protocol/mutants", "server/record", "server/rpc/exchange.rs"]
+            .iter()
+            .any(|start| place.starts_with(start));
         if is_for_tests || place.starts_with("sim") || place.starts_with("protocol/registry") {
             continue;
         }
@@ -149,7 +145,7 @@ fn rust_files(folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for entry in entries {
         let path = entry.unwrap().path();
-        if path.is_dir() && path.file_name().is_some_and(|name| name != "tests") {
+        if path.is_dir() && path.file_name().is_some_and(|name| name != "tests" && name != "testing") {
             files.extend(rust_files(&path));
         } else if path.extension().is_some_and(|ending| ending == "rs")
             && path.file_stem().is_some_and(|stem| stem != "tests")

@@ -21,16 +21,16 @@ mod workload;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use args::{BenchAction, BenchArgs, LoadArgs};
+use failure::Failure;
 use log::{error, warn};
 use signal_hook::consts::{SIGINT, SIGTERM};
+use testbed::Testbed;
+use workload::{Plan, run_name};
 
 use crate::cluster::ClusterError;
 use crate::connection::Connection;
 use crate::status::Status;
-use args::{BenchAction, BenchArgs, LoadArgs};
-use failure::Failure;
-use testbed::Testbed;
-use workload::{Plan, run_name};
 
 /// What a multicall may weigh: a node takes 4 MiB.
 const MAX_MULTICALL: u64 = 3 << 20;

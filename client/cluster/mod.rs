@@ -20,7 +20,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use args::LocalArgs;
+use diagnosis::why;
+pub(crate) use error::ClusterError;
 use log::{debug, info};
+use processes::Process;
+pub(crate) use processes::Processes;
 use rustix::process::Signal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -30,14 +35,9 @@ use synod::protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod::protocol::types::{Instance, NodeId};
 use synod::rpc::client::{CallError, Calling, Client, UNIX};
 use synod::rpc::cluster_id::ExpectedCluster;
+use wait::Wait;
 
 use crate::port::{Port, listed};
-use args::LocalArgs;
-use diagnosis::why;
-pub(crate) use error::ClusterError;
-use processes::Process;
-pub(crate) use processes::Processes;
-use wait::Wait;
 
 /// A call of the shell waits longer than the longest deadline it asks a node for.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(65);

@@ -13,6 +13,7 @@ use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, FromArgMatches};
+use file::ContextFile;
 use synod::rpc::access::basic;
 use synod::rpc::client::{Calling, Identity};
 
@@ -20,7 +21,6 @@ use crate::address::to_called_address;
 use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, ClusterError, TIMEOUT};
 use crate::tls;
-use file::ContextFile;
 
 /// Where a node of the shell on this machine listens, unless it was told another port.
 const LOCAL: &str = "127.0.0.1:8000";

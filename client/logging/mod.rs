@@ -16,10 +16,10 @@ use env_logger::fmt::Formatter;
 use env_logger::{Builder, Env, Logger, Target, WriteStyle};
 use jiff::Timestamp;
 use log::{Level, Log, Metadata, Record, error, info};
+use queue::{Lost, Queue, Shared};
 use synod::protocol::text::escape_controls;
 
 use crate::output::has_colours_on;
-use queue::{Lost, Queue, Shared};
 
 /// What the log says by default, except that of `synod serve`: warnings and errors.
 pub(crate) const QUIET: &str = "warn";

@@ -18,6 +18,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
+use command::{Command, UsageError, Work, table};
+use lab::Lab;
+use names::Names;
+use shell::{Executor, Source};
+
 use crate::cluster::Cluster;
 use crate::cluster::args::LocalArgs;
 use crate::connection::{ConnectArgs, Connection};
@@ -26,10 +31,6 @@ use crate::data_dir;
 use crate::output::{self, Output};
 use crate::port::Port;
 use crate::status::Status;
-use command::{Command, UsageError, Work, table};
-use lab::Lab;
-use names::Names;
-use shell::{Executor, Source};
 
 /// How the shell runs.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]

@@ -17,6 +17,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
+use args::ServeArgs;
 use log::{debug, error};
 use serde::Deserialize;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1};
@@ -38,7 +39,6 @@ use crate::output;
 use crate::process::this_program;
 use crate::status::Status;
 use crate::tls::authorities;
-use args::ServeArgs;
 
 /// How often a foreground process looks whether what it runs is still there.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

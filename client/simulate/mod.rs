@@ -11,6 +11,7 @@ use std::panic;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use args::SimArgs;
 use comfy_table::{CellAlignment, Table, presets};
 use indicatif::{ProgressBar, ProgressStyle};
 use log::error;
@@ -20,7 +21,6 @@ use synod::sim::{Fault, MAX_NODES, Options, Protocol, Report, Tally, Violation, 
 
 use crate::output;
 use crate::status::Status;
-use args::SimArgs;
 
 /// Seeds that are run before anyone looks whether one failed: so the first that fails is the same every time.
 const CHUNK: u64 = 2048;

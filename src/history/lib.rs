@@ -59,11 +59,6 @@
 //!   each change is told once, in order, to all who watch its key, whatever node they ask; and a list has what the changes
 //!   up to its revision lead to. A write of unknown outcome that no watcher was told of may explain a row of a list.
 
-// ALIASES
-#[doc(hidden)]
-pub extern crate self as history;
-// END
-
 mod answer;
 mod changes;
 mod check;
@@ -80,7 +75,6 @@ mod search;
 mod tests;
 mod witness;
 
-pub use crate::compat::in_root::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -92,6 +86,8 @@ pub use event::{Element, Event, Held, Kind, Object, Op};
 pub use file::{ReadError, VERSION};
 pub use recorder::{Pending, Process, Recorder};
 pub use witness::Witness;
+
+pub use crate::compat::in_root::*;
 
 /// The time of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

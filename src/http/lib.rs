@@ -127,24 +127,23 @@ use parking_lot::Mutex;
 use rustix::io::Errno;
 use tiny_http::{HTTPVersion, Method};
 
+use self::connection::Connection;
+use self::connection_table::{ConnectionSlot, ConnectionTable, Full, SlotKind};
 #[doc(hidden)]
 pub use self::current_call::{caller_is_a_node, caller_is_gone, while_blocked};
 pub use self::deferred::DeferredReply;
+use self::deferred::{Deferral, ReplySender};
 pub use self::descriptors::raise_limit;
 pub use self::headers::Headers;
 pub use self::listener::Listener;
+use self::poller::Poller;
+use self::reply::Refusal;
 pub use self::reply::Reply;
 #[doc(hidden)]
 pub use self::socket::{configure as configure_socket, receive_within, send_now, send_within};
 pub use self::tls::{OF_SERVER, ServerCertificate, TlsError};
 #[doc(hidden)]
 pub use self::tls::{check_identity, not_a_certificate};
-
-use self::connection::Connection;
-use self::connection_table::{ConnectionSlot, ConnectionTable, Full, SlotKind};
-use self::deferred::{Deferral, ReplySender};
-use self::poller::Poller;
-use self::reply::Refusal;
 pub use crate::compat::in_root::*;
 
 /// How long the accept thread pauses after an error that may pass, such as too many open descriptors.

@@ -29,7 +29,7 @@ pub(crate) mod in_trace {
     pub mod about {
         pub use crate::trace::description::*;
 
-        pub type About = crate::trace::description::Description;
+        pub type About = Description;
     }
 }
 

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
+use synod_protocol::delivery::{Kind, Outgoing};
+use synod_protocol::types::NodeId;
 
 pub use crate::compat::in_gates::*;
-use crate::protocol::delivery::{Kind, Outgoing};
-use crate::protocol::types::NodeId;
 
 /// The most messages a gate holds; it drops further ones, as a network would.
 const MAX_HELD: usize = 1024;

@@ -1,13 +1,6 @@
 //! The lab: gates hold messages back to make races reproducible, links fail on demand, and the trace records all events
 //! for pictures and explanations.
 
-// ALIASES
-#[doc(hidden)]
-pub extern crate self as lab;
-use synod_protocol as protocol;
-use synod_xmlrpc as xmlrpc;
-// END
-
 mod compat;
 pub mod diagram;
 pub mod explain;

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::delivery::{Arrival, Outgoing};
+use synod_protocol::types::NodeId;
 
 pub use crate::compat::in_links::*;
-use crate::protocol::delivery::{Arrival, Outgoing};
-use crate::protocol::types::NodeId;
 
 /// The longest delay.
 pub const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -233,9 +233,10 @@ impl Link {
 
 #[cfg(test)]
 mod tests {
+    use synod_protocol::clock::Stamp;
+    use synod_protocol::log;
+
     use super::*;
-    use crate::protocol::clock::Stamp;
-    use crate::protocol::log;
 
     const LONG: Duration = Duration::from_secs(600);
 
@@ -250,7 +251,7 @@ mod tests {
             identity: Default::default(),
             clock: Stamp::default(),
             message: log::Message::Confirm {
-                epoch: crate::protocol::types::Ballot { round: 1, node: NodeId::GUEST },
+                epoch: synod_protocol::types::Ballot { round: 1, node: NodeId::GUEST },
                 round: 1,
             }
             .into(),

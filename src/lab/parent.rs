@@ -10,8 +10,7 @@ use std::os::unix::net::UnixStream;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-
-use crate::protocol::types::NodeId;
+use synod_protocol::types::NodeId;
 
 /// What a node asks of its parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

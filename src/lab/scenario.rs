@@ -125,7 +125,7 @@ pub enum Fault {
     /// A message is lost; each direction of each link has its own rate. Each message.
     Loss,
     /// A message arrives twice. Each message, except those that nodes never send twice
-    /// ([`crate::protocol::strong::Message::is_sent_once`]).
+    /// ([`synod_protocol::strong::Message::is_sent_once`]).
     Duplication,
     /// A message takes longer, sometimes very long. Each message.
     Delay,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::ser::{SerializeStruct as _, Serializer};
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::{self as xmlrpc, from_fragment};
 
 use super::clock::Stamp;
 use super::cluster::Cluster;
@@ -15,7 +16,6 @@ use super::recovery::Identity;
 use super::types::{Ballot, Instance, NodeId, Value};
 use super::values::MAX_VALUE_BYTES;
 use super::{Members, Message};
-use crate::xmlrpc::{self, from_fragment};
 
 /// Whether every value that the receiver passes on unread is valid and within the size limit.
 pub(crate) fn is_sound(message: &Message) -> bool {
@@ -177,8 +177,8 @@ pub const fn refusal(asked: &Message) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::overlay::{Item, Key, Stamp, Version, chord, flood, index};
-    use crate::protocol::types::NodeId;
+    use crate::overlay::{Item, Key, Stamp, Version, chord, flood, index};
+    use crate::types::NodeId;
 
     #[test]
     fn a_value_that_is_none_is_no_message() {

@@ -11,8 +11,8 @@ use super::registry;
 use super::registry::Registered;
 use super::strong::message::Failure;
 use super::types::NodeId;
-use crate::protocol::service::reply::Reply;
-use crate::protocol::service::sessions::SessionIds;
+use crate::service::reply::Reply;
+use crate::service::sessions::SessionIds;
 
 /// What a client asks for.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -21,7 +21,7 @@ pub enum Ask {
     Propose(Proposal),
     /// To have the services apply a command. Ends in [`Done::Applied`].
     Command {
-        /// A [`Command`](crate::protocol::service::command::Command), encoded.
+        /// A [`Command`](crate::service::command::Command), encoded.
         command: Vec<u8>,
         /// Whether it carries a request id, so that it is applied once however often it is appended.
         keyed: bool,

@@ -1,6 +1,6 @@
 //! A cluster's identity and its acceptor configuration, which every node stores and every message carries.
 //!
-//! The design is in [`crate::guide::membership`]. All three parts only ever become known or newer, so a node merges what it
+//! The design is in `synod::guide::membership`. All three parts only ever become known or newer, so a node merges what it
 //! receives ([`Cluster::merged`]) and saves the result before it handles the message.
 
 use std::collections::BTreeMap;

@@ -16,7 +16,7 @@ pub(crate) mod in_root {
     pub mod about {
         pub use crate::description::*;
 
-        pub type About = crate::description::Description;
+        pub type About = Description;
     }
 
     #[doc(hidden)]
@@ -41,7 +41,7 @@ pub(crate) mod in_eventual {
         pub use crate::eventual::state::*;
 
         pub type Entry = crate::eventual::state::Entry;
-        pub type Memory = crate::eventual::state::DurableState;
+        pub type Memory = DurableState;
         pub type Operation = crate::eventual::state::Operation;
         pub type Record = crate::eventual::state::Record;
         pub type Stamp = crate::eventual::state::Stamp;
@@ -60,7 +60,7 @@ pub(crate) mod in_log {
         pub use crate::log::state::*;
 
         pub type Gap = crate::log::state::Gap;
-        pub type Memory = crate::log::state::DurableState;
+        pub type Memory = DurableState;
         pub type Snapshot = crate::log::state::Snapshot;
     }
 }
@@ -78,10 +78,9 @@ pub(crate) mod in_log_members {
 
 pub(crate) mod in_overlay {
     #[doc(hidden)]
-    pub use crate::overlay::OverlayKind as Which;
-
-    #[doc(hidden)]
     pub use crate::overlay::Namespace as Shelf;
+    #[doc(hidden)]
+    pub use crate::overlay::OverlayKind as Which;
 
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::protocol::overlay::DurableState`")]
@@ -111,10 +110,10 @@ pub(crate) mod in_recovery {
     pub mod memory {
         pub use crate::recovery::state::*;
 
-        pub type Damage = crate::recovery::state::Corruption;
-        pub type Heard = crate::recovery::state::PeerState;
-        pub type Life = crate::recovery::state::BootId;
-        pub type Memory = crate::recovery::state::DurableState;
+        pub type Damage = Corruption;
+        pub type Heard = PeerState;
+        pub type Life = BootId;
+        pub type Memory = DurableState;
     }
 
     #[doc(hidden)]
@@ -122,7 +121,7 @@ pub(crate) mod in_recovery {
     pub mod resort {
         pub use crate::recovery::forced::*;
 
-        pub type Resort = crate::recovery::forced::ForcedRecovery;
+        pub type Resort = ForcedRecovery;
     }
 }
 
@@ -145,8 +144,8 @@ pub(crate) mod in_register {
     pub mod memory {
         pub use crate::register::state::*;
 
-        pub type Held = crate::register::state::Timestamped;
-        pub type Memory = crate::register::state::DurableState;
+        pub type Held = Timestamped;
+        pub type Memory = DurableState;
         pub type Record = crate::register::state::Record;
         pub type Timestamp = crate::register::state::Timestamp;
     }
@@ -181,7 +180,7 @@ pub(crate) mod in_service {
     pub mod pieces {
         pub use crate::service::chunks::*;
 
-        pub type Place = crate::service::chunks::FilePosition;
+        pub type Place = FilePosition;
     }
 }
 
@@ -219,7 +218,7 @@ pub(crate) mod in_tpc {
     pub mod memory {
         pub use crate::tpc::state::*;
 
-        pub type Memory = crate::tpc::state::DurableState;
+        pub type Memory = DurableState;
     }
 }
 

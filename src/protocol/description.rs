@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::any_u64;
 
 use super::eventual::state::Stamp;
 use super::types::{Ballot, Instance, Value};
 use super::values;
-use crate::xmlrpc::any_u64;
 
 /// So much of a value is kept: a trace must not hold on to megabytes.
 const MAX_VALUE_BYTES: usize = 200;

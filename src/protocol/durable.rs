@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 
 use super::cluster::Stored;
 use super::log::state::DurableState;
+pub use super::paxos::state::InstanceState;
 use super::registry::DurableStates;
 use super::restart_count::RestartCount;
 use super::types::Instance;
 use super::{Record, recovery};
 pub use crate::compat::in_durable::*;
-
-pub use super::paxos::state::InstanceState;
 
 /// A node's memory.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -3,7 +3,7 @@
 //!
 //! The negative codes are the standard ones of the `faults_interop` specification.
 
-use crate::xmlrpc::Fault;
+use synod_xmlrpc::Fault;
 
 /// One kind of fault. The codes are part of the interface and never change their meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

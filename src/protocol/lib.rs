@@ -14,7 +14,7 @@
 //!
 //! The same inputs give the same effects, byte for byte: sets are ordered, and the generator is seeded.
 //!
-//! Two worlds run these structs: [`crate::node`] with threads, SQLite and HTTP, and [`crate::sim`] with virtual time.
+//! Two worlds run these structs: `synod::node` with threads, SQLite and HTTP, and `synod::sim` with virtual time.
 //!
 //! # The parts
 //!
@@ -24,13 +24,6 @@
 //! one that asks a quorum; [`overlay`] finds who holds a key in three other ways;
 //! [`durable`] is what a node remembers, rebuilt from its records, and [`recovery`] how it finds out what it forgot;
 //! [`cluster`] is the cluster's identity; [`clock`] counts events.
-
-// ALIASES
-#[doc(hidden)]
-pub extern crate self as protocol;
-#[doc(hidden)]
-pub use synod_xmlrpc as xmlrpc;
-// END
 
 #[macro_use]
 pub mod mutants;
@@ -76,13 +69,13 @@ pub(crate) mod wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ask::Done;
 use serde::de::Deserializer;
 use serde::ser::{Error as _, Serialize, Serializer};
 use synod_base::debug;
+use types::{Ballot, Instance, NodeId, RequestId, Value};
 
 pub use crate::compat::in_root::*;
-use ask::Done;
-use types::{Ballot, Instance, NodeId, RequestId, Value};
 
 /// What a step asks of the world, in an order that matters.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -46,6 +46,7 @@ use std::time::Duration;
 
 use serde::de::{DeserializeOwned, Deserializer};
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::{Bytes, Fault, Shape};
 
 use self::limits::{Checker, Unit};
 use self::slots::Slot;
@@ -55,7 +56,6 @@ use super::ask::{Ask, Done};
 use super::faults::{BAD_OPTION, DISK_FULL};
 use super::host::Host;
 use super::types::{Ballot, Instance, NodeId, Value};
-use crate::xmlrpc::{Bytes, Fault, Shape};
 
 /// The length of a tick.
 pub const TICK: Duration = Duration::from_millis(10);
@@ -386,7 +386,7 @@ impl Typed for Bytes {
 #[macro_export]
 macro_rules! __typed {
     ($($($name:expr),+ => $type:ty;)*) => {$(
-        impl $crate::protocol::method::Typed for $type {
+        impl $crate::method::Typed for $type {
             const TYPES: &'static [&'static str] = &[$($name),+];
         }
     )*};
@@ -404,9 +404,9 @@ typed! {
     BALLOT => Ballot;
     "int" => i64;
     "double" => f64;
-    "dateTime.iso8601" => crate::xmlrpc::DateTime;
-    "struct" => BTreeMap<String, crate::xmlrpc::Value>;
-    ANY => crate::xmlrpc::Value;
+    "dateTime.iso8601" => synod_xmlrpc::DateTime;
+    "struct" => BTreeMap<String, synod_xmlrpc::Value>;
+    ANY => synod_xmlrpc::Value;
 }
 
 /// The last argument of a method: a struct of options.
@@ -450,21 +450,21 @@ macro_rules! __method {
     ($(#[doc = $help:literal])+ $($flag:ident $(($($of:tt)*))?)* $name:literal as $Type:ident
         ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> [$Answer:ty]
     ) => {
-        $crate::protocol::method::method! {
+        $crate::method::method! {
             @define [$($help)+] [$($flag $(($($of)*))?)*] $name $Type ($($field: $kind),* $(; $options: $Options)?) "array" Vec<$Answer>
         }
     };
     ($(#[doc = $help:literal])+ $($flag:ident $(($($of:tt)*))?)* $name:literal as $Type:ident
         ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> $Answer:ty as $returns:literal
     ) => {
-        $crate::protocol::method::method! {
+        $crate::method::method! {
             @define [$($help)+] [$($flag $(($($of)*))?)*] $name $Type ($($field: $kind),* $(; $options: $Options)?) $returns $Answer
         }
     };
     ($(#[doc = $help:literal])+ $($flag:ident $(($($of:tt)*))?)* $name:literal as $Type:ident
         ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> $Answer:ty
     ) => {
-        $crate::protocol::method::method! {
+        $crate::method::method! {
             @define [$($help)+] [$($flag $(($($of)*))?)*] $name $Type ($($field: $kind),* $(; $options: $Options)?) "struct" $Answer
         }
     };
@@ -478,15 +478,15 @@ macro_rules! __method {
             $(pub(crate) $options: $Options,)?
         }
 
-        impl $crate::protocol::method::Definition for $Type {
+        impl $crate::method::Definition for $Type {
             const NAME: &'static str = $name;
             const HELP: &'static str = concat!($($help),+);
-            const ROLE: $crate::protocol::method::Role = $crate::protocol::method::method!(@role $($flag)*);
-            const LAB: bool = $crate::protocol::method::method!(@lab $($flag)*);
-            const IS_AUDITED: bool = $crate::protocol::method::method!(@audited $($flag)*);
-            const PARAMETERS: &'static [$crate::protocol::method::Parameter] = &[
-                $($crate::protocol::method::Parameter::of::<$kind>(stringify!($field)),)*
-                $($crate::protocol::method::Parameter {
+            const ROLE: $crate::method::Role = $crate::method::method!(@role $($flag)*);
+            const LAB: bool = $crate::method::method!(@lab $($flag)*);
+            const IS_AUDITED: bool = $crate::method::method!(@audited $($flag)*);
+            const PARAMETERS: &'static [$crate::method::Parameter] = &[
+                $($crate::method::Parameter::of::<$kind>(stringify!($field)),)*
+                $($crate::method::Parameter {
                     name: stringify!($options),
                     places: 1,
                     types: &["struct"],
@@ -497,24 +497,24 @@ macro_rules! __method {
             type Answer = $Answer;
 
             fn read<'de, D: serde::Deserializer<'de>>(parameters: D) -> Result<Self, D::Error> {
-                $crate::protocol::method::method!(@read parameters $($field: $kind),* $(; $options: $Options)?)
+                $crate::method::method!(@read parameters $($field: $kind),* $(; $options: $Options)?)
             }
 
-            fn check(&self) -> Result<(), $crate::xmlrpc::Fault> {
-                let _checker = $crate::protocol::method::limits::Checker($name);
-                $($crate::protocol::method::Typed::check(&self.$field, _checker, stringify!($field))?;)*
-                $($crate::protocol::method::Options::check(&self.$options, _checker)?;)?
+            fn check(&self) -> Result<(), synod_xmlrpc::Fault> {
+                let _checker = $crate::method::limits::Checker($name);
+                $($crate::method::Typed::check(&self.$field, _checker, stringify!($field))?;)*
+                $($crate::method::Options::check(&self.$options, _checker)?;)?
                 Ok(())
             }
 
             $(fn i8(&self) -> Option<bool> {
-                $crate::protocol::method::Options::i8(&self.$options)
+                $crate::method::Options::i8(&self.$options)
             })?
 
-            fn objects(&self) -> Option<Vec<$crate::protocol::acl::Object<'_>>> {
-                let objects = $crate::protocol::method::method!(@objects self $($flag)*);
+            fn objects(&self) -> Option<Vec<$crate::acl::Object<'_>>> {
+                let objects = $crate::method::method!(@objects self $($flag)*);
                 $(let objects = objects.map(|mut objects: Vec<_>| {
-                    objects.extend($crate::protocol::method::Options::objects(&self.$options));
+                    objects.extend($crate::method::Options::objects(&self.$options));
                     objects
                 });)?
                 objects
@@ -530,43 +530,43 @@ macro_rules! __method {
             serde::Deserialize::deserialize($parameters)?;
         Ok(Self { $($field,)* $($options: $options.unwrap_or_default(),)? })
     }};
-    (@role admin $(($($of:tt)*))?) => { $crate::protocol::method::Role::Admin };
-    (@role admin reads) => { $crate::protocol::method::Role::Admin };
-    (@role lab $($flag:tt)*) => { $crate::protocol::method::method!(@role $($flag)*) };
-    (@role public) => { $crate::protocol::method::Role::Reader };
-    (@role reads $($of:tt)?) => { $crate::protocol::method::Role::Reader };
-    (@role lists $of:tt) => { $crate::protocol::method::Role::Reader };
-    (@role writes $($of:tt)?) => { $crate::protocol::method::Role::Client };
+    (@role admin $(($($of:tt)*))?) => { $crate::method::Role::Admin };
+    (@role admin reads) => { $crate::method::Role::Admin };
+    (@role lab $($flag:tt)*) => { $crate::method::method!(@role $($flag)*) };
+    (@role public) => { $crate::method::Role::Reader };
+    (@role reads $($of:tt)?) => { $crate::method::Role::Reader };
+    (@role lists $of:tt) => { $crate::method::Role::Reader };
+    (@role writes $($of:tt)?) => { $crate::method::Role::Client };
     (@role $($flag:tt)*) => { compile_error!("say what the method does, as the documentation of protocol::method tells") };
     (@lab lab $($flag:tt)*) => { true };
     (@lab $($flag:tt)*) => { false };
-    (@audited lab $($flag:tt)*) => { $crate::protocol::method::method!(@audited $($flag)*) };
+    (@audited lab $($flag:tt)*) => { $crate::method::method!(@audited $($flag)*) };
     (@audited admin reads) => { false };
     (@audited admin $($of:tt)?) => { true };
     (@audited $($flag:tt)*) => { false };
-    (@objects $self:ident lab $($flag:tt)*) => { $crate::protocol::method::method!(@objects $self $($flag)*) };
+    (@objects $self:ident lab $($flag:tt)*) => { $crate::method::method!(@objects $self $($flag)*) };
     (@objects $self:ident public) => { Some(Vec::new()) };
     (@objects $self:ident writes(own)) => { Some(Vec::new()) };
     (@objects $self:ident $usage:ident($space:ident $name:literal)) => {
-        Some($crate::protocol::method::method!(@$usage $space $name))
+        Some($crate::method::method!(@$usage $space $name))
     };
     (@objects $self:ident $usage:ident($space:ident $field:ident)) => {
-        Some($crate::protocol::method::method!(@$usage $space &$self.$field))
+        Some($crate::method::method!(@$usage $space &$self.$field))
     };
     (@objects $self:ident $usage:ident($space:ident $field:ident + $suffix:ident)) => {{
-        let objects = $crate::protocol::method::method!(@$usage $space &$self.$field);
+        let objects = $crate::method::method!(@$usage $space &$self.$field);
         Some(objects.into_iter().map(|object| object.with_suffix(&$self.$suffix)).collect())
     }};
     (@objects $self:ident $usage:ident($space:ident $($field:ident),+)) => {
-        Some([$($crate::protocol::method::method!(@of $space Write &$self.$field)),+].concat())
+        Some([$($crate::method::method!(@of $space Write &$self.$field)),+].concat())
     };
     (@objects $self:ident $($flag:tt)*) => { None };
-    (@reads $space:ident $of:expr) => { $crate::protocol::method::method!(@of $space Read $of) };
-    (@lists $space:ident $of:expr) => { $crate::protocol::method::method!(@of $space List $of) };
-    (@admin $space:ident $of:expr) => { $crate::protocol::method::method!(@of $space Write $of) };
-    (@writes $space:ident $of:expr) => { $crate::protocol::method::method!(@of $space Write $of) };
+    (@reads $space:ident $of:expr) => { $crate::method::method!(@of $space Read $of) };
+    (@lists $space:ident $of:expr) => { $crate::method::method!(@of $space List $of) };
+    (@admin $space:ident $of:expr) => { $crate::method::method!(@of $space Write $of) };
+    (@writes $space:ident $of:expr) => { $crate::method::method!(@of $space Write $of) };
     (@of $space:ident $usage:ident $of:expr) => {{
-        use $crate::protocol::acl::{Concerns, Space, Use};
+        use $crate::acl::{Concerns, Space, Use};
         Concerns::objects($of, Space::$space, Use::$usage)
     }};
 }
@@ -679,18 +679,18 @@ macro_rules! __methods {
             $($Method($Method),)+
         }
 
-        impl $crate::protocol::method::Methods for $Name {
+        impl $crate::method::Methods for $Name {
             type Node = $Node;
 
-            fn all() -> Vec<&'static $crate::protocol::method::Entry> {
-                vec![$(&const { $crate::protocol::method::Entry::of::<$Method>() },)+]
+            fn all() -> Vec<&'static $crate::method::Entry> {
+                vec![$(&const { $crate::method::Entry::of::<$Method>() },)+]
             }
 
             fn read<'de, D: serde::Deserializer<'de>>(number: usize, parameters: D) -> Result<Self, D::Error> {
                 let mut at = 0;
                 $(
                     if at == number {
-                        return <$Method as $crate::protocol::method::Definition>::read(parameters).map(Self::$Method);
+                        return <$Method as $crate::method::Definition>::read(parameters).map(Self::$Method);
                     }
                     at += 1;
                 )+
@@ -699,32 +699,32 @@ macro_rules! __methods {
 
             fn i8(&self) -> Option<bool> {
                 match self {
-                    $(Self::$Method(method) => $crate::protocol::method::Definition::i8(method),)+
+                    $(Self::$Method(method) => $crate::method::Definition::i8(method),)+
                 }
             }
 
-            fn objects(&self) -> Option<Vec<$crate::protocol::acl::Object<'_>>> {
+            fn objects(&self) -> Option<Vec<$crate::acl::Object<'_>>> {
                 match self {
-                    $(Self::$Method(method) => $crate::protocol::method::Definition::objects(method),)+
+                    $(Self::$Method(method) => $crate::method::Definition::objects(method),)+
                 }
             }
 
             fn is_given_up(&self) -> bool {
                 match self {
-                    $(Self::$Method(method) => $crate::protocol::method::Method::is_given_up(method),)+
+                    $(Self::$Method(method) => $crate::method::Method::is_given_up(method),)+
                 }
             }
 
-            fn start<R: $crate::protocol::method::Runner>(
+            fn start<R: $crate::method::Runner>(
                 self,
                 node: &$Node,
-                caller: &$crate::protocol::method::Caller<'_>,
+                caller: &$crate::method::Caller<'_>,
                 runner: R,
             ) -> R::Started {
                 match self {
                     $(Self::$Method(method) => {
-                        let checked = $crate::protocol::method::Definition::check(&method);
-                        runner.run(checked.and_then(|()| $crate::protocol::method::Method::start(method, node, caller)))
+                        let checked = $crate::method::Definition::check(&method);
+                        runner.run(checked.and_then(|()| $crate::method::Method::start(method, node, caller)))
                     })+
                 }
             }

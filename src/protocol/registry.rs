@@ -12,18 +12,17 @@ pub mod state;
 
 use std::collections::BTreeSet;
 
+pub use contract::{Protocol, Recoverable, Start, Steps};
 use rand_pcg::Pcg64Mcg;
 use serde::de::{Deserializer, Error as _};
 use serde::ser::Serializer;
+use state::{Field, Persistent, Table, Writer};
 
 use super::description::Description;
 use super::quorum::Members;
 use super::recovery::state::Part;
 use super::types::{NodeId, RequestId, Value};
 use super::{Out, wire};
-use state::{Field, Persistent, Table, Writer};
-
-pub use contract::{Protocol, Recoverable, Start, Steps};
 
 /// Finds a protocol among all of them. The registry implements it.
 pub trait Registered: Protocol {
@@ -411,7 +410,8 @@ macro_rules! with_protocols {
         }
     };
 }
-pub use crate::compat::in_registry::*;
 use with_protocols;
+
+pub use crate::compat::in_registry::*;
 
 with_protocols!(registry);

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::{self as xmlrpc, Fragment, to_fragment};
 
 use super::clock::{Stamp, VectorClock};
 use super::cluster::Cluster;
@@ -12,7 +13,6 @@ use super::recovery::Identity;
 use super::recovery::state::{BootId, Part};
 use super::types::{Ballot, Instance, NodeId, Value};
 use super::wire::as_text;
-use crate::xmlrpc::{self, Fragment, to_fragment};
 
 impl Serialize for NodeId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

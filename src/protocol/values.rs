@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use synod_xmlrpc::{Fault, Value, from_fragment, to_fragment};
 
 use super::faults::TOO_LARGE;
 use super::types;
-use crate::xmlrpc::{Fault, Value, from_fragment, to_fragment};
 
 /// The longest XML-RPC form of a value, so that a call with it stays well below the limit of a body.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;

@@ -44,19 +44,19 @@ macro_rules! as_numbered {
         }
 
         impl std::str::FromStr for $Type {
-            type Err = $crate::protocol::types::Malformed;
+            type Err = $crate::types::Malformed;
 
             fn from_str(text: &str) -> Result<Self, Self::Err> {
                 let parse = || {
                     let (number, node) = text.split_once('.')?;
-                    let $number = $crate::protocol::types::digits(number).filter(|&number| number > 0)?;
+                    let $number = $crate::types::digits(number).filter(|&number| number > 0)?;
                     Some(Self { $number, $node: node.parse().ok()? })
                 };
                 parse().ok_or_else(|| Self::Err::new(text, $should))
             }
         }
 
-        $crate::protocol::wire::as_text!($Type);
+        $crate::wire::as_text!($Type);
     };
 }
 pub(crate) use as_numbered;

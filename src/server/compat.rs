@@ -53,7 +53,7 @@ pub(crate) mod in_rpc {
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::protocol::faults`")]
     pub mod faults {
-        use crate::protocol::faults as new;
+        use synod_protocol::faults as new;
 
         aliases!(FaultKind);
         faults! {
@@ -97,8 +97,8 @@ pub(crate) mod in_rpc {
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::protocol::values`")]
     pub mod text {
-        use crate::protocol::{types, values};
-        use crate::xmlrpc;
+        use synod_protocol::{types, values};
+        use synod_xmlrpc as xmlrpc;
 
         pub fn shown(value: &types::Value) -> String {
             values::shown(value)
@@ -145,7 +145,7 @@ pub(crate) mod in_rpc_peers {
 pub(crate) mod in_rpc_wire {
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::protocol::values::MAX_VALUE_BYTES`")]
-    pub const MAX_VALUE_BYTES: usize = crate::protocol::values::MAX_VALUE_BYTES;
+    pub const MAX_VALUE_BYTES: usize = synod_protocol::values::MAX_VALUE_BYTES;
 }
 
 pub(crate) mod in_node {
@@ -155,11 +155,11 @@ pub(crate) mod in_node {
 
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::server::Node`")]
-    pub type Node = crate::server::Node;
+    pub type Node = crate::startup::Node;
 
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::server::Settings`")]
-    pub type Settings = crate::server::Settings;
+    pub type Settings = crate::startup::Settings;
 }
 
 pub(crate) mod in_api {

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-
-use crate::protocol::service::command;
-use crate::{history, lab, store};
+use synod_protocol::service::command;
+use {synod_history as history, synod_lab as lab, synod_store as store};
 
 /// The supported versions of one format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

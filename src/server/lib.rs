@@ -2,14 +2,6 @@
 //!
 //! Use it through the crate `synod`, which re-exports these modules ([`startup`] as `synod::server`).
 
-// ALIASES
-use startup as server;
-use {
-    synod_history as history, synod_lab as lab, synod_protocol as protocol, synod_store as store,
-    synod_xmlrpc as xmlrpc,
-};
-// END
-
 pub mod api;
 mod compat;
 pub mod control;

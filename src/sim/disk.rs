@@ -1,7 +1,7 @@
 //! A simulated disk: it keeps synced records, and a random part of the rest. It can have torn writes, be damaged,
 //! return stale data, be rolled back, and be wiped.
 //!
-//! It simulates [`crate::store::sqlite`], and notices exactly the damage that the store notices:
+//! It simulates `synod::store::sqlite`, and notices exactly the damage that the store notices:
 //!
 //! - *Torn*: the write-ahead log ends in an incomplete record. It was not synced, so nothing relied on it, and recovery
 //!   removes it. (SQLite keeps a batch completely or not at all; this disk may keep part of it, which is harder.)
@@ -19,17 +19,18 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use synod_protocol::Record;
+use synod_protocol::durable::Durable;
+use synod_protocol::log::entries::Entries;
+use synod_protocol::log::state::{DurableState, Gap};
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::{BootId, Corruption, Part};
+use synod_protocol::service::Services;
+use synod_protocol::service::chunks::FilePosition;
+use synod_protocol::types::NodeId;
+
 use super::faults::FaultRng;
 pub use crate::compat::in_disk::*;
-use crate::protocol::Record;
-use crate::protocol::durable::Durable;
-use crate::protocol::log::entries::Entries;
-use crate::protocol::log::state::{DurableState, Gap};
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::state::{BootId, Corruption, Part};
-use crate::protocol::service::Services;
-use crate::protocol::service::chunks::FilePosition;
-use crate::protocol::types::NodeId;
 
 /// How many older states are kept for a rollback.
 const COPIES: usize = 6;
@@ -461,11 +462,12 @@ fn checksum(record: &Record) -> u64 {
 mod tests {
     use std::collections::BTreeSet;
 
+    use synod_protocol::log::entries::{Command, Entry};
+    use synod_protocol::log::state::{Record as LogRecord, Snapshot};
+    use synod_protocol::service::sample::state;
+    use synod_protocol::types::{Ballot, Instance};
+
     use super::*;
-    use crate::protocol::log::entries::{Command, Entry};
-    use crate::protocol::log::state::{Record as LogRecord, Snapshot};
-    use crate::protocol::service::sample::state;
-    use crate::protocol::types::{Ballot, Instance};
 
     fn promise(round: u64) -> Record {
         Record::Promise { instance: Instance::default(), ballot: Ballot { round, node: NodeId::new(1).unwrap() } }

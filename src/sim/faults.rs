@@ -9,8 +9,7 @@ use std::ops::RangeInclusive;
 
 use rand::{Rng, RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-
-pub use crate::lab::scenario::{Fault, Filter};
+pub use synod_lab::scenario::{Fault, Filter};
 
 /// The highest rate, in strikes per thousand occasions.
 const fn max_rate(fault: Fault) -> u32 {

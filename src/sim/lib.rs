@@ -17,7 +17,7 @@
 //!
 //! `world` processes the events; [`network`] simulates the links, [`disk`] the disks, and [`faults`] decides what fails
 //! and when; `check` contains the protocols under test, with their clients and invariants; [`shrink`], [`trace`] and
-//! [`report`] describe the results. The world runs whole nodes ([`crate::protocol::host::Host`]), so it knows nothing
+//! [`report`] describe the results. The world runs whole nodes ([`synod_protocol::host::Host`]), so it knows nothing
 //! of any protocol. It gives them the same inputs as the driver: messages, calls, ticks, the transport's notice that a
 //! peer's process has ended, and the end of a batch.
 //!
@@ -61,15 +61,6 @@
 //! protocols of the registry. Describe new messages and records in [`trace`]. For [`manual`], give the subject
 //! `call_for`; the compiler shows the other places.
 
-// ALIASES
-#[doc(hidden)]
-pub extern crate self as sim;
-use synod_history as history;
-use synod_lab as lab;
-use synod_protocol as protocol;
-use synod_protocol::mutants;
-// END
-
 mod check;
 mod compat;
 pub mod disk;
@@ -88,10 +79,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub use faults::{Fault, Filter};
 pub use report::{Report, Tally};
+pub use synod_lab::scenario::{Options, Protocol};
 use trace::Trace;
 use world::World;
-
-pub use crate::lab::scenario::{Options, Protocol};
 
 /// The time in which a healed core must make progress.
 pub const LIVENESS_TICKS: u64 = 3000;

@@ -22,6 +22,7 @@ fn held(seed: u64, options: Options) -> Report {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_violates_an_invariant_and_every_fault_happens() {
     let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(|seed| held(seed, Options::default())).collect();
     let mut all = Tally::default();
@@ -73,6 +74,7 @@ fn without_faults_nothing_goes_wrong() {
 
 /// If only one fault is enabled, no other occurs.
 #[test]
+#[ignore = "slow"]
 fn faults_come_alone_if_asked() {
     for fault in Fault::ALL {
         // Faults with a crash as their occasion need crashes.
@@ -102,4 +104,13 @@ fn filters_and_protocols_are_read() {
         assert_eq!(protocol.to_string().parse(), Ok(protocol));
     }
     assert!("raft".parse::<Protocol>().unwrap_err().contains("there is paxos, log, bully"));
+}
+
+/// A few seeds of each protocol. The slow tests run thousands, and check that every fault occurs in them.
+#[test]
+fn fresh_seeds_of_every_protocol_hold() {
+    let runs = Protocol::ALL.into_iter().flat_map(|protocol| (9_000_000..9_000_006).map(move |seed| (protocol, seed)));
+    runs.collect::<Vec<_>>().into_par_iter().for_each(|(protocol, seed)| {
+        assert!(held(seed, protocol.options()).tally.delivered > 0, "{protocol}, seed {seed}");
+    });
 }

@@ -1,17 +1,16 @@
-//! Records a run in the format of [`crate::lab::trace`], which real nodes use too.
+//! Records a run in the format of [`synod_lab::trace`], which real nodes use too.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use crate::lab::trace::{Event, Header, Kind, Trace, VERSION};
+use synod_lab::trace::Facts;
+pub use synod_lab::trace::{Event, Header, Kind, Trace, VERSION};
+use synod_protocol::ask::{Ask, Done};
+use synod_protocol::description::Description as Subject;
+use synod_protocol::overlay::Overlay;
+use synod_protocol::{Effect, Event as Notice, Message, Record};
 
 use super::check::Call;
-use crate::lab::trace::Facts;
-
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::description::Description as Subject;
-use crate::protocol::overlay::Overlay;
-use crate::protocol::{Effect, Event as Notice, Message, Record};
 
 /// Records a trace while a simulation runs. Vector clocks are computed only if a trace is recorded.
 #[derive(Debug, Clone)]

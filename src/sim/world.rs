@@ -14,6 +14,13 @@ use std::sync::Arc;
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::durable::InstanceState;
+use synod_protocol::host::Host;
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::Identity;
+use synod_protocol::strong::snapshots::Due;
+use synod_protocol::types::{Instance, NodeId};
+use synod_protocol::{Effect, Message, Out, strong};
 
 use super::check::{
     BrokenInvariant, Call, NodeIdentity, Subject, Subjects, Verdict, bully, eventual, log, overlay, paxos, register,
@@ -26,13 +33,6 @@ use super::queue::Queue;
 use super::report::{Report, Tally};
 use super::trace::{About, Header, Kind, Recorder, Trace, VERSION};
 use super::{MAX_NODES, Options, Protocol, Violation};
-use crate::protocol::durable::InstanceState;
-use crate::protocol::host::Host;
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::Identity;
-use crate::protocol::strong::snapshots::Due;
-use crate::protocol::types::{Instance, NodeId};
-use crate::protocol::{Effect, Message, Out, strong};
 
 const FIRST_ID: u32 = 8000;
 /// A tick, in milliseconds.

@@ -20,22 +20,22 @@ use std::io::{self, BufReader, ErrorKind, Read, Seek, Write as _};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
+use synod_protocol::Record;
+use synod_protocol::cluster::{Cluster, Stored};
+use synod_protocol::log::state::{Record as LogRecord, Snapshot};
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::Record as RecoveryRecord;
+use synod_protocol::service::Services;
+use synod_protocol::service::chunks::{self, FilePosition};
+use synod_protocol::service::reply::Position;
+use synod_protocol::service::snapshot::Builder;
+use synod_protocol::types::{Ballot, NodeId};
 use tempfile::NamedTempFile;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::files::sync_directory;
 use super::sqlite::Sqlite;
 use super::{Store, StoreError};
-use crate::protocol::Record;
-use crate::protocol::cluster::{Cluster, Stored};
-use crate::protocol::log::state::{Record as LogRecord, Snapshot};
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::state::Record as RecoveryRecord;
-use crate::protocol::service::Services;
-use crate::protocol::service::chunks::{self, FilePosition};
-use crate::protocol::service::reply::Position;
-use crate::protocol::service::snapshot::Builder;
-use crate::protocol::types::{Ballot, NodeId};
 
 /// The first bytes of a backup: its type and version.
 const MAGIC: [u8; 8] = *b"synodBK\x01";
@@ -308,12 +308,12 @@ fn io_error(path: &Path) -> impl Fn(io::Error) -> BackupError {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use synod_protocol::service::command::{Action, Command, RequestKey};
+    use synod_protocol::service::reply::Reply;
+    use synod_protocol::service::sample::state;
     use tempfile::TempDir;
 
     use super::*;
-    use crate::protocol::service::command::{Action, Command, RequestKey};
-    use crate::protocol::service::reply::Reply;
-    use crate::protocol::service::sample::state;
 
     fn backup(dir: &Path, state: &Services) -> PathBuf {
         let (path, mut from) = (dir.join("backup"), Some(Vec::new()));

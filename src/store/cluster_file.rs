@@ -17,13 +17,14 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 
+use synod_protocol::cluster::Stored;
+use synod_protocol::durable::Durable;
+use synod_protocol::log::entries::Command;
+use synod_protocol::service::command::V7;
+
 use super::StoreError;
 use super::files::{io_error, sync_directory};
 use super::reserve::is_out_of_space;
-use crate::protocol::cluster::Stored;
-use crate::protocol::durable::Durable;
-use crate::protocol::log::entries::Command;
-use crate::protocol::service::command::V7;
 
 pub(super) const FILE: &str = "cluster";
 /// The version of the format.

@@ -4,14 +4,14 @@
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, params, params_from_iter};
+use synod_protocol::log::entries::decode;
+use synod_protocol::recovery::state::BootId;
+use synod_protocol::registry;
 
 use super::digest::{Counts, Digests, Writer};
 use super::log_tables::{self, row_checksum};
 use super::schema::{self, Cell, FORMAT, Table, as_blob, as_flag, as_int, as_text, text};
 use super::{loading, recovery_tables};
-use crate::protocol::log::entries::decode;
-use crate::protocol::recovery::state::BootId;
-use crate::protocol::registry;
 
 /// The tables whose columns did not change between the formats.
 const SAME: [Table; 4] = [Table::Node, Table::Promised, Table::Accepted, Table::Decided];

@@ -14,7 +14,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use crate::protocol::types::Instance;
+use synod_protocol::types::Instance;
 
 /// The directory of a node's decided files.
 #[derive(Debug, Clone)]

@@ -10,11 +10,11 @@
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, OptionalExtension, ffi, params_from_iter};
+use synod_protocol::registry;
+use synod_protocol::registry::state::Field;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::schema::{Cell, FORMAT, Table, as_bits, as_blob, as_flag, as_int, bits, checksum, feed};
-use crate::protocol::registry;
-use crate::protocol::registry::state::Field;
 
 /// One digest per table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -23,8 +23,8 @@
 use std::iter;
 use std::mem;
 
-use crate::protocol::log::entries::{Entry, decode};
-use crate::protocol::types::{Ballot, NodeId};
+use synod_protocol::log::entries::{Entry, decode};
+use synod_protocol::types::{Ballot, NodeId};
 
 /// The layout of an entry's header, as `entries::encode` writes it: round, node, hash and length.
 const NODE_OFFSET: usize = 8;

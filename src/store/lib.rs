@@ -14,7 +14,7 @@
 //! log that is older than the last synced state, by the seal.
 //!
 //! **What it does then.** It loads intact data, and leaves them on disk. It leaves damaged data out of the memory, and
-//! lists them in [`DurableState::damages`](crate::protocol::recovery::state::DurableState::damages) and in the table `damage`
+//! lists them in [`DurableState::damages`](synod_protocol::recovery::state::DurableState::damages) and in the table `damage`
 //! until they are repaired. It durably marks the parts of the memory that the damage may affect as forgotten: the node
 //! takes no part in their protocols until they are recovered. Damaged entries of the log become gaps between known
 //! hashes, which any other node can fill. If SQLite cannot use the database, the store builds a new one from all
@@ -30,12 +30,6 @@
 //!
 //! **What it refuses.** A disk that cannot be read or written, a directory that belongs to another node or is in use,
 //! an unknown format, and a migration that it cannot verify: each with a reason, and without any change.
-
-// ALIASES
-#[doc(hidden)]
-pub extern crate self as store;
-use synod_protocol as protocol;
-// END
 
 pub mod backup;
 mod checkpointer;
@@ -65,16 +59,15 @@ mod snapshot_files;
 pub mod sqlite;
 pub mod verify;
 
-#[doc(hidden)]
-pub use schema::{FORMAT, OLDEST_FORMAT};
-
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::protocol::Record;
-use crate::protocol::durable::Durable;
-use crate::protocol::service::Services;
-use crate::protocol::types::{Instance, Value};
+#[doc(hidden)]
+pub use schema::{FORMAT, OLDEST_FORMAT};
+use synod_protocol::Record;
+use synod_protocol::durable::Durable;
+use synod_protocol::service::Services;
+use synod_protocol::types::{Instance, Value};
 
 /// Writes the state of a snapshot to disk, on any thread and ahead of the record that makes the snapshot valid. Without it,
 /// [`Store::write`] does so when it gets the record.

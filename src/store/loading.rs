@@ -12,6 +12,14 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
+use synod_protocol::Record;
+use synod_protocol::durable::Durable;
+use synod_protocol::log::members::Membership;
+use synod_protocol::log::state::{DurableState as Log, Snapshot};
+use synod_protocol::recovery::state::{Corruption, Part};
+use synod_protocol::registry;
+use synod_protocol::service::Services;
+use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 
 use super::digest::{Counts, Digests, Scan, Writer, scan};
 use super::log_scan::{self, Evidence};
@@ -21,14 +29,6 @@ use super::restarts;
 use super::schema::{Cell, INHERITED, Table, as_bits, as_blob, as_fields, as_flag, as_int, as_text, int, shown, text};
 use super::seal::SealRecord;
 use super::snapshot_files::Location;
-use crate::protocol::Record;
-use crate::protocol::durable::Durable;
-use crate::protocol::log::members::Membership;
-use crate::protocol::log::state::{DurableState as Log, Snapshot};
-use crate::protocol::recovery::state::{Corruption, Part};
-use crate::protocol::registry;
-use crate::protocol::service::Services;
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
 
 /// One finding of damage.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,13 +10,13 @@
 use std::collections::VecDeque;
 
 use rusqlite::Connection;
+use synod_protocol::log::entries::{Entries, Entry, decode};
+use synod_protocol::log::state::{Gap, Snapshot};
+use synod_protocol::types::Ballot;
 
 use super::entry_salvage::{self, Link, Run};
 use super::log_tables::{Epochs, note_of, row_checksum, slots_of};
 use super::schema::{as_bits, as_blob, as_int};
-use crate::protocol::log::entries::{Entries, Entry, decode};
-use crate::protocol::log::state::{Gap, Snapshot};
-use crate::protocol::types::Ballot;
 
 /// What the store knows about the log besides its rows.
 #[derive(Debug, Default)]

@@ -6,13 +6,13 @@
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, params};
+use synod_protocol::log::entries::{Entry, decode, encode};
+use synod_protocol::log::state::{Record, Snapshot};
+use synod_protocol::types::Ballot;
 
 use super::digest::{Writer, damaged};
 use super::schema::{self, Table, as_bits, as_flag, as_text, bits, int, text};
 use super::snapshot_files::Location;
-use crate::protocol::log::entries::{Entry, decode, encode};
-use crate::protocol::log::state::{Record, Snapshot};
-use crate::protocol::types::Ballot;
 
 /// The row of `log_epoch`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

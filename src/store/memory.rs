@@ -1,9 +1,10 @@
 //! A store in memory, for tests that need no disk.
 
+use synod_protocol::Record;
+use synod_protocol::durable::Durable;
+
 use super::{Decision, Store, StoreError};
 pub use crate::compat::in_memory::*;
-use crate::protocol::Record;
-use crate::protocol::durable::Durable;
 
 /// Keeps the state that results from all records, as long as the process runs.
 #[derive(Debug)]

@@ -17,12 +17,12 @@ use std::path::Path;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 use synod_base::{info, warn};
+use synod_protocol::types::NodeId;
 
 use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};
 use super::schema::FORMAT;
 use super::seal::SealRecord;
 use super::{StoreError, conversion};
-use crate::protocol::types::NodeId;
 
 /// The converted database, until it is verified.
 const COPY: &str = "node.db.migrating";

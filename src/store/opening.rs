@@ -15,6 +15,7 @@ use std::path::Path;
 
 use rusqlite::{Connection, ErrorCode};
 use synod_base::warn;
+use synod_protocol::types::NodeId;
 
 use super::digest::Counts;
 use super::files::{build_database, io_error, open_database, remove, sync_directory};
@@ -24,7 +25,6 @@ use super::recovery_tables::DATABASE;
 use super::schema::{self, FORMAT, OLDEST_FORMAT};
 use super::seal::SealRecord;
 use super::{StoreError, conversion, salvage, seal};
-use crate::protocol::types::NodeId;
 
 /// An opened database.
 pub(super) struct Opening {

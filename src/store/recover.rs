@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use jiff::Zoned;
+use synod_protocol::recovery::forced::ForcedRecovery;
+use synod_protocol::types::NodeId;
 use tempfile::TempDir;
 
 use super::files::{io_error, lock};
@@ -13,8 +15,6 @@ use super::sqlite::Sqlite;
 use super::verify::{VerifyError, verify};
 use super::{Store, StoreError, seal, snapshot_files};
 pub use crate::compat::in_recover::*;
-use crate::protocol::recovery::forced::ForcedRecovery;
-use crate::protocol::types::NodeId;
 
 /// Why the recovery failed.
 #[derive(Debug, thiserror::Error)]

@@ -3,11 +3,11 @@
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, params};
+use synod_protocol::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record};
+use synod_protocol::types::NodeId;
 
 use super::digest::Writer;
 use super::schema::{self, Table, as_flag, as_int, as_text, int, text};
-use crate::protocol::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record};
-use crate::protocol::types::NodeId;
 
 /// Writes one record, inside the transaction of its batch.
 pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Result<()> {

@@ -1,11 +1,11 @@
 //! The count of a lab's restarts and resets: a row of `protocol_rows`, which a production node never has.
 
 use rusqlite::types::ValueRef;
+use synod_protocol::restart_count::RestartCount;
+use synod_protocol::types::Instance;
 
 use super::digest::Writer;
 use super::schema::{Table, as_text, int, text};
-use crate::protocol::restart_count::RestartCount;
-use crate::protocol::types::Instance;
 
 const PROTOCOL: &str = "paxos";
 const KEY: &str = "restarts";

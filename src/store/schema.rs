@@ -8,10 +8,9 @@ use std::sync::LazyLock;
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ToSql};
-
-use crate::protocol::recovery::state::Part;
-use crate::protocol::registry;
-use crate::protocol::registry::state::Field;
+use synod_protocol::recovery::state::Part;
+use synod_protocol::registry;
+use synod_protocol::registry::state::Field;
 
 /// Format 7 moved the state of the snapshot to a file of its own, 6 added a table, 5 digests and a checksum per row, 4 the
 /// eventual board and the registers, 3 the number of batches of the log.

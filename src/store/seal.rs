@@ -30,11 +30,11 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use synod_base::warn;
+use synod_protocol::types::NodeId;
 
 use super::StoreError;
 use super::files::sync_directory;
 use super::schema::{self, bits, int, text};
-use crate::protocol::types::NodeId;
 
 /// The content of the seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -17,12 +17,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use synod_protocol::service::Services;
+use synod_protocol::service::chunks::FilePosition;
 
 use super::StoreError;
 use super::files::sync_directory;
 use super::reserve::is_out_of_space;
-use crate::protocol::service::Services;
-use crate::protocol::service::chunks::FilePosition;
 
 /// The length below which no new file is begun.
 const MIN_ROTATION_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };

@@ -34,6 +34,13 @@ use jiff::Zoned;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ffi};
 use synod_base::warn;
+use synod_protocol::Record;
+use synod_protocol::durable::Durable;
+use synod_protocol::log;
+use synod_protocol::log::state::Record::{Append, Commit, Compact};
+use synod_protocol::recovery::state::{self as recovery, Part};
+use synod_protocol::registry;
+use synod_protocol::types::{NodeId, Value};
 
 use super::checkpointer::{self, Checkpointer};
 use super::digest::{Counts, Writer};
@@ -47,13 +54,6 @@ use super::schema::{INHERITED, Table, text};
 use super::seal::{Seal, SealContent, SealRecord, SealState};
 use super::snapshot_files::{Location, SnapshotFiles};
 use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
-use crate::protocol::Record;
-use crate::protocol::durable::Durable;
-use crate::protocol::log;
-use crate::protocol::log::state::Record::{Append, Commit, Compact};
-use crate::protocol::recovery::state::{self as recovery, Part};
-use crate::protocol::registry;
-use crate::protocol::types::{NodeId, Value};
 
 /// After so many records the store begins a checkpoint even if the node is busy; after twice as many it waits for it.
 /// The write-ahead log, then 8 MiB and at most 16 MiB long, is overwritten from its beginning: a sync of existing

@@ -7,21 +7,21 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use rusqlite::Connection;
+use synod_protocol::log::entries::{Command, Entry};
+use synod_protocol::log::members::Membership;
+use synod_protocol::log::{self, state::Snapshot};
+use synod_protocol::recovery::StartContext;
+use synod_protocol::recovery::state::{Part, Record as Recovery};
+use synod_protocol::registry::Registered;
+use synod_protocol::registry::state::Change;
+use synod_protocol::service::sample::state;
+use synod_protocol::tpc::Tpc;
+use synod_protocol::types::{Ballot, NodeId};
 use tempfile::TempDir;
 
 use super::memory::MemoryStore;
 use super::sqlite::Sqlite;
 use super::*;
-use crate::protocol::log::entries::{Command, Entry};
-use crate::protocol::log::members::Membership;
-use crate::protocol::log::{self, state::Snapshot};
-use crate::protocol::recovery::StartContext;
-use crate::protocol::recovery::state::{Part, Record as Recovery};
-use crate::protocol::registry::Registered;
-use crate::protocol::registry::state::Change;
-use crate::protocol::service::sample::state;
-use crate::protocol::tpc::Tpc;
-use crate::protocol::types::{Ballot, NodeId};
 
 mod cluster;
 mod damage;
@@ -81,7 +81,7 @@ proptest! {
 
 #[test]
 fn overlays_are_kept_and_damaged_copies_dropped() {
-    use crate::protocol::overlay::{DurableState as Held, Item, Key, Namespace, Record as Overlay, Stamp, Version};
+    use synod_protocol::overlay::{DurableState as Held, Item, Key, Namespace, Record as Overlay, Stamp, Version};
     let dir = TempDir::new().unwrap();
     let item = |key: &str, counter: u64, value: Option<&str>| {
         let stamp = Stamp { counter, node: id(8003) };
@@ -148,10 +148,10 @@ fn another_nodes_directory_is_refused() {
 
 /// Records of the protocols without a leader: a post, its deletion, the version vector, and a register.
 fn weak_records() -> Vec<Record> {
-    use crate::protocol::eventual::Eventual;
-    use crate::protocol::eventual::state::{Operation, Record as Board, Stamp};
-    use crate::protocol::register::state::{Record as Write, Timestamped};
-    use crate::protocol::register::{Register, Timestamp};
+    use synod_protocol::eventual::Eventual;
+    use synod_protocol::eventual::state::{Operation, Record as Board, Stamp};
+    use synod_protocol::register::state::{Record as Write, Timestamped};
+    use synod_protocol::register::{Register, Timestamp};
 
     let stamp = |clock| Stamp { clock, server: id(8000) };
     let board = |put, gone, changes| {

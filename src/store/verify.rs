@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rusqlite::Connection;
+use synod_protocol::recovery::state::Corruption;
+use synod_protocol::types::NodeId;
 
 use super::files::{io_error, lock};
 use super::loading::{self, Inspection};
@@ -13,8 +15,6 @@ use super::opening::{Kind, examine, owner};
 use super::schema::{FORMAT, OLDEST_FORMAT, shown};
 use super::seal::{self, SealContent};
 use super::{StoreError, conversion};
-use crate::protocol::recovery::state::Corruption;
-use crate::protocol::types::NodeId;
 
 /// The findings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -40,12 +40,13 @@ macro_rules! __flattened {
 
         const _: () = {
             #[derive(serde::Deserialize)]
-            #[doc(hidden)] pub struct Own {
+            #[allow(unreachable_pub, reason = "it is the associated type of a public trait")]
+            pub struct Own {
                 $($(#[$about_a])* $a: $A,)*
                 $($(#[$about_b])* $b: $B,)*
             }
 
-            impl<'de> $crate::xmlrpc::flattened::Flattened<'de> for $Name {
+            impl<'de> $crate::flattened::Flattened<'de> for $Name {
                 type Own = Own;
                 type Rest = $Rest;
 
@@ -60,7 +61,7 @@ macro_rules! __flattened {
 
             impl<'de> serde::Deserialize<'de> for $Name {
                 fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                    $crate::xmlrpc::flattened::read(deserializer)
+                    $crate::flattened::read(deserializer)
                 }
             }
         };

@@ -69,11 +69,6 @@
 //! In a `#[serde(untagged)]` enum, serde buffers the value and bends the rules: put [`Bytes`] before strings (a string
 //! takes bytes that are UTF-8) and [`DateTime`] after them (a date takes a string that looks like one).
 
-// ALIASES
-#[doc(hidden)]
-pub extern crate self as xmlrpc;
-// END
-
 mod containers;
 mod datetime;
 mod de;

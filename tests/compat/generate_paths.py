@@ -12,6 +12,7 @@ import os
 import subprocess
 import sys
 import tempfile
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -27,9 +28,42 @@ def rustdoc(commit: str) -> Json:
         subprocess.run(["tar", "-xm", "-C", source], input=archive, check=True)
         target = Path(os.environ.get("CARGO_TARGET_DIR", f"{source}/target")).resolve()
         env = os.environ | {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(target)}
-        flags = ["-Zunstable-options", "--output-format=json", "--document-hidden-items"]
-        subprocess.run(["cargo", "rustdoc", "--locked", "--lib", "--", *flags], cwd=source, env=env, check=True)
-        return json.loads((target / "doc/synod.json").read_text())
+        manifest = tomllib.loads(Path(source, "Cargo.toml").read_text())
+        crates = ["synod", *(name for name in manifest.get("workspace", {}).get("dependencies", {}) if is_library(name))]
+        # In a workspace, hidden items are public only for sibling crates, or are aliases that an earlier file names.
+        flags = ["-Zunstable-options", "--output-format=json"] + ["--document-hidden-items"] * (len(crates) == 1)
+        for crate in crates:
+            command = ["cargo", "rustdoc", "--locked", "--lib", "-p", crate, "--", *flags]
+            subprocess.run(command, cwd=source, env=env, check=True)
+        return merge([json.loads((target / "doc" / f"{crate.replace('-', '_')}.json").read_text()) for crate in crates])
+
+
+def is_library(name: str) -> bool:
+    """Whether the facade may re-export this dependency."""
+    return name.startswith("synod-") and name not in ("synod-grade", "synod-testkit")
+
+
+def merge(crates: list[Json]) -> Json:
+    """Join the descriptions of several crates into one whose root is the first. IDs become unique strings."""
+    defined = {
+        (item["kind"], *item["path"]): f"{number}:{id_}"
+        for number, crate in enumerate(crates)
+        for id_, item in crate["paths"].items()
+        if item["crate_id"] == 0
+    }
+
+    def qualify(number: int, value: Any, key: str = "") -> Any:
+        if isinstance(value, dict):
+            return {name: qualify(number, member, name) for name, member in value.items()}
+        if isinstance(value, list):
+            return [qualify(number, element, key) for element in value]
+        if isinstance(value, int) and key in ("id", "items", "fields", "variants", "impls", "tuple"):
+            item, own = crates[number]["paths"].get(str(value)), f"{number}:{value}"
+            return defined.get((item["kind"], *item["path"]), own) if item and item["crate_id"] else own
+        return value
+
+    index = {f"{n}:{id_}": qualify(n, item) for n, crate in enumerate(crates) for id_, item in crate["index"].items()}
+    return {"root": f"0:{crates[0]['root']}", "index": index}
 
 
 def tagged(value: Json) -> tuple[str, Any]:

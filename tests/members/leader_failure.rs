@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::*;
 use serde_json::Value;
+
+use super::*;
 
 /// What changes. Node 0 to `n - 1` found the cluster, and the next one joins it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

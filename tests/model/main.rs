@@ -9,7 +9,7 @@
 //! The models share no code with the library: they check the design, and the simulator checks the code. Each model
 //! has an enum `Defect` of rules that are known to be wrong, and a test for each that expects a counterexample.
 //!
-//! `cargo test --test model -- --nocapture` prints the state counts and the counterexamples; `--ignored` runs the
+//! `cargo test -p synod-model-tests -- --nocapture` prints the state counts and the counterexamples; `--ignored` runs the
 //! larger bounds.
 
 mod handoff;

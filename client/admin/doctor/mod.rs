@@ -9,6 +9,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use probe::Observation;
+use rules::{Finding, Severity};
 use serde_json::json;
 
 use crate::connection::{ConnectArgs, Connection};
@@ -16,8 +18,6 @@ use crate::console::{Console, one_line};
 use crate::output::Output;
 use crate::repl::lab::Lab;
 use crate::status::Status;
-use probe::Observation;
-use rules::{Finding, Severity};
 
 /// Which cluster to look at.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]

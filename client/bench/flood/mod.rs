@@ -19,6 +19,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
+use connections::{Flood, KNOWN, Kind};
+use honest::Honest;
+use rows::Row;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use synod::api::Version;
 use synod::protocol::method::Role;
@@ -31,9 +34,6 @@ use crate::bench::args::FloodArgs;
 use crate::cluster::{CLUSTER_SECRET, CREDENTIALS};
 use crate::process::Source;
 use crate::status::Status;
-use connections::{Flood, KNOWN, Kind};
-use honest::Honest;
-use rows::Row;
 
 /// Descriptors that this process needs besides those of the connections.
 const OTHER_DESCRIPTORS: u64 = 64;

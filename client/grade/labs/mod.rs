@@ -7,9 +7,10 @@ pub(crate) mod paxos;
 mod script;
 mod tpc;
 
+use script::Scripted;
+
 use crate::args::LabKind;
 use crate::engine::Suite;
-use script::Scripted;
 
 pub(crate) fn suite(kind: LabKind) -> Suite {
     match kind {

@@ -23,14 +23,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
-use tempfile::TempDir;
-
 use namespaces::{Bridge, Network};
 use ports::Reservation;
 use process::Process;
 pub(crate) use settings::Settings;
 pub(crate) use submission::Submission;
 use supervisor::{Job, Notification};
+use tempfile::TempDir;
 
 /// The polling interval.
 pub(crate) const POLL: Duration = Duration::from_millis(5);

@@ -26,6 +26,13 @@ pub(crate) mod words;
 use std::fmt;
 use std::time::Duration;
 
+use arguments::Arguments;
+pub(crate) use usage::UsageError;
+use usage::shown;
+pub(crate) use values::Literal;
+use values::{and, word_of};
+use words::Word;
+
 // What most commands need, so that each can take it from here.
 use crate::cluster::caller::Answered;
 use crate::cluster::failed::{Ended, Failed};
@@ -34,12 +41,6 @@ use crate::port::Port;
 use crate::repl::lab::Lab;
 use crate::repl::names::Kind;
 use crate::status::Status;
-use arguments::Arguments;
-pub(crate) use usage::UsageError;
-use usage::shown;
-pub(crate) use values::Literal;
-use values::{and, word_of};
-use words::Word;
 
 /// All there is to say about a command.
 pub(crate) struct Definition {

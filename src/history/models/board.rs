@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::{Call, Model};
-use crate::history::{Answer, Op, Post};
+use crate::{Answer, Op, Post};
 
 /// A board lists posts in the order in which they took effect, and never reuses an id.
 ///

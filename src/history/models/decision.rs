@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Call, Model};
-use crate::history::{Answer, Op};
+use crate::{Answer, Op};
 
 /// An instance of single-decree Paxos: the first proposal that takes effect is chosen for good, and every proposer gets
 /// its value.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::{Call, Model};
-use crate::history::{Answer, Op};
+use crate::{Answer, Op};
 
 /// A file can be created, extended, read as a whole, and deleted.
 #[derive(Debug, Clone, Copy, Default)]

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Call, Model, Monotonic};
-use crate::history::{Answer, Op};
+use crate::{Answer, Op};
 
 /// A key with versions.
 ///

@@ -6,7 +6,7 @@ use std::fmt;
 use super::key::Entry;
 use super::lock::{lasts_until_ns, may_be_over};
 use super::{Call, Model};
-use crate::history::{Answer, Held, Op};
+use crate::{Answer, Held, Op};
 
 /// Several keys, each as [`Key`](super::Key) describes it. A transaction compares and does all at one moment.
 ///

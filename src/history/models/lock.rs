@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Call, Model, Monotonic};
-use crate::history::{Answer, Op};
+use crate::{Answer, Op};
 
 /// A lock has one holder at a time, unless all holders share it or are no more than each of them allows; and every grant has a
 /// higher token than all before it.

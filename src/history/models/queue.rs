@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::lock::{lasts_until_ns, may_be_over};
 use super::{Call, Model, Monotonic};
-use crate::history::{Answer, Op, Post};
+use crate::{Answer, Op, Post};
 
 /// A queue delivers each item to one client at a time, the first one that no client has.
 ///

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Call, Model};
-use crate::history::{Answer, Op};
+use crate::{Answer, Op};
 
 /// A register: a read returns the value written last.
 #[derive(Debug, Clone, Copy, Default)]

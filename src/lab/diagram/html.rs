@@ -5,8 +5,8 @@ use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
 
 use super::Picture;
 use super::svg::{self, Theme, escaped};
-use crate::lab::steps::{self, Cells, LECTURE, Step};
-use crate::lab::trace::Trace;
+use crate::steps::{self, Cells, LECTURE, Step};
+use crate::trace::Trace;
 
 const STYLE: &str = include_str!("html.css");
 const SCRIPT: &str = include_str!("html.js");

@@ -1,8 +1,8 @@
 //! Turns an event into its label, its tone and its vote for a picture.
 
 use super::{Mark, Tone};
-use crate::lab::names::Names;
-use crate::lab::trace::{Event, Kind};
+use crate::names::Names;
+use crate::trace::{Event, Kind};
 
 /// The description of one event.
 pub(super) struct Description<'a> {

@@ -2,14 +2,14 @@
 //!
 //! Each event of a node belongs to one row: to the row that draws it, or else to the row of the node's last drawn
 //! event. So a promise belongs to the row in which its Prepare arrives. Read row by row, each node's events keep their
-//! order, which lets [`crate::lab::steps`] replay them.
+//! order, which lets [`crate::steps`] replay them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::label::{Description, describe};
 use super::{Arrow, Delivery, Mark, Quorum, Row, Scope, Shape};
-use crate::lab::names::Names;
-use crate::lab::trace::{Event, Kind, Trace};
+use crate::names::Names;
+use crate::trace::{Event, Kind, Trace};
 
 /// How many rows back an arrow may look for a row to join.
 const LOOKBACK: usize = 12;

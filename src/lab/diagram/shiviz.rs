@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use crate::lab::trace::{Event, Kind, Trace};
+use crate::trace::{Event, Kind, Trace};
 
 /// The regular expression that parses the log.
 pub const EXPRESSION: &str = r"(?<host>\S+) (?<clock>\{.*\})\n(?<event>.*)";

@@ -9,7 +9,7 @@
 
 use super::legend::{self, Symbol};
 use super::{Arrow, Delivery, Mark, Picture, Row, Shape};
-use crate::lab::explain::{join_wrapped, wrap};
+use crate::explain::{join_wrapped, wrap};
 
 /// The width that every terminal has.
 pub const WIDTH: usize = 80;

@@ -1,8 +1,9 @@
 //! Explains an entry of the eventual board: the operations on it, which of them were concurrent, and which stamp won.
 
+use synod_protocol::clock::Relation;
+
 use super::plural;
-use crate::lab::trace::{Event, Kind, Trace, parse_ballot};
-use crate::protocol::clock::Relation;
+use crate::trace::{Event, Kind, Trace, parse_ballot};
 
 /// An operation on the entry, as recorded by the node that took it from a client.
 #[derive(Debug, Clone, Copy)]
@@ -17,7 +18,7 @@ struct Operation<'a> {
 }
 
 impl Operation<'_> {
-    /// The same rule as [`crate::protocol::eventual::state::Operation::beats`].
+    /// The same rule as [`synod_protocol::eventual::state::Operation::beats`].
     fn beats(&self, other: &Self) -> bool {
         (self.deletes, self.stamp) > (other.deletes, other.stamp)
     }

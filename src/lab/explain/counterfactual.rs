@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand::SeedableRng;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::durable::{Durable, InstanceState};
+use synod_protocol::paxos::{Options, Paxos, Proposal};
+use synod_protocol::quorum::Members;
+use synod_protocol::types::{self, Instance, NodeId, RequestId, Value};
+use synod_protocol::{Effect, Message, Out};
 
 use super::story::{Acceptor, Ballot, Number, Story};
-use crate::protocol::durable::{Durable, InstanceState};
-use crate::protocol::paxos::{Options, Paxos, Proposal};
-use crate::protocol::quorum::Members;
-use crate::protocol::types::{self, Instance, NodeId, RequestId, Value};
-use crate::protocol::{Effect, Message, Out};
 
 /// How often a simulated proposer begins a higher ballot after a refusal.
 const RETRIES: u32 = 32;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::list;
 use super::story::Number;
-use crate::lab::trace::{Event, Kind, Trace};
+use crate::trace::{Event, Kind, Trace};
 
 /// How many entries a leader has sent after the no-op entry that begins its epoch.
 pub(super) fn calls_in(trace: &Trace, epoch: Option<Number>) -> u64 {

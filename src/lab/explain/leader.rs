@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::story::grouped;
 use super::{entry, list, plural};
-use crate::lab::trace::{Event, Kind, Trace, parse_ballot};
+use crate::trace::{Event, Kind, Trace, parse_ballot};
 
 /// A candidate's rank: the epoch and counter of its last entry, and its id.
 type Rank = (Option<(u64, u32)>, u64, u32);

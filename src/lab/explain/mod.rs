@@ -15,13 +15,13 @@ pub mod questions;
 pub mod single;
 pub mod story;
 
+use story::Story;
 use textwrap::core::Word;
 use textwrap::wrap_algorithms::wrap_first_fit;
 use unicode_width::UnicodeWidthStr;
 
 use super::names::Names;
 use super::trace::Trace;
-use story::Story;
 
 /// The width at which texts are wrapped.
 pub const WIDTH: usize = 80;

@@ -3,7 +3,7 @@
 use super::counterfactual::{self, Branch};
 use super::story::{Ballot, Reason, Story, grouped, shown};
 use super::{list, plural, quoted};
-use crate::lab::names::Names;
+use crate::names::Names;
 
 /// With more ballots than this, only the first two, the last two and those that chose a value are explained.
 const MANY: usize = 6;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::lab::trace::{Event, Kind, Trace, parse_ballot};
+use crate::trace::{Event, Kind, Trace, parse_ballot};
 
 /// A ballot number as round and node, in comparable order.
 pub type Number = (u64, u32);

@@ -15,7 +15,7 @@ use super::explain::story::{Acceptor, Ballot, Replay, Story};
 use super::names::Names;
 use super::trace::{Event, Kind, Trace};
 
-/// The seven steps of Paxos, as a lecture numbers them from 1, and as [`crate::protocol::paxos`] does.
+/// The seven steps of Paxos, as a lecture numbers them from 1, and as [`synod_protocol::paxos`] does.
 pub const LECTURE: [&str; 7] = [
     "Choose a new ballot",
     "Send Prepare to all",

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use super::sentences::Reaction;
 use super::{Context, Question};
-use crate::lab::explain::quoted;
-use crate::lab::explain::single::{describe_reports, describe_value};
-use crate::lab::explain::story::{Reason, is_overruled};
-use crate::lab::trace::Kind;
+use crate::explain::quoted;
+use crate::explain::single::{describe_reports, describe_value};
+use crate::explain::story::{Reason, is_overruled};
+use crate::trace::Kind;
 
 /// The lesson of a question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,11 +1,11 @@
 //! Says what happens in a row, and why.
 
 use super::Context;
-use crate::lab::diagram::{Delivery, Tone};
-use crate::lab::explain::quoted;
-use crate::lab::explain::single::describe_value;
-use crate::lab::explain::story::{Acceptor, Number, grouped, is_overruled};
-use crate::lab::trace::{Facts, Kind};
+use crate::diagram::{Delivery, Tone};
+use crate::explain::quoted;
+use crate::explain::single::describe_value;
+use crate::explain::story::{Acceptor, Number, grouped, is_overruled};
+use crate::trace::{Facts, Kind};
 
 /// What an acceptor does with a Prepare or an Accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

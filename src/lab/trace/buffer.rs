@@ -8,13 +8,13 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
+use synod_protocol::clock::VectorClock;
+use synod_protocol::description::Description;
+use synod_protocol::eventual::state::Stamp;
+use synod_protocol::types::{Ballot, NodeId, Value};
 
 use super::Kind;
 use super::MessageId;
-use crate::protocol::clock::VectorClock;
-use crate::protocol::description::Description;
-use crate::protocol::eventual::state::Stamp;
-use crate::protocol::types::{Ballot, NodeId, Value};
 
 /// An event.
 #[derive(Debug, Clone, PartialEq, Eq)]

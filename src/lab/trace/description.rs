@@ -1,3 +1,3 @@
 //! The former path of [`Description`], kept for compatibility.
 
-pub use crate::protocol::description::Description;
+pub use synod_protocol::description::Description;

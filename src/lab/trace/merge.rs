@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use synod_protocol::clock::VectorClock;
+use synod_protocol::types::NodeId;
+
 use super::ring::Row;
 use super::{Event, Header, Kind, Trace};
-use crate::protocol::clock::VectorClock;
-use crate::protocol::types::NodeId;
 
 /// The events that one node recorded, or that another observer recorded about it.
 #[derive(Debug, Clone, Default)]

@@ -28,11 +28,11 @@ use std::collections::BTreeSet;
 use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
+use synod_protocol::clock::{Relation, Stamp};
+pub use synod_protocol::description::Facts;
+use synod_protocol::types::NodeId;
 
 pub use crate::compat::in_trace::*;
-use crate::protocol::clock::{Relation, Stamp};
-pub use crate::protocol::description::Facts;
-use crate::protocol::types::NodeId;
 
 /// Identifies a message by its sender and the sender's event count at the send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -12,16 +12,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use synod_protocol::Message;
+use synod_protocol::clock::Stamp;
+use synod_protocol::description::Description;
+use synod_protocol::log::trace::Repeated;
+use synod_protocol::types::NodeId;
+use synod_xmlrpc::flattened::flattened;
 
 pub use super::MessageId; // public for compatibility: see `compat`
 use super::buffer::{Entry, EventBuffer};
 use super::{Facts, Kind};
-use crate::protocol::Message;
-use crate::protocol::clock::Stamp;
-use crate::protocol::description::Description;
-use crate::protocol::log::trace::Repeated;
-use crate::protocol::types::NodeId;
-use crate::xmlrpc::flattened::flattened;
 
 /// How many events are kept; then the oldest are removed.
 pub const CAPACITY: usize = 1 << 16;
@@ -206,10 +206,11 @@ impl Row {
 
 #[cfg(test)]
 mod tests {
+    use synod_protocol::clock::Clocks;
+    use synod_protocol::types::{Ballot, Instance, Value};
+    use synod_protocol::{log, paxos};
+
     use super::*;
-    use crate::protocol::clock::Clocks;
-    use crate::protocol::types::{Ballot, Instance, Value};
-    use crate::protocol::{log, paxos};
 
     fn node(number: u32) -> NodeId {
         NodeId::new(number).unwrap()

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use synod_protocol::types::{Ballot, Value};
+use synod_protocol::values::shown;
 
 use super::{Cluster, Protocol, Reach, list};
-use crate::protocol::types::{Ballot, Value};
-use crate::protocol::values::shown;
 
 /// The state of a node in one instance.
 #[derive(Debug, Clone, Default)]

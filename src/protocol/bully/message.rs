@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::types::{Ballot, MAX_ROUND_LEAP, NodeId};
-use crate::protocol::wire::alone;
+use crate::types::{Ballot, MAX_ROUND_LEAP, NodeId};
+use crate::wire::alone;
 
 /// A node's rank: the node with the newer log wins, and the id breaks ties. The order of the fields defines the order
 /// of ranks.
@@ -100,7 +100,7 @@ pub struct Heartbeat {
     pub hears: BTreeSet<NodeId>,
     /// Whether the receiver must answer at once with a heartbeat.
     pub asks: bool,
-    /// The newest version of [commands](crate::protocol::service::command) that the sender knows. Earlier programs do
+    /// The newest version of [commands](crate::service::command) that the sender knows. Earlier programs do
     /// not say it.
     #[serde(default)]
     pub version: u8,

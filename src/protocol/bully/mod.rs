@@ -81,6 +81,11 @@ mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use message::{Announcement, Answer, Election, Heartbeat, LogTime, Message, Rank};
+use message::{implausible, leaps};
+use peer::Peer;
+use phase::Phase;
+pub use phase::{State, Status};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use synod_base::debug;
@@ -88,12 +93,6 @@ use synod_base::debug;
 use super::Out;
 use super::quorum::Members;
 use super::types::{Ballot, NodeId};
-use message::{implausible, leaps};
-use peer::Peer;
-use phase::Phase;
-
-pub use message::{Announcement, Answer, Election, Heartbeat, LogTime, Message, Rank};
-pub use phase::{State, Status};
 
 /// The shortest silence that can start an election, in ticks: overloaded machines stall for 140 to 220 ms.
 pub const MIN_SILENCE_TICKS: u64 = 30;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::message::{Heartbeat, Rank};
-use crate::protocol::types::{Ballot, NodeId};
+use crate::types::{Ballot, NodeId};
 
 /// For so many ticks after a peer's process has ended, messages that it sent before may still arrive; they are dropped.
 const LAST_WORDS_TICKS: u64 = 2;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::message::Rank;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::types::{Ballot, NodeId};
 
 /// The node's phase, with its details.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -1,10 +1,11 @@
 //! Golden scripts for whole scenarios, and properties over many seeds.
 
 use super::*;
-use crate::protocol::testing::cluster::node;
+use crate::testing::cluster::node;
 
 mod adapter;
 mod format;
+#[cfg(feature = "testing")]
 pub(crate) mod model;
 pub(crate) mod non_members;
 pub(crate) mod properties;

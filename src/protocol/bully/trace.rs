@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use super::{Answer, Heartbeat, Message};
-use crate::protocol::description::Description;
-use crate::protocol::log::trace::shown;
+use crate::description::Description;
+use crate::log::trace::shown;
 
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {

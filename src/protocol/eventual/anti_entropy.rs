@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::message::{Ask, Message, Tell};
 use super::state::{Entry, Operation, Stamp};
 use super::{Eventual, Out};
-use crate::protocol::clock::VectorClock;
-use crate::protocol::types::NodeId;
+use crate::clock::VectorClock;
+use crate::types::NodeId;
 
 /// A running repair: the answers of one other node.
 #[derive(Debug, Clone)]

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::state::{DurableState, Entry, Operation, Record, Stamp};
+use crate::clock::VectorClock;
 pub use crate::compat::in_eventual_board::*;
-use crate::protocol::clock::VectorClock;
-use crate::protocol::types::NodeId;
+use crate::types::NodeId;
 
 /// The most changes, and the most bytes of their texts, that are kept for clients that watch.
 const MAX_JOURNAL: usize = 4096;

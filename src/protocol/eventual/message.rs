@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::state::{Operation, Stamp};
-use crate::protocol::clock::VectorClock;
-use crate::protocol::wire::alone;
+use crate::clock::VectorClock;
+use crate::wire::alone;
 
 /// The messages of the eventual board; the table in [`super`] lists their senders, receivers and occasions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -3,22 +3,20 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::flattened::flattened;
+use synod_xmlrpc::{Fault, any_u64};
 
 use super::board::{Board, Change, ChangeKind};
 use super::state::Stamp;
 use super::{Eventual, Refusal};
-use crate::protocol::faults::{
-    BAD_OPTION, FORGOTTEN, FULL, NO_MEMBER, NOT_FOUND, OTHER_HISTORY, TOO_LARGE, UNAVAILABLE,
-};
-use crate::protocol::host::Host;
-use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, Topic, method, methods, timeout};
-use crate::protocol::registry::methods::Callable;
-use crate::protocol::service::cursor::WatchCursor;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::types::NodeId;
-use crate::xmlrpc::flattened::flattened;
-use crate::xmlrpc::{Fault, any_u64};
+use crate::faults::{BAD_OPTION, FORGOTTEN, FULL, NO_MEMBER, NOT_FOUND, OTHER_HISTORY, TOO_LARGE, UNAVAILABLE};
+use crate::host::Host;
+use crate::method::limits::Checker;
+use crate::method::{Caller, Method, NodeInfo, Options, Plan, Topic, method, methods, timeout};
+use crate::registry::methods::Callable;
+use crate::service::cursor::WatchCursor;
+use crate::service::limits::Limits;
+use crate::types::NodeId;
 
 /// What a row of a list weighs beside its text.
 const ROW_BYTES: usize = 64;

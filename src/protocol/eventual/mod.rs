@@ -101,8 +101,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use anti_entropy::Repair;
+use board::{Board, Tombstone};
+pub use message::Message;
+use message::{Have, Spread};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+pub use refusal::Refusal;
+use state::{DurableState, Operation, Stamp};
 
 use super::Out;
 use super::clock::VectorClock;
@@ -113,13 +119,6 @@ use super::registry::state::Persistent as _;
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
 pub use crate::compat::in_eventual::*;
-use anti_entropy::Repair;
-use board::{Board, Tombstone};
-use message::{Have, Spread};
-use state::{DurableState, Operation, Stamp};
-
-pub use message::Message;
-pub use refusal::Refusal;
 
 /// By how much one message may raise a node's clock.
 pub const MAX_LEAP: u64 = 1 << 20;
@@ -681,7 +680,7 @@ impl Eventual {
     // Recovery: a node that has lost state must never reuse a stamp, and all boards must become equal.
 
     /// The node may have forgotten its state of the board: it accepts no operations from clients before enough other
-    /// nodes have sent it theirs. See [`crate::protocol::recovery`].
+    /// nodes have sent it theirs. See [`crate::recovery`].
     fn recovering(mut self, losses: u64) -> Self {
         // The store has also reset the version vector; what the node has received since stays.
         self.await_full_state(losses);
@@ -701,7 +700,7 @@ impl Eventual {
 
     /// Another node has sent its whole state. After enough of them this node takes part again.
     fn on_full_state(&mut self, from: NodeId) {
-        let needed = crate::protocol::recovery::needed(&self.members);
+        let needed = crate::recovery::needed(&self.members);
         let Some(told) = &mut self.newcomer else { return };
         told.insert(from);
         if told.iter().filter(|node| self.members.contains(**node)).count() >= needed {

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::clock::VectorClock;
-use crate::protocol::description::Description;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::registry::state::{Field, Persistent, Table, Writer};
-use crate::protocol::types::NodeId;
-use crate::protocol::wire::as_numbered;
+use crate::clock::VectorClock;
+use crate::description::Description;
+use crate::recovery::state::Part;
+use crate::registry::state::{Field, Persistent, Table, Writer};
+use crate::types::NodeId;
+use crate::wire::as_numbered;
 
 /// Identifies an operation; a post's stamp also identifies its entry. Formatted as `7.8000`. Stamps are ordered by
 /// clock and then by server, so no two operations have the same one.

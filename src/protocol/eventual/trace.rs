@@ -2,7 +2,7 @@
 
 use super::Message;
 use super::state::{Operation, Record};
-use crate::protocol::description::Description;
+use crate::description::Description;
 
 /// How many characters of a text are shown.
 const MAX_TEXT_CHARS: usize = 60;

@@ -1,5 +1,5 @@
 //! Keeps a node's [`Cluster`] up to date from messages and from the log, and passes it on to the protocols. The design is in
-//! [`crate::guide::membership`]; the leader's part is in `strong::membership`.
+//! `synod::guide::membership`; the leader's part is in `strong::membership`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,14 +7,14 @@ use std::sync::Arc;
 use synod_base::info;
 
 use super::{Host, Message, Out, Sender};
-use crate::protocol::cluster::{Cluster, ClusterId, Stored};
-use crate::protocol::log::members::Membership;
-use crate::protocol::quorum::Configuration;
-use crate::protocol::recovery::Identity;
-use crate::protocol::recovery::message::Message as Recovery;
-use crate::protocol::recovery::state::{BootId, Part};
-use crate::protocol::strong::Strong;
-use crate::protocol::types::NodeId;
+use crate::cluster::{Cluster, ClusterId, Stored};
+use crate::log::members::Membership;
+use crate::quorum::Configuration;
+use crate::recovery::Identity;
+use crate::recovery::message::Message as Recovery;
+use crate::recovery::state::{BootId, Part};
+use crate::strong::Strong;
+use crate::types::NodeId;
 
 /// How often a new acceptor reports that it has copied the state, in ticks.
 const REPORT_TICKS: u64 = 3;

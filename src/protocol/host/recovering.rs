@@ -1,19 +1,19 @@
 //! Connects a node's protocols with the recovery: what they send to a node that has forgotten something, and how they
-//! use the answers. [`crate::protocol::recovery`] explains the whole.
+//! use the answers. [`crate::recovery`] explains the whole.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use super::{Host, Message, Out};
-use crate::protocol::cluster::{Cluster, Stored};
-use crate::protocol::durable::InstanceState;
-use crate::protocol::log::members::{MAX_MEMBERS, Membership};
-use crate::protocol::quorum::{Configuration, Members};
-use crate::protocol::recovery::message::{Inquiry, InquiryResponse, Page, Referral};
-use crate::protocol::recovery::state::Part;
-use crate::protocol::recovery::{Disposition, Identity, Message as Memories, Status};
-use crate::protocol::registry::Recoverable;
-use crate::protocol::types::{Instance, NodeId};
+use crate::cluster::{Cluster, Stored};
+use crate::durable::InstanceState;
+use crate::log::members::{MAX_MEMBERS, Membership};
+use crate::quorum::{Configuration, Members};
+use crate::recovery::message::{Inquiry, InquiryResponse, Page, Referral};
+use crate::recovery::state::Part;
+use crate::recovery::{Disposition, Identity, Message as Memories, Status};
+use crate::registry::Recoverable;
+use crate::types::{Instance, NodeId};
 
 impl Host {
     /// Notes the sender's identity, and returns whether to handle its message.

@@ -3,16 +3,17 @@
 
 mod adapter;
 pub(crate) mod lifecycle;
+#[cfg(feature = "testing")]
 mod model;
 pub(crate) mod state_loss;
 
 use super::*;
-use crate::protocol::Effect;
-use crate::protocol::ask::Done;
-use crate::protocol::eventual::{self, Eventual};
-use crate::protocol::paxos::{self, Outcome, Proposal};
-use crate::protocol::testing::cluster::node;
-use crate::protocol::types::{Ballot, Instance, RequestId, Value};
+use crate::Effect;
+use crate::ask::Done;
+use crate::eventual::{self, Eventual};
+use crate::paxos::{self, Outcome, Proposal};
+use crate::testing::cluster::node;
+use crate::types::{Ballot, Instance, RequestId, Value};
 
 fn host(id: u32, durable: Durable) -> Host {
     Host::new(
@@ -168,7 +169,7 @@ fn a_restart_forgets_no_promise_of_an_epoch_within_a_generation() {
     let options = Options { lab: true, strong: Some(strong::Options::default()), ..Options::default() };
     let mut host =
         Host::new(node(1), Members::new((1..=3).map(node)).unwrap(), options, remembering(4, true, false), 7);
-    let prepare = Message::Log(crate::protocol::log::Message::Prepare { epoch: ballot(1, 2) });
+    let prepare = Message::Log(crate::log::Message::Prepare { epoch: ballot(1, 2) });
     effects(&mut host, |host, out| host.on_message(of(2, 4), prepare, out));
     effects(&mut host, Host::restart);
     assert_eq!(host.generation(), 5);

@@ -9,9 +9,9 @@ use super::leader::{Follower, Leading};
 use super::members::Membership;
 use super::state::Record;
 use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
-use crate::protocol::Out;
-use crate::protocol::quorum::{Configuration, Tally};
-use crate::protocol::types::{Ballot, NodeId};
+use crate::Out;
+use crate::quorum::{Configuration, Tally};
+use crate::types::{Ballot, NodeId};
 
 /// The log that a promise describes.
 #[derive(Debug, Clone, Hash)]

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::members::Membership;
+use crate::cluster::ClusterId;
 pub use crate::compat::in_log_entries::*;
-use crate::protocol::cluster::ClusterId;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::types::{Ballot, NodeId};
 
 /// The content of an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -320,7 +320,7 @@ mod tests {
 
     fn members(count: u32) -> Arc<Membership> {
         let ids = (1..=count).map(|id| NodeId::new(id).unwrap());
-        Arc::new(crate::protocol::quorum::Members::new(ids).unwrap().into())
+        Arc::new(crate::quorum::Members::new(ids).unwrap().into())
     }
 
     fn log(texts: &[&str]) -> Entries {

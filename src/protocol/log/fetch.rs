@@ -11,10 +11,10 @@ use super::entries::{Entry, continues};
 use super::members::Membership;
 use super::state::{Gap, Record, Snapshot};
 use super::{Log, Message, Piece, Role};
-use crate::protocol::Out;
-use crate::protocol::service::Services;
-use crate::protocol::service::snapshot::Builder;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::Out;
+use crate::service::Services;
+use crate::service::snapshot::Builder;
+use crate::types::{Ballot, NodeId};
 
 /// Why a node fetches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

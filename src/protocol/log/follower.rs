@@ -5,8 +5,8 @@ use super::entries::{Entry, continues};
 use super::fetch::{Fetching, Purpose};
 use super::state::Record;
 use super::{Beginning, Log, MAX_ROUND_LEAP, Message, Notice, Role};
-use crate::protocol::Out;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::Out;
+use crate::types::{Ballot, NodeId};
 
 impl Log {
     /// Phase 1b for all slots at once: the acceptor promises, unless it has promised a higher epoch.

@@ -22,9 +22,9 @@ use std::sync::Arc;
 use super::members::{Change, ChangeRefusal, Membership};
 use super::state::Record;
 use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
-use crate::protocol::Out;
-use crate::protocol::quorum::{Members, Tally};
-use crate::protocol::types::{Ballot, NodeId};
+use crate::Out;
+use crate::quorum::{Members, Tally};
+use crate::types::{Ballot, NodeId};
 
 /// The most entries by which a follower outside the quorum may lag behind.
 pub(super) const LATE_ENTRIES: u64 = 512;
@@ -290,7 +290,7 @@ impl Log {
             // The leader writes to its own disk after the sends, so that the followers write at the same time.
             let most = usize::try_from(length - leading.flushed).unwrap_or(usize::MAX);
             let entries = self.durable.entries.page(leading.flushed, most, usize::MAX);
-            out.save(crate::protocol::Record::Log(Record::Append { after: leading.flushed, entries }));
+            out.save(crate::Record::Log(Record::Append { after: leading.flushed, entries }));
             leading.flushed = length;
             out.send(self.id, Message::Accepted { epoch, length: Some(length) });
         }

@@ -19,7 +19,7 @@
 //! 4. A candidate counts promises in the configuration *of the log that it adopts*, not that of its own: every promise
 //!    describes the configuration of its sender's log. It also asks nodes that it did not know before. So it leads
 //!    only with a quorum of its adopted log, none of which has a better log. This is equivalent to Raft's rule for votes.
-//! 5. The joint phase is for nodes that lose state ([`crate::protocol::recovery`]). The new members decide nothing alone
+//! 5. The joint phase is for nodes that lose state ([`crate::recovery`]). The new members decide nothing alone
 //!    before a majority of the old ones has the change. So answers that intersect every majority of some membership
 //!    reveal its successor, and the recovering node then needs answers from that one too.
 //!
@@ -31,14 +31,14 @@
 //! not running, only leads to an error ([`ChangeRefusal::Silent`]). Then the leader appends the entry. The new node was
 //! started as a non-member, so it does not try to lead before its log contains its membership.
 //!
-//! It can vote even before that: it answers every Prepare, Accept and Election (see [`crate::protocol::bully`]), and
+//! It can vote even before that: it answers every Prepare, Accept and Election (see [`crate::bully`]), and
 //! the asking node counts the answer if its own log contains the new member. So the leader may crash at any moment. If
 //! the new node's log lacks the address of another node, it reaches that node only by answering its messages.
 //!
 //! # Learners
 //!
 //! A *learner* gets the log like a member, but is none: it has no vote, and no majority counts it. So a change of the
-//! learners needs no rule of its own. The services keep them (see [`crate::protocol::service::learners`]), and the
+//! learners needs no rule of its own. The services keep them (see [`crate::service::learners`]), and the
 //! leader brings a new one up to date in the same way as a new member. To promote a learner is to add it as a member.
 //!
 //! # How a node is removed
@@ -63,8 +63,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use crate::compat::in_log_members::*;
-use crate::protocol::quorum::Members;
-use crate::protocol::types::NodeId;
+use crate::quorum::Members;
+use crate::types::NodeId;
 
 /// The most members: every write waits for a majority.
 pub const MAX_MEMBERS: usize = 64;
@@ -105,7 +105,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// The version of [commands](crate::protocol::service::command) that a node must know to make this change.
+    /// The version of [commands](crate::service::command) that a node must know to make this change.
     pub(crate) const fn version(&self) -> u8 {
         if matches!(self, Self::Learn { .. }) { 2 } else { 0 }
     }

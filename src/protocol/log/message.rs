@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::entries::{self, Entry};
 use super::members::Membership;
-use crate::protocol::types::Ballot;
-use crate::protocol::wire::{Encoded, encoded, signed};
+use crate::types::Ballot;
+use crate::wire::{Encoded, encoded, signed};
 
 /// The messages of the log; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -133,7 +133,7 @@ pub enum Piece {
         hash: u64,
         /// How many bytes of rows precede these.
         offset: u64,
-        /// The rows: see [`crate::protocol::service::snapshot`].
+        /// The rows: see [`crate::service::snapshot`].
         rows: Vec<u8>,
         /// What to ask for next; `None` after the last rows.
         next: Option<Vec<u8>>,

@@ -76,21 +76,21 @@ pub mod trace;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use campaign::{Campaign, Promised};
+use entries::{Command, Compacted};
+use fetch::{Fetching, SnapshotSender};
+pub use leader::Begun;
+use leader::Leading;
+use members::{ChangeRefusal, Membership};
+pub use message::{Beginning, Holding, Message, Piece};
+use repair::Repair;
+use state::{DurableState, Record, Snapshot};
+
 use super::Out;
 use super::quorum::Members;
 use super::service::Services;
 use super::types::{Ballot, NodeId};
 pub use crate::compat::in_log::*;
-use campaign::{Campaign, Promised};
-use entries::{Command, Compacted};
-use fetch::{Fetching, SnapshotSender};
-use leader::Leading;
-use members::{ChangeRefusal, Membership};
-use repair::Repair;
-use state::{DurableState, Record, Snapshot};
-
-pub use leader::Begun;
-pub use message::{Beginning, Holding, Message, Piece};
 
 /// The options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

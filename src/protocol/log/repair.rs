@@ -8,7 +8,7 @@
 //!   were never chosen, or are covered by a snapshot; then the leader's log, or another node's whole log, replaces this
 //!   one.
 //! - *Forgotten*: the node does not know what it promised and accepted. It has asked the others (see
-//!   [`crate::protocol::recovery`]), and promises the highest epoch that they promised. It takes over the log of
+//!   [`crate::recovery`]), and promises the highest epoch that they promised. It takes over the log of
 //!   highest rank among theirs, or the log of a leader whose epoch is not below that promise, with at least as many
 //!   entries as the others had accepted in that epoch. Either one contains everything that this node may have accepted
 //!   for a quorum, because the nodes that answered intersect each such quorum.
@@ -22,9 +22,9 @@ use super::entries::{Command, Entry};
 use super::fetch::{Fetching, Purpose};
 use super::state::{DurableState, Record};
 use super::{Holding, Log, Role};
-use crate::protocol::Out;
-use crate::protocol::recovery::message;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::Out;
+use crate::recovery::message;
+use crate::types::{Ballot, NodeId};
 
 /// After how many ticks the node asks again for entries that no other node had.
 const RETRY_TICKS: u64 = 300;

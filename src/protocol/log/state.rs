@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::entries::{Command, Entries, Entry};
 use super::members::Membership;
-use crate::protocol::service::Services;
-use crate::protocol::types::Ballot;
+use crate::service::Services;
+use crate::types::Ballot;
 
 /// The services' state after a slot.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

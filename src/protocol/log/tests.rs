@@ -14,10 +14,10 @@ use std::sync::Arc;
 use super::entries::{Entries, Entry};
 use super::members::Change;
 use super::*;
-use crate::protocol::quorum::Members;
-use crate::protocol::service::snapshot::tests::state;
-use crate::protocol::testing::cluster::node;
-use crate::protocol::{Effect, Message as AnyMessage};
+use crate::quorum::Members;
+use crate::service::snapshot::tests::state;
+use crate::testing::cluster::node;
+use crate::{Effect, Message as AnyMessage};
 
 /// If the leader's hash chain differs at the end of our log, the follower must not acknowledge anything.
 #[test]

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use super::entries::{Command, Entry};
 use super::state::Record;
 use super::{Message, Piece};
-use crate::protocol::description::Description;
-use crate::protocol::service::command::Command as ServiceCommand;
-use crate::protocol::types::Ballot;
+use crate::description::Description;
+use crate::service::command::Command as ServiceCommand;
+use crate::types::Ballot;
 
 /// The fields that idle messages between a leader and a follower repeat.
 #[derive(Debug, Default, PartialEq, Eq, Clone, Copy)]

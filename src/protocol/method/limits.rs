@@ -4,15 +4,16 @@
 //! parameter. Options and struct members are checked under their own names. The last rows match every name, so a new
 //! parameter is never unlimited.
 //!
-//! Values are limited by [`values`](crate::protocol::values), and numbers by the functions that interpret them, such as
+//! Values are limited by [`values`](crate::values), and numbers by the functions that interpret them, such as
 //! `deadline`. The services repeat some of these checks when they apply an entry, because a log may come from a node
 //! of another version.
 
-use crate::protocol::faults::{BAD_OPTION, FaultKind, KEY_TOO_LONG, TOO_LARGE};
-use crate::protocol::service::txn;
-use crate::protocol::values::MAX_VALUE_BYTES;
-use crate::protocol::{overlay, register};
-use crate::xmlrpc::Fault;
+use synod_xmlrpc::Fault;
+
+use crate::faults::{BAD_OPTION, FaultKind, KEY_TOO_LONG, TOO_LARGE};
+use crate::service::txn;
+use crate::values::MAX_VALUE_BYTES;
+use crate::{overlay, register};
 
 // These three equal the defaults of `service::limits::Limits`.
 const NAME_BYTES: usize = 255;
@@ -140,7 +141,7 @@ impl Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::service::limits::Limits;
+    use crate::service::limits::Limits;
 
     #[test]
     fn limits_agree_with_the_services_and_the_fast_path() {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::types::NodeId;
+use crate::types::NodeId;
 
 /// The slots of one node. The runner of plans owns them.
 #[derive(Debug, Default)]

@@ -41,12 +41,12 @@ use std::thread::LocalKey;
 #[doc(hidden)]
 pub use list::{Finder, Mutant};
 
-use crate::protocol::config::TESTING;
-use crate::protocol::eventual::Eventual;
-use crate::protocol::log::state::Record as log;
-use crate::protocol::register::Register;
-use crate::protocol::registry::Registered;
-use crate::protocol::{Effect, Message, Record, paxos};
+use crate::config::TESTING;
+use crate::eventual::Eventual;
+use crate::log::state::Record as log;
+use crate::register::Register;
+use crate::registry::Registered;
+use crate::{Effect, Message, Record, paxos};
 
 impl Mutant {
     /// Whether this build can switch it on.
@@ -54,7 +54,7 @@ impl Mutant {
         TESTING || self.is_in_museum() || (cfg!(debug_assertions) && self.is_single_decree())
     }
 
-    /// Whether an exhibit of [`crate::sim::museum`] needs it.
+    /// Whether an exhibit of `synod::sim::museum` needs it.
     pub const fn is_in_museum(self) -> bool {
         matches!(
             self,

@@ -8,22 +8,22 @@ use comfy_table::{Table, presets};
 use rayon::prelude::*;
 
 use super::{Finder, Mutant, failure};
-use crate::protocol::bully::tests::{non_members, properties as elections, scripts as bully};
-use crate::protocol::eventual::tests::scripts as weak;
-use crate::protocol::host::tests::{self as host, lifecycle, state_loss};
-use crate::protocol::log::tests as log;
-use crate::protocol::log::tests::{changes, recovering, replicas, state_transfer};
-use crate::protocol::paxos::tests::{acceptor, learning, proposing, scripts};
-use crate::protocol::service::kv::history::tests as history;
-use crate::protocol::service::locks::tests as locks;
-use crate::protocol::service::sessions::tests as sessions;
-use crate::protocol::service::txn::tests as txn;
-use crate::protocol::strong::calls::tests as calls;
-use crate::protocol::strong::deadlines::tests as deadlines;
-use crate::protocol::strong::disk_full::tests as room;
-use crate::protocol::strong::forwarded::tests as forwarded;
-use crate::protocol::strong::leadership_transfer::tests as transfer;
-use crate::protocol::strong::staleness::tests as age;
+use crate::bully::tests::{non_members, properties as elections, scripts as bully};
+use crate::eventual::tests::scripts as weak;
+use crate::host::tests::{self as host, lifecycle, state_loss};
+use crate::log::tests as log;
+use crate::log::tests::{changes, recovering, replicas, state_transfer};
+use crate::paxos::tests::{acceptor, learning, proposing, scripts};
+use crate::service::kv::history::tests as history;
+use crate::service::locks::tests as locks;
+use crate::service::sessions::tests as sessions;
+use crate::service::txn::tests as txn;
+use crate::strong::calls::tests as calls;
+use crate::strong::deadlines::tests as deadlines;
+use crate::strong::disk_full::tests as room;
+use crate::strong::forwarded::tests as forwarded;
+use crate::strong::leadership_transfer::tests as transfer;
+use crate::strong::staleness::tests as age;
 
 /// Tables that find what no script is about.
 const TABLES: &[(&str, fn())] = &[

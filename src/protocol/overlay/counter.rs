@@ -1,7 +1,7 @@
 //! Numbers that a node never uses twice.
 
 use super::{Namespace, Record, Stamp};
-use crate::protocol::Out;
+use crate::Out;
 
 /// How many numbers are reserved with one save; a crash loses the unused ones.
 const AHEAD: u64 = 1000;
@@ -91,10 +91,10 @@ pub(super) const fn renewed(reserved: u64, losses: u64) -> u64 {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::protocol::Effect;
-    use crate::protocol::overlay::{DurableState, Overlay};
-    use crate::protocol::registry::Registered;
-    use crate::protocol::registry::state::Persistent as _;
+    use crate::Effect;
+    use crate::overlay::{DurableState, Overlay};
+    use crate::registry::Registered;
+    use crate::registry::state::Persistent as _;
 
     /// The tests that must also find the planted defects.
     pub(crate) const TABLES: &[(&str, fn())] = &[("no_number_is_given_twice", no_number_is_given_twice)];

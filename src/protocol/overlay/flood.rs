@@ -44,9 +44,9 @@ use serde::{Deserialize, Serialize};
 use super::counter::DurableCounter;
 use super::items::Items;
 use super::{Answer, Call, DurableState, Failure, Item, Key, MAX_HOPS, Namespace, Record, Stamp, Version, done};
-use crate::protocol::Out;
-use crate::protocol::quorum::Members;
-use crate::protocol::types::{NodeId, RequestId, Value};
+use crate::Out;
+use crate::quorum::Members;
+use crate::types::{NodeId, RequestId, Value};
 
 /// The interval between greetings to a neighbour, in ticks.
 const HELLO_TICKS: u64 = 100;
@@ -129,7 +129,7 @@ impl Message {
     }
 }
 
-impl From<Message> for crate::protocol::Message {
+impl From<Message> for crate::Message {
     fn from(message: Message) -> Self {
         super::Message::Flood(message).into()
     }

@@ -50,8 +50,8 @@ use serde::{Deserialize, Serialize};
 use super::counter::DurableCounter;
 use super::items::Items;
 use super::{Answer, Call, DurableState, Failure, Item, Key, Namespace, Record, Stamp, Version, done};
-use crate::protocol::Out;
-use crate::protocol::types::{NodeId, RequestId, Value};
+use crate::Out;
+use crate::types::{NodeId, RequestId, Value};
 
 /// After how many ticks without an answer a question is repeated.
 const ANSWER_TICKS: u64 = 50;
@@ -144,7 +144,7 @@ impl Message {
     }
 }
 
-impl From<Message> for crate::protocol::Message {
+impl From<Message> for crate::Message {
     fn from(message: Message) -> Self {
         super::Message::Index(message).into()
     }

@@ -127,7 +127,7 @@ fn weight(key: &Key, version: &Version) -> usize {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::protocol::types::{NodeId, Value};
+    use crate::types::{NodeId, Value};
 
     fn item(key: &str, counter: u64, value: Option<&str>) -> Item {
         let stamp = Stamp { counter, node: NodeId::new(1).unwrap() };

@@ -1,19 +1,17 @@
 //! The methods of the overlays.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::chord::{Chord, Phase};
 use super::ring::Position;
 use super::{Answer, Ask, Call, Failure, Key, Overlay, OverlayKind};
-use crate::protocol::ask::Done;
-use crate::protocol::faults::{
-    KEY_TOO_LONG, NO_KEY, NOT_CONFIRMED, NOT_FOUND, NOT_NOW, NOT_REACHED, OVERLAY_FULL, RESTARTED,
-};
-use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
-use crate::protocol::registry::methods::Callable;
-use crate::protocol::types::{NodeId, Value};
-use crate::protocol::values::check_size;
-use crate::xmlrpc::Fault;
+use crate::ask::Done;
+use crate::faults::{KEY_TOO_LONG, NO_KEY, NOT_CONFIRMED, NOT_FOUND, NOT_NOW, NOT_REACHED, OVERLAY_FULL, RESTARTED};
+use crate::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
+use crate::registry::methods::Callable;
+use crate::types::{NodeId, Value};
+use crate::values::check_size;
 
 methods! {
     /// The methods of the overlays.

@@ -41,11 +41,17 @@ mod trace;
 use std::fmt;
 use std::sync::Arc;
 
+use chord::Chord;
+use flood::Flood;
+use index::Index;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+pub use record::{Namespace, Record};
+use ring::Position;
 use serde::de::{Deserializer, Error as _};
 use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
+pub use state::DurableState;
 
 use super::Out;
 use super::description::Description;
@@ -55,12 +61,6 @@ use super::registry::{Protocol, Recoverable, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
 use super::wire::alone;
 pub use crate::compat::in_overlay::*;
-use chord::Chord;
-use flood::Flood;
-use index::Index;
-pub use record::{Namespace, Record};
-use ring::Position;
-pub use state::DurableState;
 
 /// The most nodes in a route.
 pub const MAX_HOPS: usize = 64;

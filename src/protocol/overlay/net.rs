@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
-use crate::protocol::overlay::chord::Chord;
-use crate::protocol::overlay::flood::Flood;
-use crate::protocol::overlay::index::Index;
-use crate::protocol::overlay::{self, Answer, Call, DurableState, Failure, Message, Options, Overlay};
-use crate::protocol::registry::state::Persistent as _;
-use crate::protocol::registry::{self, Registered};
-use crate::protocol::types::{NodeId, RequestId};
-use crate::protocol::{Effect, Event, Message as AnyMessage, Out};
+use crate::overlay::chord::Chord;
+use crate::overlay::flood::Flood;
+use crate::overlay::index::Index;
+use crate::overlay::{self, Answer, Call, DurableState, Failure, Message, Options, Overlay};
+use crate::registry::state::Persistent as _;
+use crate::registry::{self, Registered};
+use crate::types::{NodeId, RequestId};
+use crate::{Effect, Event, Message as AnyMessage, Out};
 
 /// The longest message delay, in ticks.
 const MAX_DELAY: usize = 2;

@@ -1,7 +1,7 @@
 //! The steps in which a node saves its overlays.
 
 use super::{Item, Key, Overlay};
-use crate::protocol::registry::Registered;
+use crate::registry::Registered;
 
 /// The separate stores of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,7 +59,7 @@ pub enum Record {
     },
 }
 
-impl From<Record> for crate::protocol::Record {
+impl From<Record> for crate::Record {
     fn from(record: Record) -> Self {
         Overlay::to_save(record)
     }

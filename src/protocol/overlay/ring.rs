@@ -18,7 +18,7 @@ use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::protocol::types::NodeId;
+use crate::types::NodeId;
 
 /// Separates keys from nodes, so that a key whose text looks like a node does not get the node's position.
 const KEYS: u64 = 1;

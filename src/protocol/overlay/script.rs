@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use synod_testkit::scripts::{Args, Fallible, Interpreter, key as option, pos, separated, word};
 
 use super::net::{Member, Net, Outcome, id};
-use crate::protocol::Out;
-use crate::protocol::overlay::{Call, Key, Message, Options};
-use crate::protocol::types::{NodeId, RequestId, Value};
+use crate::Out;
+use crate::overlay::{Call, Key, Message, Options};
+use crate::types::{NodeId, RequestId, Value};
 
 /// The commands and outputs that differ between the overlays.
 pub(crate) trait Scripted: Member {
@@ -137,7 +137,7 @@ fn describe(outcome: &Outcome) -> String {
 }
 
 /// Keys and their values, in one line.
-pub(crate) fn listed(items: &crate::protocol::overlay::items::Items) -> String {
+pub(crate) fn listed(items: &crate::overlay::items::Items) -> String {
     let mut items: Vec<String> = items
         .iter()
         .map(|(key, version)| {

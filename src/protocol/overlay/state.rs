@@ -9,10 +9,10 @@ use super::counter::renewed;
 use super::items::Items;
 use super::record::{Namespace, Record};
 use super::{Item, Key, Stamp, Version};
-use crate::protocol::description::Description;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::registry::state::{Field, Persistent, Table, Writer};
-use crate::protocol::types::{NodeId, Value};
+use crate::description::Description;
+use crate::recovery::state::Part;
+use crate::registry::state::{Field, Persistent, Table, Writer};
+use crate::types::{NodeId, Value};
 
 /// The durable state of a node's overlays.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::{Key, Message, Record, Stamp};
-use crate::protocol::description::{Description, shortened};
+use crate::description::{Description, shortened};
 
 impl Message {
     pub(crate) fn about(&self) -> Description {

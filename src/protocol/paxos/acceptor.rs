@@ -5,8 +5,8 @@
 
 use super::state::InstanceState;
 use super::{MAX_ROUND_LEAP, Message, Paxos};
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
-use crate::protocol::{Out, Record};
+use crate::types::{Ballot, Instance, NodeId, Value};
+use crate::{Out, Record};
 
 impl Paxos {
     /// Phase 1b. The acceptor promises to accept no lower ballot, and reports the highest proposal that it has accepted.

@@ -22,14 +22,13 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use synod_base::error;
 
+pub use super::message::{Answer, Ask, Known};
 use super::state::InstanceState;
 use super::{Message, Paxos};
-use crate::protocol::durable::Durable;
-use crate::protocol::quorum::Members;
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
-use crate::protocol::{Event, Out, Record};
-
-pub use super::message::{Answer, Ask, Known};
+use crate::durable::Durable;
+use crate::quorum::Members;
+use crate::types::{Ballot, Instance, NodeId, Value};
+use crate::{Event, Out, Record};
 
 /// The most decisions per page.
 const PAGE_DECISIONS: usize = 256;

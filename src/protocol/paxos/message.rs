@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::types::{Ballot, Instance, Value};
+use crate::types::{Ballot, Instance, Value};
 
 /// The messages of single-decree Paxos; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::{Outcome, Proposal};
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::durable::InstanceState;
-use crate::protocol::faults::{BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, UNAVAILABLE, UNKNOWN};
-use crate::protocol::method::{
+use crate::ask::{Ask, Done};
+use crate::durable::InstanceState;
+use crate::faults::{BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, UNAVAILABLE, UNKNOWN};
+use crate::method::{
     AnswerOptions, Caller, Method, NodeInfo, Options, Plan, deadline, disk_full, method, methods, ticks,
 };
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
-use crate::protocol::values::{check_size, shown};
-use crate::xmlrpc::Fault;
+use crate::types::{Ballot, Instance, NodeId, Value};
+use crate::values::{check_size, shown};
 
 const MAX_IMPATIENT: u32 = 1000;
 

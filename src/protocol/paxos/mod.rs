@@ -24,7 +24,7 @@
 //! until the client's deadline.
 //!
 //! The acceptors follow the cluster's members; during a handoff each phase needs a majority of the old and of the new ones.
-//! See [`crate::guide::membership`].
+//! See `synod::guide::membership`.
 //!
 //! # Messages
 //!
@@ -43,7 +43,7 @@
 //!
 //! An acceptor's promise never decreases, and its accepted ballot is never above its promise. A ballot has one owner
 //! and one value. Before Accept(b, v) leaves, a majority of distinct members have promised exactly b, and v is the
-//! value of the highest ballot accepted among them, if there is one. [`crate::sim`] asserts these after every step.
+//! value of the highest ballot accepted among them, if there is one. `synod::sim` asserts these after every step.
 //!
 //! # Caveats
 //!
@@ -69,18 +69,17 @@ pub mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use learner::Learner;
+pub use message::Message;
+pub use proposal::{Outcome, Proposal};
+use proposer::Proposer;
 use rand_pcg::Pcg64Mcg;
 
 use super::Out;
 use super::durable::{Durable, InstanceState};
 use super::quorum::{Configuration, Members};
-use super::types::{Ballot, Instance, NodeId, RequestId};
-use learner::Learner;
-use proposer::Proposer;
-
 pub use super::types::MAX_ROUND_LEAP;
-pub use message::Message;
-pub use proposal::{Outcome, Proposal};
+use super::types::{Ballot, Instance, NodeId, RequestId};
 
 /// The options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! A client's proposal, and its outcome.
 
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
+use crate::types::{Ballot, Instance, NodeId, Value};
 
 /// A client's proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

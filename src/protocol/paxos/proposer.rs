@@ -9,10 +9,10 @@ use rand::RngExt;
 
 use super::state::InstanceState;
 use super::{MAX_ROUND_LEAP, Message, Outcome, Paxos, Proposal};
-use crate::protocol::ask::Done;
-use crate::protocol::quorum::{Configuration, Members, Tally};
-use crate::protocol::types::{Ballot, Instance, NodeId, RequestId, Value};
-use crate::protocol::{Event, Out, Record};
+use crate::ask::Done;
+use crate::quorum::{Configuration, Members, Tally};
+use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
+use crate::{Event, Out, Record};
 
 /// How many ticks a thrifty ballot waits for the acceptors that it asked: longer than a sync normally takes.
 const WIDEN_TICKS: u64 = 5;

@@ -1,6 +1,6 @@
 //! A node's durable state of one instance.
 
-use crate::protocol::types::{Ballot, Value};
+use crate::types::{Ballot, Value};
 
 /// What is remembered of one instance. Lamport's acceptor keeps the first two.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]

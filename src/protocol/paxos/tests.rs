@@ -1,14 +1,15 @@
 //! Golden scripts for whole scenarios, and tables for single rules.
 
 use super::*;
-use crate::protocol::testing::cluster::{members, node};
-use crate::protocol::types::Value;
-use crate::protocol::{Effect, Event, Record};
+use crate::testing::cluster::{members, node};
+use crate::types::Value;
+use crate::{Effect, Event, Record};
 
 pub(crate) mod acceptor;
 mod adapter;
 mod format;
 pub(crate) mod learning;
+#[cfg(feature = "testing")]
 mod model;
 mod order;
 mod outcomes;

@@ -1,7 +1,7 @@
 //! Describes the messages of single-decree Paxos for traces.
 
 use super::Message;
-use crate::protocol::description::Description;
+use crate::description::Description;
 
 impl Message {
     pub(crate) fn about(&self) -> Description {

@@ -7,9 +7,9 @@ use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 
 use super::{Message, learner};
-use crate::protocol::answer::{Answer, Refusal};
-use crate::protocol::method::{ANY, BALLOT, Entry, Parameter, Role, Shapes};
-use crate::protocol::types::{Ballot, Instance, Value};
+use crate::answer::{Answer, Refusal};
+use crate::method::{ANY, BALLOT, Entry, Parameter, Role, Shapes};
+use crate::types::{Ballot, Instance, Value};
 
 /// The messages of single-decree Paxos. In a lab, guests may send them, too, without an envelope.
 #[doc(hidden)]

@@ -1,9 +1,9 @@
 //! The last resort: a person gives up data that cannot be recovered. No node ever does this by itself.
 
 use super::state::{BootId, Part, Record};
-use crate::protocol::Record as AnyRecord;
-use crate::protocol::durable::Durable;
-use crate::protocol::log::state::Record as LogRecord;
+use crate::Record as AnyRecord;
+use crate::durable::Durable;
+use crate::log::state::Record as LogRecord;
 
 /// What would be given up, and the records for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,10 +61,10 @@ impl Durable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::log::entries::{Command, Entries};
-    use crate::protocol::log::state::Gap;
-    use crate::protocol::recovery::StartContext;
-    use crate::protocol::types::{Ballot, NodeId};
+    use crate::log::entries::{Command, Entries};
+    use crate::log::state::Gap;
+    use crate::recovery::StartContext;
+    use crate::types::{Ballot, NodeId};
 
     #[test]
     fn what_is_given_up_is_said_and_marked_and_nothing_stands_in_the_way_afterwards() {

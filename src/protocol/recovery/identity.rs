@@ -5,8 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::state::BootId;
-use crate::protocol::cluster::Cluster;
-use crate::protocol::types::{Malformed, NodeId, digits};
+use crate::cluster::Cluster;
+use crate::types::{Malformed, NodeId, digits};
 
 /// The sender's identity, which accompanies every message: its life, and the incarnations it knows of other nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -15,7 +15,7 @@ pub struct Identity {
     pub life: BootId,
     /// The known incarnations of nodes that have lost their memory at least once.
     pub incarnations: BTreeMap<NodeId, u64>,
-    /// The restarts and resets of its lab in this generation, as in [`crate::protocol::Record::Restart`].
+    /// The restarts and resets of its lab in this generation, as in [`crate::Record::Restart`].
     pub restarts: u64,
     /// What the sender knows of its cluster. This and the next field are not part of the text form, which earlier releases
     /// must parse; they travel beside it.

@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::state::{BootId, Part};
 pub use crate::compat::in_recovery_message::*;
-use crate::protocol::log::members::Membership;
-use crate::protocol::log::message::Holding;
-use crate::protocol::paxos::state::InstanceState;
-use crate::protocol::register::state::Timestamped;
-use crate::protocol::types::{Ballot, Instance};
-use crate::protocol::wire::encoded;
+use crate::log::members::Membership;
+use crate::log::message::Holding;
+use crate::paxos::state::InstanceState;
+use crate::register::state::Timestamped;
+use crate::types::{Ballot, Instance};
+use crate::wire::encoded;
 
 /// The messages of the recovery; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -192,9 +192,9 @@ pub(crate) struct InstanceRow {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) promised: Option<Ballot>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) accepted: Option<(Ballot, crate::protocol::types::Value)>,
+    pub(crate) accepted: Option<(Ballot, crate::types::Value)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) decided: Option<(Ballot, crate::protocol::types::Value)>,
+    pub(crate) decided: Option<(Ballot, crate::types::Value)>,
 }
 
 /// What is held of a name, in encoded form.

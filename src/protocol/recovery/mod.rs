@@ -37,7 +37,7 @@
 //!
 //! # Whom it asks
 //!
-//! [`crate::guide::membership`] has the design, and [`super::host::Host`] applies it: the member sets come from the answers, never
+//! `synod::guide::membership` has the design, and [`super::host::Host`] applies it: the member sets come from the answers, never
 //! from the node's own state. A new acceptor copies the state of the old ones with the same messages ([`Recovery::copy`]).
 //!
 //! # Bootstrap
@@ -90,8 +90,12 @@ mod trace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use identity::Identity;
+pub use message::Message;
+use message::{Inquiry, InquiryResponse, Page};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use state::{BootId, DurableState, Part, PeerState, Record};
 use synod_base::{error, info, warn};
 
 use super::cluster::Stored;
@@ -100,10 +104,6 @@ use super::quorum::Members;
 use super::types::NodeId;
 use super::{Out, Record as AnyRecord};
 pub use crate::compat::in_recovery::*;
-pub use identity::Identity;
-pub use message::Message;
-use message::{Inquiry, InquiryResponse, Page};
-use state::{BootId, DurableState, Part, PeerState, Record};
 
 /// How often a node sends its questions, in ticks.
 const ASK_TICKS: u64 = 5;

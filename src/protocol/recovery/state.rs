@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
-use crate::protocol::cluster::Stored;
-use crate::protocol::types::{Malformed, NodeId, digits};
+use crate::cluster::Stored;
+use crate::types::{Malformed, NodeId, digits};
 
 /// One start of a node's process with one history of its disk. Formatted as `incarnation.start.nonce.progress`.
 ///

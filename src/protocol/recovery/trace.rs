@@ -3,7 +3,7 @@
 use super::Message;
 use super::message::{Inquiry, InquiryResponse, Page};
 use super::state::{Part, Record};
-use crate::protocol::description::Description;
+use crate::description::Description;
 
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::QuorumSizes;
 use super::state::{Timestamp, Timestamped};
-use crate::protocol::types::{NodeId, RequestId, Value};
+use crate::types::{NodeId, RequestId, Value};
 
 /// What a client asks for: to read a register, or to write it if there is a value.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::state::{Timestamp, Timestamped};
-use crate::protocol::wire::alone;
+use crate::wire::alone;
 
 /// The messages of the register; the table in [`super`] lists their senders and occasions. `call` is the asking node's
 /// number for its client's call; an answer counts only for that call.

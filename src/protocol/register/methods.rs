@@ -1,19 +1,19 @@
 //! The methods of the quorum registers.
 
 use serde::{Deserialize, Deserializer, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::{Ask, Done, Failure, InvalidQuorumSizes, MAX_NAME_BYTES, QuorumSizes, Register, Timestamp};
-use crate::protocol::ask;
-use crate::protocol::faults::{APART, BAD_OPTION, FULL, HALF_WRITTEN, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE};
-use crate::protocol::host::Host;
-use crate::protocol::method::{
+use crate::ask;
+use crate::faults::{APART, BAD_OPTION, FULL, HALF_WRITTEN, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE};
+use crate::host::Host;
+use crate::method::{
     Caller, Definition, Method, NodeInfo, Options, Parameter, Plan, Role, deadline, disk_full, method, methods,
 };
-use crate::protocol::paxos::methods::no_acceptor;
-use crate::protocol::registry::methods::Callable;
-use crate::protocol::types::{NodeId, Value};
-use crate::protocol::values::check_size;
-use crate::xmlrpc::Fault;
+use crate::paxos::methods::no_acceptor;
+use crate::registry::methods::Callable;
+use crate::types::{NodeId, Value};
+use crate::values::check_size;
 
 methods! {
     /// The methods of the quorum registers.

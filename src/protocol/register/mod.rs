@@ -20,7 +20,7 @@
 //! real time. It requires that *any read quorum intersects any write quorum*: R + W > N.
 //!
 //! The nodes are the acceptors, which follow the cluster's members. During a handoff each round also needs a majority of the
-//! previous ones. See [`crate::guide::membership`].
+//! previous ones. See `synod::guide::membership`.
 //!
 //! # Messages
 //!
@@ -67,8 +67,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
+pub use call::{Ask, Done, Failure};
+use call::{Call, Operation, Phase};
+pub use message::{Answer, Message, Query, Store, Stored};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+pub use state::Timestamp;
+use state::{DurableState, Record, Timestamped};
 
 use super::Out;
 use super::description::Description;
@@ -79,12 +84,6 @@ use super::registry::state::Persistent as _;
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
 pub use crate::compat::in_register::*;
-use call::{Call, Operation, Phase};
-use state::{DurableState, Record, Timestamped};
-
-pub use call::{Ask, Done, Failure};
-pub use message::{Answer, Message, Query, Store, Stored};
-pub use state::Timestamp;
 
 /// The longest name of a register, in bytes.
 pub const MAX_NAME_BYTES: usize = 512;
@@ -662,12 +661,12 @@ mod recovery_tests {
     use rand_pcg::Pcg64Mcg;
 
     use super::*;
-    use crate::protocol::quorum::Members;
-    use crate::protocol::register::state::Timestamped;
-    use crate::protocol::register::{Answer, MAX_LEAP, Message, Options, Timestamp};
-    use crate::protocol::registry::{Message as Registry, Protocol, Registered, Start};
-    use crate::protocol::types::{RequestId, Value};
-    use crate::protocol::{Effect, Event, Message as AnyMessage};
+    use crate::quorum::Members;
+    use crate::register::state::Timestamped;
+    use crate::register::{Answer, MAX_LEAP, Message, Options, Timestamp};
+    use crate::registry::{Message as Registry, Protocol, Registered, Start};
+    use crate::types::{RequestId, Value};
+    use crate::{Effect, Event, Message as AnyMessage};
 
     fn id(number: u32) -> NodeId {
         NodeId::new(number).unwrap()

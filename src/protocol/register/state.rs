@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::description::Description;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::registry::state::{Field, Persistent, Table, Writer};
-use crate::protocol::types::{NodeId, Value};
-use crate::protocol::wire::as_numbered;
+use crate::description::Description;
+use crate::recovery::state::Part;
+use crate::registry::state::{Field, Persistent, Table, Writer};
+use crate::types::{NodeId, Value};
+use crate::wire::as_numbered;
 
 /// Orders the values of a register: by counter, then by the node that wrote. Formatted as `3.8000`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

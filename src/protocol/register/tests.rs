@@ -6,10 +6,10 @@ use std::hash::{Hash, Hasher};
 use proptest::prelude::*;
 
 use super::Register;
-use crate::protocol::eventual::tests::adapter::BoardCluster;
-use crate::protocol::eventual::{self};
-use crate::protocol::register::Timestamp;
-use crate::protocol::types::Value;
+use crate::eventual::tests::adapter::BoardCluster;
+use crate::eventual::{self};
+use crate::register::Timestamp;
+use crate::types::Value;
 
 /// The timestamp in a line such as `8000: read 5 of 3.8001` or `8000: written, 3.8001`.
 fn timestamp(line: &str) -> Option<Timestamp> {

@@ -2,7 +2,7 @@
 
 use super::state::{Record, Timestamped};
 use super::{Done, Failure, Message};
-use crate::protocol::description::Description;
+use crate::description::Description;
 
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {

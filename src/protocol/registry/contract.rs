@@ -5,14 +5,14 @@ use std::fmt;
 use rand_pcg::Pcg64Mcg;
 
 use super::state::Persistent;
-use crate::protocol::Out;
-use crate::protocol::description::Description;
-use crate::protocol::quorum::{Configuration, Members};
-use crate::protocol::recovery::message::Page;
+use crate::Out;
+use crate::description::Description;
+use crate::quorum::{Configuration, Members};
+use crate::recovery::message::Page;
 #[cfg(doc)]
-use crate::protocol::recovery::state::BootId;
-use crate::protocol::recovery::state::{DurableState as RecoveryState, Part};
-use crate::protocol::types::{NodeId, RequestId, Value};
+use crate::recovery::state::BootId;
+use crate::recovery::state::{DurableState as RecoveryState, Part};
+use crate::types::{NodeId, RequestId, Value};
 
 /// Where a protocol starts.
 #[derive(Debug, Clone, Copy)]
@@ -39,7 +39,7 @@ pub trait Steps: fmt::Debug {
     /// The node has learned the initial members.
     fn set_initial_members(&mut self, _initial: &Members) {}
 
-    /// These are the acceptors from now on: see [`crate::guide::membership`].
+    /// These are the acceptors from now on: see `synod::guide::membership`.
     fn set_acceptors(&mut self, _acceptors: &Configuration, _out: &mut Out) {}
 
     /// The transport saw that a peer's process has ended.
@@ -60,7 +60,7 @@ pub trait Steps: fmt::Debug {
     fn check_invariants(&self) {}
 }
 
-/// What a protocol does when a node has lost some of its memory; see [`crate::protocol::recovery`].
+/// What a protocol does when a node has lost some of its memory; see [`crate::recovery`].
 pub trait Recoverable: Steps {
     /// The part of a node's memory that is the protocol's own, if it has tables of its own.
     fn part(&self) -> Option<Part> {
@@ -110,7 +110,7 @@ pub trait Recoverable: Steps {
     }
 }
 
-/// A protocol in the registry. It keeps the contract in [`crate::protocol`].
+/// A protocol in the registry. It keeps the contract in [`crate`].
 pub trait Protocol: Recoverable + Sized {
     /// Its name.
     const NAME: &'static str;

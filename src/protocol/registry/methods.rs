@@ -3,8 +3,8 @@
 use serde::de::{Deserializer, Error as _};
 
 use super::{Protocol, with_protocols};
-use crate::protocol::acl::Object;
-use crate::protocol::method::{Caller, Entry, Methods, NodeInfo, Runner};
+use crate::acl::Object;
+use crate::method::{Caller, Entry, Methods, NodeInfo, Runner};
 
 /// The methods of a protocol that clients call.
 pub trait Callable: Protocol {
@@ -14,7 +14,7 @@ pub trait Callable: Protocol {
 
 macro_rules! protocol_methods {
     ($($(#[$about:meta])* $module:ident::$Name:ident;)*) => {
-        $(use crate::protocol::$module::$Name;)*
+        $(use crate::$module::$Name;)*
 
         /// A call of one of their methods.
         #[derive(Debug)]

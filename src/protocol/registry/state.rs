@@ -9,8 +9,8 @@ use std::fmt;
 use std::hash::Hash;
 use std::sync::Arc;
 
-use crate::protocol::description::Description;
-use crate::protocol::recovery::state::Part;
+use crate::description::Description;
+use crate::recovery::state::Part;
 
 /// What a protocol has saved.
 pub trait Persistent: fmt::Debug + Clone + Default + Eq + Hash {

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
 use super::reply::{Position, Refusal, Reply};
-use crate::protocol::cluster::View;
-use crate::protocol::log::members::Membership;
-use crate::protocol::quorum::Configuration;
+use crate::cluster::View;
+use crate::log::members::Membership;
+use crate::quorum::Configuration;
 
 /// The last assignment. Before the first one the initial members are the acceptors.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

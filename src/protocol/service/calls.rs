@@ -4,6 +4,7 @@
 //! is new enough. A watch looks again after every change.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::{Fault, any_u64};
 
 use super::command::{Action, Command, Fence, Lease, SessionKey};
 use super::cursor::{Found, WatchCursor};
@@ -13,18 +14,13 @@ use super::reply::{Reply, Wrote};
 use super::request::{caller_key, request_key};
 use super::txn;
 use super::txn::methods::TxnAnswer;
-use crate::protocol::acl::{self, Concerns as _, Object, Space, Use};
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::faults::{
-    BAD_OPTION, CHANGING, FENCED, NO_MEMBER, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
-};
-use crate::protocol::host::Host;
-use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{
-    Caller, DEFAULT_DEADLINE, NodeInfo, Options, Plan, Topic, deadline, disk_full, ticks, timeout,
-};
-use crate::protocol::strong::{Failure, Strong};
-use crate::xmlrpc::{Fault, any_u64};
+use crate::acl::{self, Concerns as _, Object, Space, Use};
+use crate::ask::{Ask, Done};
+use crate::faults::{BAD_OPTION, CHANGING, FENCED, NO_MEMBER, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE, UNKNOWN};
+use crate::host::Host;
+use crate::method::limits::Checker;
+use crate::method::{Caller, DEFAULT_DEADLINE, NodeInfo, Options, Plan, Topic, deadline, disk_full, ticks, timeout};
+use crate::strong::{Failure, Strong};
 
 /// The largest entry that a call may become. In base64 it still fits into a message between nodes.
 #[doc(hidden)]

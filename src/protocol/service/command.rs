@@ -27,10 +27,9 @@ use super::kv::limits::KvLimitsChange;
 use super::limits::Limits;
 use super::locks::Share;
 use super::reply::{Refusal, Resource};
-use crate::protocol::types::NodeId;
-use crate::protocol::values::MAX_VALUE_BYTES;
-
 pub use super::request::RequestKey;
+use crate::types::NodeId;
+use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
 pub const VERSION: u8 = 7;
@@ -101,7 +100,7 @@ pub enum Action<'a> {
     KvPut {
         /// The key.
         key: &'a str,
-        /// The value in its XML-RPC form, as [`to_fragment`](crate::xmlrpc::to_fragment) writes it.
+        /// The value in its XML-RPC form, as [`to_fragment`](synod_xmlrpc::to_fragment) writes it.
         value: &'a str,
         /// The token that must still hold its lock.
         #[serde(borrow)]
@@ -297,7 +296,7 @@ pub enum Action<'a> {
         /// Those of the history, and what it forgets.
         history: HistoryChange,
     },
-    /// Compares, and does several writes or none: see [`txn`].
+    /// Compares, and does several writes or none: see [`txn`](super::txn).
     Txn {
         /// The encoded [`Txn`](txn::Txn).
         #[serde(borrow, with = "serde_bytes")]

@@ -17,11 +17,11 @@
 use std::fmt;
 
 use serde::de::{self, Deserialize, Deserializer, IntoDeserializer, Visitor};
+use synod_xmlrpc::{Fault, any_u64};
 
-use crate::protocol::faults::OTHER_HISTORY;
-use crate::protocol::method::typed;
-use crate::protocol::strong::Strong;
-use crate::xmlrpc::{Fault, any_u64};
+use crate::faults::OTHER_HISTORY;
+use crate::method::typed;
+use crate::strong::Strong;
 
 /// The position after which a client wants events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -3,16 +3,16 @@
 //! So a candidate waits in a queue, its leadership ends as a grant does, and its token guards what it writes.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::calls::{ReadOptions, WriteOptions, after_read, watch_log};
 use super::locks::Share;
 use super::locks::methods::{LockAnswer, LockOptions, Release, held_for_ms};
 use super::locks::waiting::Wanted;
 use super::reply::Wrote;
-use crate::protocol::ask::Ask;
-use crate::protocol::method::{Caller, Method, NodeInfo, Plan, Topic, deadline, method, methods, timeout};
-use crate::protocol::strong::Strong;
-use crate::xmlrpc::Fault;
+use crate::ask::Ask;
+use crate::method::{Caller, Method, NodeInfo, Plan, Topic, deadline, method, methods, timeout};
+use crate::strong::Strong;
 
 methods! {
     /// The methods of elections among clients.

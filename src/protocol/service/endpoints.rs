@@ -5,6 +5,8 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
+use synod_xmlrpc::Fault;
+use synod_xmlrpc::flattened::flattened;
 
 use super::calls::{Freshness, ReadOptions, WriteOptions};
 use super::cursor::WatchCursor;
@@ -12,13 +14,11 @@ use super::kv::KvEntry;
 use super::kv::methods::{Put, Watch, WatchOptions, Watched};
 use super::limits::Limits;
 use super::reply::Wrote;
-use crate::protocol::acl::{Concerns, Object, Space, Use};
-use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::limits::{Checker, Unit};
-use crate::protocol::method::{Caller, Method, NodeInfo, Plan, Typed, method, methods};
-use crate::protocol::types::Value;
-use crate::xmlrpc::Fault;
-use crate::xmlrpc::flattened::flattened;
+use crate::acl::{Concerns, Object, Space, Use};
+use crate::faults::BAD_OPTION;
+use crate::method::limits::{Checker, Unit};
+use crate::method::{Caller, Method, NodeInfo, Plan, Typed, method, methods};
+use crate::types::Value;
 
 methods! {
     /// The methods of services that clients offer.

@@ -9,6 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::{self as xmlrpc, from_fragment};
 use xxhash_rust::xxh64::Xxh64;
 
 use self::entries::{Entries, Row};
@@ -20,9 +21,8 @@ use super::limits::{Limits, check_limit, size};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
 use super::table::Rows;
 pub use crate::compat::in_service_kv::*;
-use crate::protocol::types::Value;
-use crate::protocol::values::integer;
-use crate::xmlrpc::{self, from_fragment};
+use crate::types::Value;
+use crate::values::integer;
 
 mod entries;
 pub mod expiry;
@@ -359,7 +359,7 @@ pub(super) fn page<T>(rows: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> us
 pub(super) mod fragment {
     use serde::{Deserialize, Deserializer, Serializer};
 
-    use crate::protocol::types::Value;
+    use crate::types::Value;
 
     pub(in crate::service) fn serialize<S: Serializer>(value: &Value, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(value.as_str())

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
 use super::reply::{Position, Refusal, Reply};
-use crate::protocol::log::members::{ChangeRefusal, MAX_ADDRESS, MAX_MEMBERS};
-use crate::protocol::types::NodeId;
+use crate::log::members::{ChangeRefusal, MAX_ADDRESS, MAX_MEMBERS};
+use crate::types::NodeId;
 
 /// The learners and their addresses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

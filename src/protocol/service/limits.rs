@@ -1,7 +1,7 @@
 //! Limits on the size of the replicated state.
 
 use super::reply::{Refusal, Resource};
-use crate::protocol::values::MAX_VALUE_BYTES;
+use crate::values::MAX_VALUE_BYTES;
 
 /// The limits of the services. Every node must refuse the same commands, so **all nodes must have the same limits**:
 /// they are constants of a build, and only tests use others. The limits of keys and values are the cluster's to set: see

@@ -84,9 +84,6 @@ mod tests;
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-pub use crate::compat::in_service::*;
 use acceptors::Acceptors;
 use board::{Board, BoardEvent, Post};
 use command::{Action, Command, Lease, RequestKey, V6, fingerprint};
@@ -102,7 +99,10 @@ use limits::Limits;
 use locks::{Acquire, By, LockInfo, Locks, Now, ReleaseTarget, Settled, Share, Span, Terms};
 use queues::Item;
 use reply::{Notice, Outcome, Position, Refusal, Reply};
+use serde::{Deserialize, Serialize};
 use sessions::{Session, SessionInfo, Sessions};
+
+pub use crate::compat::in_service::*;
 
 /// All services of a node. A clone shares its data with the original and is cheap: use one to write a snapshot on
 /// another thread.

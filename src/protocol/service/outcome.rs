@@ -1,13 +1,13 @@
 //! The method that returns the outcome of an earlier call.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::calls::{AnyWrote, ReadOptions};
 use super::reply::Outcome;
 use super::request::{caller_key, request_key};
-use crate::protocol::faults::UNKNOWN;
-use crate::protocol::method::{Caller, Method, NodeInfo, Plan, method, methods};
-use crate::xmlrpc::Fault;
+use crate::faults::UNKNOWN;
+use crate::method::{Caller, Method, NodeInfo, Plan, method, methods};
 
 methods! {
     /// The method that is about other calls.

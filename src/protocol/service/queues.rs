@@ -19,7 +19,7 @@ use xxhash_rust::xxh64::Xxh64;
 use super::limits::{Limits, check_limit};
 use super::reply::{Position, Refusal, Resource};
 use super::table::{Rows, Table};
-use crate::protocol::types::Value;
+use crate::types::Value;
 
 pub mod methods;
 #[cfg(test)]

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::{Fault, any_u64};
 
 use super::files::FileEvent;
 use super::kv::KvEntry;
 pub use crate::compat::in_service_reply::*;
-use crate::protocol::types::Value;
-use crate::protocol::values::integer;
-use crate::xmlrpc::{Fault, any_u64};
+use crate::types::Value;
+use crate::values::integer;
 
 mod refusal;
 
-pub use super::position::Position;
 pub use refusal::{Refusal, Resource};
+
+pub use super::position::Position;
 
 /// The answer to a command. Every node computes the same one, so any of them may answer the client.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -14,9 +14,9 @@
 //! The name of the credentials counts towards the length limit of the client's name.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
-use crate::protocol::faults::BAD_OPTION;
-use crate::xmlrpc::Fault;
+use crate::faults::BAD_OPTION;
 
 /// Separates the name of the credentials from the client's name. XML does not allow this character, so no client can
 /// send it, and an id without credentials never looks like one with them.

@@ -438,9 +438,9 @@ pub(crate) mod tests {
 
     pub(crate) use super::super::sample::state;
     use super::*;
-    use crate::protocol::service::command::{Action, Command};
-    use crate::protocol::service::kv::limits::KvLimitsChange;
-    use crate::protocol::service::reply::Position;
+    use crate::service::command::{Action, Command};
+    use crate::service::kv::limits::KvLimitsChange;
+    use crate::service::reply::Position;
 
     fn put(services: &mut Services, key: &str, value: Option<&str>) {
         let action = match value {

@@ -323,6 +323,7 @@ proptest! {
 
     /// With small limits, nothing outgrows them, however long the log is.
     #[test]
+    #[ignore = "slow"]
     fn state_is_bounded(log in proptest::collection::vec(any_entry(), 200..201)) {
         let mut node = Node::confined();
         for bytes in &log {

@@ -5,10 +5,10 @@
 //! hour has passed.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::{Bytes, any_u64};
 
 pub use crate::compat::in_strong_backup::*;
-use crate::protocol::service::Services;
-use crate::xmlrpc::{Bytes, any_u64};
+use crate::service::Services;
 
 /// The size of a piece; only its last row may exceed it. The node answers nothing else while it cuts one.
 const CHUNK_BYTES: usize = if crate::config::TESTING { 50 } else { 256 << 10 };
@@ -74,9 +74,9 @@ impl BackupSource {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::service::snapshot::Builder;
-    use crate::protocol::strong::Strong;
-    use crate::protocol::strong::snapshots::tests::Alone;
+    use crate::service::snapshot::Builder;
+    use crate::strong::Strong;
+    use crate::strong::snapshots::tests::Alone;
 
     /// A node whose keys do not fit into one piece, nor into two.
     fn with_many_pieces() -> Alone {

@@ -4,14 +4,14 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use super::{Failure, Message, Strong, done};
-use crate::protocol::Out;
-use crate::protocol::ask::Done;
-use crate::protocol::log::members::Change;
-use crate::protocol::service::command::{SessionKey, stamp};
-use crate::protocol::service::legacy::required_version;
-use crate::protocol::service::reply::{Refusal, Reply};
-use crate::protocol::service::sessions::SessionIds;
-use crate::protocol::types::{Ballot, NodeId, RequestId};
+use crate::Out;
+use crate::ask::Done;
+use crate::log::members::Change;
+use crate::service::command::{SessionKey, stamp};
+use crate::service::legacy::required_version;
+use crate::service::reply::{Refusal, Reply};
+use crate::service::sessions::SessionIds;
+use crate::types::{Ballot, NodeId, RequestId};
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -11,12 +11,12 @@
 //!
 //! If all nodes restart, log time resumes at the last entry. [`CHECKPOINT_MS`] limits what that loses.
 
-use crate::protocol::bully::LogTime;
-use crate::protocol::log::Log;
-use crate::protocol::log::entries::Command;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::proposed_time;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::bully::LogTime;
+use crate::log::Log;
+use crate::log::entries::Command;
+use crate::service::Services;
+use crate::service::command::proposed_time;
+use crate::types::{Ballot, NodeId};
 
 /// The length of a tick.
 pub(super) const TICK_MS: u64 = 10;

@@ -12,8 +12,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::protocol::service::command::{Action, Command as ServiceCommand, SessionKey, version};
-use crate::protocol::service::sessions::Sessions;
+use crate::service::command::{Action, Command as ServiceCommand, SessionKey, version};
+use crate::service::sessions::Sessions;
 
 /// The most sessions that expire, or whose renewal is logged, in one tick.
 pub(super) const PER_TICK: usize = 1000;
@@ -183,13 +183,13 @@ impl Deadlines {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::protocol::ask::Done;
-    use crate::protocol::service::command::Lease;
-    use crate::protocol::service::reply::Reply;
-    use crate::protocol::service::sessions::SessionIds;
-    use crate::protocol::strong::snapshots::tests::Alone;
-    use crate::protocol::strong::{Strong, TICK_MS};
-    use crate::protocol::types::RequestId;
+    use crate::ask::Done;
+    use crate::service::command::Lease;
+    use crate::service::reply::Reply;
+    use crate::service::sessions::SessionIds;
+    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::{Strong, TICK_MS};
+    use crate::types::RequestId;
 
     const TTL_TICKS: u64 = 30;
 

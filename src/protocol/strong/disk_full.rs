@@ -15,9 +15,9 @@
 //! this node's disk nor on any other node. This does not apply if an earlier leader had the command.
 
 use super::Failure;
-use crate::protocol::log::Log;
-use crate::protocol::service::reply::Reply;
-use crate::protocol::types::NodeId;
+use crate::log::Log;
+use crate::service::reply::Reply;
+use crate::types::NodeId;
 
 /// How long a leader with a nearly full disk lets others lead, in ticks: long enough for several elections, because the
 /// next winner's disk may be full too, and shorter than a client's wait.
@@ -96,12 +96,12 @@ pub fn withheld(
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::protocol::ask::Done;
-    use crate::protocol::service::reply::Refusal;
-    use crate::protocol::strong::snapshots::tests::Alone;
-    use crate::protocol::strong::{Message, Strong};
-    use crate::protocol::types::RequestId;
-    use crate::protocol::{Event, Out};
+    use crate::ask::Done;
+    use crate::service::reply::Refusal;
+    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::{Message, Strong};
+    use crate::types::RequestId;
+    use crate::{Event, Out};
 
     /// The answer to the last command.
     fn answered(alone: &mut Alone) -> (Result<Reply, Failure>, Option<u64>) {
@@ -164,7 +164,7 @@ pub(crate) mod tests {
             let effects: Vec<_> = out.drain().collect();
             let done = Done::Applied { result: Err(told), entry: None };
             let event = Event::Done { request: RequestId(7), done };
-            assert_eq!(effects, [crate::protocol::Effect::Notify(event)]);
+            assert_eq!(effects, [crate::Effect::Notify(event)]);
         }
     }
 }

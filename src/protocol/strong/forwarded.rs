@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::protocol::types::{Ballot, NodeId};
+use crate::types::{Ballot, NodeId};
 
 /// How many calls are remembered.
 const MOST: usize = 1 << 16;
@@ -52,9 +52,9 @@ impl Forwarded {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::protocol::service::command::{Action, Command};
-    use crate::protocol::strong::Message;
-    use crate::protocol::strong::snapshots::tests::Alone;
+    use crate::service::command::{Action, Command};
+    use crate::strong::Message;
+    use crate::strong::snapshots::tests::Alone;
 
     #[test]
     pub(crate) fn a_call_that_arrives_twice_becomes_one_entry() {

@@ -1,9 +1,9 @@
-//! A leadership transfer that a client has requested at this node. [`crate::protocol::log`] describes the leader's part.
+//! A leadership transfer that a client has requested at this node. [`crate::log`] describes the leader's part.
 
 use super::Message;
-use crate::protocol::Out;
-use crate::protocol::log::Log;
-use crate::protocol::types::NodeId;
+use crate::Out;
+use crate::log::Log;
+use crate::types::NodeId;
 
 /// How often a node asks for a transfer, in ticks: a leader may be missing, or the member may not take the place at once.
 pub(super) const ASK_TICKS: u64 = 20;
@@ -38,11 +38,11 @@ pub(crate) mod tests {
     use rand_pcg::Pcg64Mcg;
 
     use super::*;
-    use crate::protocol::log::state::DurableState;
-    use crate::protocol::quorum::Members;
-    use crate::protocol::strong::{Options, Strong};
-    use crate::protocol::types::Ballot;
-    use crate::protocol::{self, Effect};
+    use crate::Effect;
+    use crate::log::state::DurableState;
+    use crate::quorum::Members;
+    use crate::strong::{Options, Strong};
+    use crate::types::Ballot;
 
     /// Three nodes on a network that loses nothing and takes no time.
     #[derive(Clone)]
@@ -56,7 +56,7 @@ pub(crate) mod tests {
     }
 
     /// Messages, each with its sender and its receiver.
-    type Sent = VecDeque<(NodeId, NodeId, protocol::Message)>;
+    type Sent = VecDeque<(NodeId, NodeId, crate::Message)>;
 
     fn id(at: usize) -> NodeId {
         NodeId::new(u32::try_from(at).unwrap() + 1).unwrap()

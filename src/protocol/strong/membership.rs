@@ -17,15 +17,15 @@
 
 use super::calls::Origin;
 use super::{Failure, Message, Strong, done};
-use crate::protocol::Out;
-use crate::protocol::cluster::ClusterId;
-use crate::protocol::log::Begun;
-use crate::protocol::log::entries::Command;
-use crate::protocol::log::members::{Change, ChangeRefusal, Membership};
-use crate::protocol::quorum::Tally;
-use crate::protocol::service::command::{Action, Command as ServiceCommand, V7, version};
-use crate::protocol::service::reply::Reply;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::Out;
+use crate::cluster::ClusterId;
+use crate::log::Begun;
+use crate::log::entries::Command;
+use crate::log::members::{Change, ChangeRefusal, Membership};
+use crate::quorum::Tally;
+use crate::service::command::{Action, Command as ServiceCommand, V7, version};
+use crate::service::reply::Reply;
+use crate::types::{Ballot, NodeId};
 
 /// How many ticks the answer to an addition waits until the new node knows of it.
 const AWARE_TICKS: u64 = 100;

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::log::members::{Change, ChangeRefusal};
-use crate::protocol::service::sessions::SessionIds;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::log::members::{Change, ChangeRefusal};
+use crate::service::sessions::SessionIds;
+use crate::types::{Ballot, NodeId};
 
 /// The messages about calls.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ pub enum Message {
     Answer {
         /// The receiver's number for the call.
         id: u64,
-        /// The encoded [`Reply`](crate::protocol::service::reply::Reply).
+        /// The encoded [`Reply`](crate::service::reply::Reply).
         #[serde(default, rename = "bytes", skip_serializing_if = "Option::is_none", with = "serde_bytes")]
         reply: Option<Vec<u8>>,
     },

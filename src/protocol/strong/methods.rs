@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::flattened::flattened;
+use synod_xmlrpc::{Bytes, Fault};
 
 use super::backup::BackupChunk;
 use super::status::StrongStatus;
 use super::{Failure, Strong};
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::faults::{
+use crate::ask::{Ask, Done};
+use crate::faults::{
     BAD_OPTION, CHANGING, MEMBER, MEMBER_COUNT, NEWCOMER_SILENT, NO_MEMBER, NOT_FOUND, UNAVAILABLE, UNKNOWN,
 };
-use crate::protocol::host::Host;
-use crate::protocol::log::members::{Change, ChangeRefusal, MAX_ADDRESS, MAX_MEMBERS};
-use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, Topic, deadline, method, methods};
-use crate::protocol::service::calls::{Freshness, ReadOptions, after_read, failed, log_of};
-use crate::protocol::service::reply::{Reply, Wrote};
-use crate::protocol::types::NodeId;
-use crate::xmlrpc::flattened::flattened;
-use crate::xmlrpc::{Bytes, Fault};
+use crate::host::Host;
+use crate::log::members::{Change, ChangeRefusal, MAX_ADDRESS, MAX_MEMBERS};
+use crate::method::{Caller, Method, NodeInfo, Options, Plan, Topic, deadline, method, methods};
+use crate::service::calls::{Freshness, ReadOptions, after_read, failed, log_of};
+use crate::service::reply::{Reply, Wrote};
+use crate::types::NodeId;
 
 /// A new member has the whole log to fetch.
 const CHANGE_DEADLINE_MS: u32 = 30_000;

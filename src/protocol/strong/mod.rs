@@ -47,8 +47,21 @@ mod versions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use backup::BackupSource;
+use calls::{Call, Origin, Read};
+use clock::{CHECKPOINT_MS, Clock, TICK_MS};
+use deadlines::Deadlines;
+use disk_full::DiskState;
+use forwarded::Forwarded;
+use leadership_transfer::PendingTransfer;
+use membership::Master;
+pub use message::{Failure, Message};
 use rand_pcg::Pcg64Mcg;
+pub use snapshots::Snapshots;
+use snapshots::{Compaction, Due};
+use staleness::Staleness;
 use synod_base::{debug, error};
+use versions::Versions;
 
 use super::ask::Done;
 use super::bully::{self, Bully};
@@ -59,23 +72,9 @@ use super::log::{self, Log, Notice as LogNotice};
 use super::types::{Ballot, NodeId, RequestId};
 use super::{Event, Out};
 pub use crate::compat::in_strong::*;
-use crate::protocol::service::command::{Action, Command as ServiceCommand, V6, VERSION, version};
-use crate::protocol::service::reply::{Notice, Position, Reply};
-use crate::protocol::service::{Services, txn};
-use backup::BackupSource;
-use calls::{Call, Origin, Read};
-use clock::{CHECKPOINT_MS, Clock, TICK_MS};
-use deadlines::Deadlines;
-use disk_full::DiskState;
-use forwarded::Forwarded;
-use leadership_transfer::PendingTransfer;
-use membership::Master;
-use snapshots::{Compaction, Due};
-use staleness::Staleness;
-use versions::Versions;
-
-pub use message::{Failure, Message};
-pub use snapshots::Snapshots;
+use crate::service::command::{Action, Command as ServiceCommand, V6, VERSION, version};
+use crate::service::reply::{Notice, Position, Reply};
+use crate::service::{Services, txn};
 
 /// How many changes the entries that make many, such as the end of a session with its keys, may make in one tick. Further
 /// entries wait for the next tick, so that heartbeats go on.
@@ -485,7 +484,7 @@ impl Strong {
             let mut own = Vec::new();
             let bytes = if mutant!(AppliesByOwnTime) {
                 own.extend_from_slice(bytes);
-                crate::protocol::service::command::stamp(&mut own, self.now_ticks * TICK_MS);
+                crate::service::command::stamp(&mut own, self.now_ticks * TICK_MS);
                 &own
             } else {
                 bytes

@@ -12,10 +12,10 @@
 //! the log was replaced, which the hash of the chain shows. If it never returns because the process crashed, nothing is
 //! lost: the entries are still there.
 
-use crate::protocol::Out;
-use crate::protocol::log::Log;
-use crate::protocol::log::entries::Compacted;
-use crate::protocol::service::Services;
+use crate::Out;
+use crate::log::Log;
+use crate::log::entries::Compacted;
+use crate::service::Services;
 
 /// When a snapshot is due: after this many entries, and always once the log reaches this size.
 ///
@@ -128,14 +128,14 @@ pub(super) mod tests {
     use rand_pcg::Pcg64Mcg;
 
     use super::*;
-    use crate::protocol::ask::Done;
-    use crate::protocol::log;
-    use crate::protocol::log::state::{DurableState, Record as LogRecord};
-    use crate::protocol::quorum::Members;
-    use crate::protocol::service::command::{Action, Command};
-    use crate::protocol::strong::{Options, Strong};
-    use crate::protocol::types::{NodeId, RequestId};
-    use crate::protocol::{Effect, Event, Record};
+    use crate::ask::Done;
+    use crate::log;
+    use crate::log::state::{DurableState, Record as LogRecord};
+    use crate::quorum::Members;
+    use crate::service::command::{Action, Command};
+    use crate::strong::{Options, Strong};
+    use crate::types::{NodeId, RequestId};
+    use crate::{Effect, Event, Record};
 
     const EVERY: u64 = 5;
 

@@ -38,9 +38,9 @@ impl Staleness {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use crate::protocol::ask::Done;
-    use crate::protocol::strong::snapshots::tests::Alone;
-    use crate::protocol::types::RequestId;
+    use crate::ask::Done;
+    use crate::strong::snapshots::tests::Alone;
+    use crate::types::RequestId;
 
     #[test]
     pub(crate) fn the_state_is_as_old_as_the_read_that_confirmed_it() {

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Strong;
-use crate::protocol::service::kv::limits::KvUsage;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::service::kv::limits::KvUsage;
+use crate::types::{Ballot, NodeId};
 
 /// The status of a node's election, log and services.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

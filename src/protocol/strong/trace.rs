@@ -1,8 +1,8 @@
 //! Describes calls between a node and the leader for traces.
 
 use super::Message;
-use crate::protocol::description::Description;
-use crate::protocol::log::trace::asked;
+use crate::description::Description;
+use crate::log::trace::asked;
 
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {

@@ -6,7 +6,7 @@
 //! - Every command has the version that first knows it, and every heartbeat says which version its sender knows. A
 //!   command waits on the node that took it until all members know it; the leader appends no other.
 //! - As soon as all members know the newest version, the leader appends a command of that version. That raises the
-//!   cluster's [version](crate::protocol::service::Services::version), which is part of the replicated state and decides
+//!   cluster's [version](crate::service::Services::version), which is part of the replicated state and decides
 //!   how later entries are applied. From then on no call waits, even while members are down.
 //! - A new cluster has no earlier program to go back to, and should not need all its members for the first session. So its
 //!   first command, whatever it does, has the newest version, unless a member has said that it knows less.
@@ -25,13 +25,13 @@
 
 use std::sync::Arc;
 
-use crate::protocol::bully::Bully;
-use crate::protocol::log::Log;
-use crate::protocol::log::entries::Command;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Command as ServiceCommand, VERSION, raise, version};
-use crate::protocol::service::legacy::{ADDITIONS, LastRequest};
-use crate::protocol::types::NodeId;
+use crate::bully::Bully;
+use crate::log::Log;
+use crate::log::entries::Command;
+use crate::service::Services;
+use crate::service::command::{Command as ServiceCommand, VERSION, raise, version};
+use crate::service::legacy::{ADDITIONS, LastRequest};
+use crate::types::NodeId;
 
 /// A view of a node that decides which commands the cluster may take, and in which form.
 #[derive(Clone, Copy)]
@@ -150,21 +150,22 @@ fn with_additions(command: &[u8]) -> Option<ServiceCommand<'_>> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::Out;
-    use crate::protocol::ask::Done;
-    use crate::protocol::bully::{Heartbeat, Message as Election, Rank};
-    use crate::protocol::log::state::DurableState;
-    use crate::protocol::quorum::Members;
-    use crate::protocol::service::command::{Action, Command, RequestKey};
-    use crate::protocol::service::kv::limits::KvLimitsChange;
-    use crate::protocol::service::legacy::required_version;
-    use crate::protocol::strong::snapshots::tests::Alone;
-    use crate::protocol::strong::{Failure, Message, Options, Strong};
-    use crate::protocol::types::{Ballot, RequestId};
-    use crate::protocol::{Effect, Event};
     use rand::SeedableRng;
     use rand_pcg::Pcg64Mcg;
+
+    use super::*;
+    use crate::Out;
+    use crate::ask::Done;
+    use crate::bully::{Heartbeat, Message as Election, Rank};
+    use crate::log::state::DurableState;
+    use crate::quorum::Members;
+    use crate::service::command::{Action, Command, RequestKey};
+    use crate::service::kv::limits::KvLimitsChange;
+    use crate::service::legacy::required_version;
+    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::{Failure, Message, Options, Strong};
+    use crate::types::{Ballot, RequestId};
+    use crate::{Effect, Event};
 
     fn node(id: u32) -> NodeId {
         NodeId::new(id).unwrap()
@@ -179,7 +180,7 @@ mod tests {
     }
 
     /// A heartbeat of a node whose program knows this version, and that follows node 3.
-    fn beat(from: u32, version: u8) -> crate::protocol::Message {
+    fn beat(from: u32, version: u8) -> crate::Message {
         let rank = Rank { epoch: None, counter: 0, id: node(from) };
         let hears = [1, 2, 3].map(node).into();
         let epoch = Ballot { round: 1, node: node(3) };
@@ -210,9 +211,7 @@ mod tests {
             let (mut forwarded, mut failed) = (0, Vec::new());
             for effect in out.drain() {
                 match effect {
-                    Effect::Send { message: crate::protocol::Message::Strong(Message::Forward { .. }), .. } => {
-                        forwarded += 1
-                    }
+                    Effect::Send { message: crate::Message::Strong(Message::Forward { .. }), .. } => forwarded += 1,
                     Effect::Notify(Event::Done { done: Done::Applied { result: Err(failure), .. }, .. }) => {
                         failed.push(failure);
                     }

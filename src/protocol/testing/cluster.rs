@@ -12,11 +12,11 @@ use rand::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use synod_testkit::scripts::{Args, Fallible, pos, rest, separated, word};
 
-use crate::protocol::durable::Durable;
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::quorum::Members;
-use crate::protocol::types::{NodeId, RequestId};
-use crate::protocol::{Effect, Event, Message, Out, Record};
+use crate::durable::Durable;
+use crate::host::{Host, Sender};
+use crate::quorum::Members;
+use crate::types::{NodeId, RequestId};
+use crate::{Effect, Event, Message, Out, Record};
 
 /// More consecutive deliveries than any test needs; beyond this the protocol is in a livelock.
 pub(crate) const MAX_DELIVERIES: usize = 20_000;

@@ -41,11 +41,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use stateright::{Model, Property};
 
+use crate::durable::Durable;
 use crate::mutants::{Mutant, with};
-use crate::protocol::durable::Durable;
-use crate::protocol::recovery::Identity;
-use crate::protocol::types::NodeId;
-use crate::protocol::{Effect, Event, Message, Out, Record};
+use crate::recovery::Identity;
+use crate::types::NodeId;
+use crate::{Effect, Event, Message, Out, Record};
 
 /// A protocol for the explorer. Equal hashes mean equal states, so the hash omits everything that does not affect
 /// behaviour.

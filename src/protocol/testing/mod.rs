@@ -1,4 +1,5 @@
 //! Harnesses for the tests of the protocols.
 
 pub(crate) mod cluster;
+#[cfg(feature = "testing")]
 pub(crate) mod explore;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::TransactionId;
 use super::state::DurableState;
-use crate::protocol::types::NodeId;
+use crate::types::NodeId;
 
 /// Looks at what the disks of all nodes hold at one moment. `known` keeps how transactions ended, between two looks.
 ///

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::types::NodeId;
-use crate::protocol::wire::as_numbered;
+use crate::types::NodeId;
+use crate::wire::as_numbered;
 
 /// Names a transaction for ever: the node that coordinates it, and that node's number for it. Shown `3.8000`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::{Ask, Done, Failure, Tpc, TransactionId};
-use crate::protocol::faults::{ABORTED, BAD_OPTION, NOT_FOUND, RESTARTED};
-use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, deadline, disk_full, method, methods};
-use crate::protocol::registry::methods::Callable;
-use crate::protocol::types::NodeId;
-use crate::xmlrpc::Fault;
-
 pub use super::{Outcome, Pending};
+use crate::faults::{ABORTED, BAD_OPTION, NOT_FOUND, RESTARTED};
+use crate::method::{Caller, Method, NodeInfo, Options, Plan, deadline, disk_full, method, methods};
+use crate::registry::methods::Callable;
+use crate::types::NodeId;
 
 methods! {
     /// The methods of accounts and transfers.
@@ -68,7 +67,7 @@ impl Method for Transfer {
         for (node, account, change) in [(self.from_node, self.from, -amount), (self.to_node, self.to, amount)] {
             *ask.0.entry(node).or_default().entry(account.into()).or_default() += change;
         }
-        let then = move |done: crate::protocol::ask::Done| {
+        let then = move |done: crate::ask::Done| {
             let ended = done.of::<Tpc>().unwrap_or(Err(Failure::Unknown));
             Plan::Answer(ended.map_err(|failure| match failure {
                 Failure::NoRoom => disk_full(me, "nothing was moved"),

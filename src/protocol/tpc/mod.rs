@@ -57,9 +57,12 @@ pub(crate) mod trace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use message::{Message, Reason, Refusal, TransactionId};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
+use state::{DurableState, Record};
+use trace::listed;
 
 use super::Out;
 use super::description::Description;
@@ -69,10 +72,6 @@ use super::registry::state::Rows;
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
 pub use crate::compat::in_tpc::*;
-use state::{DurableState, Record};
-use trace::listed;
-
-pub use message::{Message, Reason, Refusal, TransactionId};
 
 /// The protocol's name.
 const NAME: &str = "tpc";

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::TransactionId;
-use crate::protocol::registry::state::{Change, Rows};
-use crate::protocol::types::NodeId;
+use crate::registry::state::{Change, Rows};
+use crate::types::NodeId;
 
 /// A node remembers this many ended transactions per coordinator, to recognise late messages and to answer clients.
 const KEPT: usize = 1000;

@@ -6,11 +6,11 @@ mod simulation;
 use rand::SeedableRng;
 
 use super::*;
-use crate::protocol::host::Sender;
-use crate::protocol::recovery::state::DurableState as RecoveryState;
-use crate::protocol::registry::state::Persistent as _;
-use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope, Node, members};
-use crate::protocol::{Event, Message as AnyMessage, Record as AnyRecord, registry, wire};
+use crate::host::Sender;
+use crate::recovery::state::DurableState as RecoveryState;
+use crate::registry::state::Persistent as _;
+use crate::testing::cluster::{Adapter, Cluster, Envelope, Node, members};
+use crate::{Event, Message as AnyMessage, Record as AnyRecord, registry, wire};
 
 type TpcCluster = Cluster<TpcAdapter>;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Message;
-use crate::protocol::description::Description;
-use crate::protocol::types::NodeId;
+use crate::description::Description;
+use crate::types::NodeId;
 
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {

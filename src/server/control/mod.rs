@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use synod_protocol::types::{Instance, NodeId};
 
 use crate::api::{ProcessState, RestartOptions, Restarted, Status};
-use crate::protocol::types::{Instance, NodeId};
 use crate::rpc::client::CallError;
 use crate::rpc::xray::acceptors;
 

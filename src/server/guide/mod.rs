@@ -16,7 +16,7 @@
 //! `<!-- made from PATH -->` and `<!-- end -->`, and this writes it anew:
 //!
 //! ```text
-//! UPDATE_GOLDENFILES=1 cargo test --lib --bin synod record::
+//! UPDATE_GOLDENFILES=1 cargo test --lib --bins record::
 //! ```
 
 mod terminal;

@@ -1,8 +1,7 @@
 //! A chapter as plain text: lines that fit a terminal, and no marks that only a browser needs.
 
 use pulldown_cmark::{Event, HeadingLevel, Tag, TagEnd};
-
-use crate::lab::explain::{WIDTH, wrap};
+use synod_lab::explain::{WIDTH, wrap};
 
 /// The width of the lines; code keeps its own.
 pub(super) const COLUMNS: usize = WIDTH - 1;

@@ -15,9 +15,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use synod_base::{error, warn};
-
-use crate::protocol::types::Instance;
-use crate::store::decided_files::{DecidedFiles, Line};
+use synod_protocol::types::Instance;
+use synod_store::decided_files::{DecidedFiles, Line};
 
 const BURST: f64 = 64.0;
 const PER_SECOND: f64 = 20.0;

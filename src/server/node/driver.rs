@@ -6,7 +6,7 @@
 //!
 //! # Full disks
 //!
-//! See also [`crate::protocol::strong::disk_full`].
+//! See also [`synod_protocol::strong::disk_full`].
 //!
 //! - The store has begun to use its reserve: the protocols continue, but refuse clients' writes.
 //! - A save fails in spite of the reserve: the driver loads the state that is on disk again, and tells each client that
@@ -22,6 +22,27 @@ use std::time::{Duration, Instant};
 
 use jiff::Zoned;
 use synod_base::{info, warn};
+use synod_lab::links::FaultAction;
+use synod_lab::trace::Kind;
+use synod_lab::trace::ring::Ring;
+use synod_protocol::ask::{Ask, Done};
+use synod_protocol::clock::{Clocks, Stamp};
+use synod_protocol::cluster::ClusterId;
+use synod_protocol::delivery::{Arrival, Outgoing};
+use synod_protocol::description::Description;
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::log::Log;
+use synod_protocol::log::state::Snapshot;
+use synod_protocol::method::Topic;
+use synod_protocol::paxos::Proposal;
+use synod_protocol::register::Register;
+use synod_protocol::strong::Strong;
+use synod_protocol::strong::snapshots::Due;
+use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
+use synod_protocol::values::shown;
+use synod_protocol::{Effect, Event, Out, Record};
+use synod_store::decided_files::Line;
+use synod_store::{Store, StoreError};
 
 use super::Transport;
 use super::batch_queue::{BatchQueues, Demand};
@@ -33,27 +54,6 @@ use super::snapshot_writer::SnapshotWriter;
 use super::status::{self, Counters, InstanceStatus, RecoveryStatus, StrongStatus};
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
-use crate::lab::links::FaultAction;
-use crate::lab::trace::Kind;
-use crate::lab::trace::ring::Ring;
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::clock::{Clocks, Stamp};
-use crate::protocol::cluster::ClusterId;
-use crate::protocol::delivery::{Arrival, Outgoing};
-use crate::protocol::description::Description;
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::log::Log;
-use crate::protocol::log::state::Snapshot;
-use crate::protocol::method::Topic;
-use crate::protocol::paxos::Proposal;
-use crate::protocol::register::Register;
-use crate::protocol::strong::Strong;
-use crate::protocol::strong::snapshots::Due;
-use crate::protocol::types::{Ballot, Instance, NodeId, RequestId};
-use crate::protocol::values::shown;
-use crate::protocol::{Effect, Event, Out, Record};
-use crate::store::decided_files::Line;
-use crate::store::{Store, StoreError};
 
 /// The length of a tick.
 pub const TICK: Duration = Duration::from_millis(10);

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
+use synod_lab::links::FaultAction;
+use synod_protocol::ask::{Ask, Done};
+use synod_protocol::clock::Stamp;
+use synod_protocol::delivery::{Arrival, Outgoing};
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::method::Topic;
+use synod_protocol::recovery::Identity;
+use synod_protocol::strong::snapshots::Due;
+use synod_protocol::types::{Instance, NodeId};
+use synod_protocol::{Message, Out, Record};
+
 use super::decided_files::Task;
 use super::status::Snapshot;
-use crate::lab::links::FaultAction;
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::clock::Stamp;
-use crate::protocol::delivery::{Arrival, Outgoing};
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::method::Topic;
-use crate::protocol::recovery::Identity;
-use crate::protocol::strong::snapshots::Due;
-use crate::protocol::types::{Instance, NodeId};
-use crate::protocol::{Message, Out, Record};
 
 /// Passes an answer to the thread or connection that waits for it. It must not block.
 pub(crate) type Responder<T> = Box<dyn FnOnce(T) + Send>;

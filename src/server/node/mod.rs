@@ -29,18 +29,18 @@ mod tests;
 mod tracer;
 mod watches;
 
-pub use self::disk_space::FreeSpace;
-pub use crate::compat::in_node::*;
-
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::lab::links::FaultAction;
-use crate::protocol::delivery::Outgoing;
-use crate::protocol::types::NodeId;
-use crate::store::StoreError;
+use synod_lab::links::FaultAction;
+use synod_protocol::delivery::Outgoing;
+use synod_protocol::types::NodeId;
+use synod_store::StoreError;
+
+pub use self::disk_space::FreeSpace;
+pub use crate::compat::in_node::*;
 
 /// What takes the driver's messages to the other nodes. No call blocks.
 pub(crate) trait Transport: Send + Sync {

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use synod_base::{info, warn};
+use synod_protocol::cluster::Cluster;
+use synod_protocol::host::Host;
+use synod_protocol::strong::Strong;
+use synod_protocol::types::{Ballot, NodeId};
 
 use super::rate_limiter::RateLimiter;
 use super::status::left_behind;
-use crate::protocol::cluster::Cluster;
-use crate::protocol::host::Host;
-use crate::protocol::strong::Strong;
-use crate::protocol::types::{Ballot, NodeId};
 
 /// A synced transaction that takes longer is reported.
 const SLOW_SYNC: Duration = Duration::from_millis(100);

@@ -8,14 +8,14 @@ use std::thread;
 #[cfg(target_os = "linux")]
 use rustix::process::setpriority_process;
 use synod_base::warn;
+use synod_protocol::log::entries::Compacted;
+use synod_protocol::log::state::Snapshot;
+use synod_protocol::strong::snapshots::Due;
+use synod_protocol::types::NodeId;
+use synod_store::{StateWriter, StoreError};
 
 use super::combining_queue::CombiningQueue;
 use super::input::Input;
-use crate::protocol::log::entries::Compacted;
-use crate::protocol::log::state::Snapshot;
-use crate::protocol::strong::snapshots::Due;
-use crate::protocol::types::NodeId;
-use crate::store::{StateWriter, StoreError};
 
 /// How far these threads stand back: they get a tenth of what the others get.
 #[cfg(target_os = "linux")]

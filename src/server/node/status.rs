@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use synod_protocol::clock::Stamp;
+use synod_protocol::cluster::Cluster;
+use synod_protocol::durable::InstanceState;
+use synod_protocol::host::Host;
+use synod_protocol::log::Log;
+use synod_protocol::recovery::MissingResponses;
+use synod_protocol::recovery::state::{Corruption, Part};
+use synod_protocol::strong::Strong;
+pub use synod_protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
+use synod_protocol::types::{Ballot, Instance, NodeId};
 
 use super::measure::Histogram;
 pub use crate::compat::in_node_status::*;
-use crate::protocol::clock::Stamp;
-use crate::protocol::cluster::Cluster;
-use crate::protocol::durable::InstanceState;
-use crate::protocol::host::Host;
-use crate::protocol::log::Log;
-use crate::protocol::recovery::MissingResponses;
-use crate::protocol::recovery::state::{Corruption, Part};
-use crate::protocol::strong::Strong;
-pub use crate::protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
-use crate::protocol::types::{Ballot, Instance, NodeId};
 
 /// The state of a node's protocols at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub struct Snapshot {
     pub commit_stall: Duration,
 }
 
-/// What a node remembers, and what it may have forgotten: see [`crate::protocol::recovery`].
+/// What a node remembers, and what it may have forgotten: see [`synod_protocol::recovery`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryStatus {
     /// The number of times that the node has lost its memory, or a part of it.

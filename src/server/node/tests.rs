@@ -7,6 +7,21 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use synod_lab::trace::ring::Ring;
+use synod_protocol::Record;
+use synod_protocol::ask::Ask;
+use synod_protocol::durable::Durable;
+use synod_protocol::host::{self, Host};
+use synod_protocol::log::state::Record as LogRecord;
+use synod_protocol::paxos::Proposal;
+use synod_protocol::quorum::Members;
+use synod_protocol::service::command::{Action, Command};
+use synod_protocol::service::reply::Reply;
+use synod_protocol::strong::{self, Failure, Strong};
+use synod_protocol::types::{Instance, NodeId, Value};
+use synod_store::decided_files::DecidedFiles;
+use synod_store::memory::MemoryStore;
+use synod_store::{Decision, Store, StoreError};
 use tempfile::TempDir;
 
 use super::batch_queue::{BatchQueue, BatchQueues};
@@ -16,23 +31,8 @@ use super::driver::Driver;
 use super::input::{Completion, Input};
 use super::snapshot_writer::SnapshotWriter;
 use super::{NodeError, Transport};
-use crate::lab::trace::ring::Ring;
-use crate::protocol::Record;
-use crate::protocol::ask::Ask;
-use crate::protocol::durable::Durable;
-use crate::protocol::host::{self, Host};
-use crate::protocol::log::state::Record as LogRecord;
-use crate::protocol::paxos::Proposal;
-use crate::protocol::quorum::Members;
-use crate::protocol::service::command::{Action, Command};
-use crate::protocol::service::reply::Reply;
-use crate::protocol::strong::{self, Failure, Strong};
-use crate::protocol::types::{Instance, NodeId, Value};
 use crate::rpc::client::Calling;
 use crate::rpc::peers::Peers;
-use crate::store::decided_files::DecidedFiles;
-use crate::store::memory::MemoryStore;
-use crate::store::{Decision, Store, StoreError};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use crate::lab::trace::Kind;
-use crate::lab::trace::MessageId;
-use crate::lab::trace::ring::Ring;
-use crate::protocol::ask::Done;
-use crate::protocol::bully::State;
-use crate::protocol::clock::{Clocks, Stamp};
-use crate::protocol::description::Description;
-use crate::protocol::strong::Strong;
-use crate::protocol::types::{Ballot, NodeId};
-use crate::protocol::{Event, Message, Record};
+use synod_lab::trace::Kind;
+use synod_lab::trace::MessageId;
+use synod_lab::trace::ring::Ring;
+use synod_protocol::ask::Done;
+use synod_protocol::bully::State;
+use synod_protocol::clock::{Clocks, Stamp};
+use synod_protocol::description::Description;
+use synod_protocol::strong::Strong;
+use synod_protocol::types::{Ballot, NodeId};
+use synod_protocol::{Event, Message, Record};
 
 /// Records the events of the protocols.
 #[derive(Debug)]

@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 use std::{mem, ptr};
 
+use synod_protocol::host::Host;
+use synod_protocol::method::Topic;
+use synod_protocol::service::reply::Notice;
+use synod_protocol::strong::Strong;
+
 use super::input::Watch;
-use crate::protocol::host::Host;
-use crate::protocol::method::Topic;
-use crate::protocol::service::reply::Notice;
-use crate::protocol::strong::Strong;
 
 /// After so many ticks a call is checked even if nothing has happened: a node that takes over a snapshot does not learn
 /// what has changed.
@@ -191,8 +192,9 @@ impl Watches {
 mod tests {
     use std::sync::Arc;
 
+    use synod_protocol::service::reply::LockStatus;
+
     use super::*;
-    use crate::protocol::service::reply::LockStatus;
 
     #[test]
     fn a_change_concerns_those_who_wait_for_its_topic() {

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::samples;
-use crate::protocol::Message;
-use crate::protocol::paxos::Message as Paxos;
-use crate::rpc::exchange::{self, Outcome, name};
+use synod_protocol::Message;
+use synod_protocol::paxos::Message as Paxos;
 use synod_testkit::golden;
+
+use super::samples;
+use crate::rpc::exchange::{self, Outcome, name};
 
 fn calls() -> Vec<Message> {
     [samples::paxos(), samples::others()].concat()

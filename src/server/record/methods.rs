@@ -2,8 +2,9 @@
 
 use std::fmt::Write as _;
 
-use crate::rpc::exchange;
 use synod_testkit::golden;
+
+use crate::rpc::exchange;
 
 /// All that is told of a method.
 fn told(method: &str) -> String {

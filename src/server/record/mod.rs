@@ -5,9 +5,9 @@
 //! | `messages.xml`, `answers.xml` | what nodes say to each other, byte for byte |
 //! | `odd_messages.txt` | what is refused of that, and what is heard all the same |
 //! | `methods.txt` | the methods and the faults, as `system.*` and `synod.faults` tell them |
-//! | `traces.txt`, `traces_1000.txt` | what simulated clusters do |
-//! | `node_5.sql` | a node's database (`store::tests::record`) |
-//! | `kills.txt` | which seed has killed each mutant (`mutants::tests::search`) |
+//! | `traces.txt`, `traces_1000.txt` | what simulated clusters do (`src/sim/tests/record.rs`) |
+//! | `node_5.sql` | a node's database (`src/store/tests/record.rs`) |
+//! | `kills.txt` | which seed has killed each mutant (`src/sim/tests/mutants/search.rs`) |
 //! | `help.txt` | what the program says about itself (`client/record.rs`) |
 //!
 //! The README and the guide are golden files, too, where a table repeats definitions: between `<!-- made from PATH -->`
@@ -20,7 +20,7 @@
 //! but `traces_1000.txt`:
 //!
 //! ```text
-//! UPDATE_GOLDENFILES=1 cargo test --lib --bin synod record:: -- --include-ignored
+//! UPDATE_GOLDENFILES=1 cargo test --lib --bins record:: -- --include-ignored
 //! ```
 //!
 //! Then review `git diff`. Other versions of the program speak to this one, and nodes keep their databases: a

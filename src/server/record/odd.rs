@@ -3,9 +3,10 @@
 
 use std::fmt::Write as _;
 
-use crate::protocol::Message;
-use crate::rpc::exchange;
+use synod_protocol::Message;
 use synod_testkit::golden;
+
+use crate::rpc::exchange;
 
 const BALLOT: &str = "<string>3.8000</string>";
 const FIVE: &str = "<int>5</int>";

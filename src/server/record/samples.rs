@@ -5,24 +5,24 @@ mod overlays;
 
 use std::sync::Arc;
 
-use crate::protocol::bully::{Announcement, Answer, Election, Heartbeat, Message as Bully, Rank};
-use crate::protocol::durable::InstanceState;
-use crate::protocol::eventual::Message as Eventual;
-use crate::protocol::eventual::message::{Ask, Have, Spread, Tell};
-use crate::protocol::eventual::state::{Operation, Stamp};
-use crate::protocol::log::entries::{Command, Entry};
-use crate::protocol::log::members::{Change, ChangeRefusal, Membership};
-use crate::protocol::log::{Beginning, Holding, Message as Log, Piece};
-use crate::protocol::paxos::{Message as Paxos, learner};
-use crate::protocol::recovery::Message as Recovery;
-use crate::protocol::recovery::message::{self, Inquiry, InquiryResponse, Page};
-use crate::protocol::recovery::state::{BootId, Part};
-use crate::protocol::register::state::Timestamped;
-use crate::protocol::register::{self, Message as Register, Timestamp};
-use crate::protocol::service::sessions::SessionIds;
-use crate::protocol::strong::Message as Call;
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
-use crate::protocol::{Message, overlay};
+use synod_protocol::bully::{Announcement, Answer, Election, Heartbeat, Message as Bully, Rank};
+use synod_protocol::durable::InstanceState;
+use synod_protocol::eventual::Message as Eventual;
+use synod_protocol::eventual::message::{Ask, Have, Spread, Tell};
+use synod_protocol::eventual::state::{Operation, Stamp};
+use synod_protocol::log::entries::{Command, Entry};
+use synod_protocol::log::members::{Change, ChangeRefusal, Membership};
+use synod_protocol::log::{Beginning, Holding, Message as Log, Piece};
+use synod_protocol::paxos::{Message as Paxos, learner};
+use synod_protocol::recovery::Message as Recovery;
+use synod_protocol::recovery::message::{self, Inquiry, InquiryResponse, Page};
+use synod_protocol::recovery::state::{BootId, Part};
+use synod_protocol::register::state::Timestamped;
+use synod_protocol::register::{self, Message as Register, Timestamp};
+use synod_protocol::service::sessions::SessionIds;
+use synod_protocol::strong::Message as Call;
+use synod_protocol::types::{Ballot, Instance, NodeId, Value};
+use synod_protocol::{Message, overlay};
 
 fn node() -> NodeId {
     NodeId::new(8000).unwrap()

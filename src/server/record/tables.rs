@@ -1,22 +1,23 @@
 //! The tables of the README and the guide that repeat definitions of the library.
 
+use synod_protocol::faults::FAULTS;
+use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
+use synod_protocol::method::limits::{LIMITS, Limit, Unit};
+use synod_protocol::method::{MAX_DEADLINE, Role};
+use synod_protocol::overlay::{self, items};
+use synod_protocol::service::calls::MAX_ENTRY_BYTES;
+use synod_protocol::service::kv::history::HistoryLimits;
+use synod_protocol::service::kv::limits::KvLimits;
+use synod_protocol::service::limits::Limits;
+use synod_protocol::service::txn;
+use synod_protocol::types::Instance;
+use synod_protocol::{paxos, register, values};
+use synod_testkit::golden_tables;
+use synod_xmlrpc as xmlrpc;
+
 use crate::guide::CHAPTERS;
-use crate::protocol::faults::FAULTS;
-use crate::protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
-use crate::protocol::method::limits::{LIMITS, Limit, Unit};
-use crate::protocol::method::{MAX_DEADLINE, Role};
-use crate::protocol::overlay::{self, items};
-use crate::protocol::service::calls::MAX_ENTRY_BYTES;
-use crate::protocol::service::kv::history::HistoryLimits;
-use crate::protocol::service::kv::limits::KvLimits;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::txn;
-use crate::protocol::types::Instance;
-use crate::protocol::{paxos, register, values};
 use crate::rpc::methods::{METHODS, Method};
 use crate::rpc::node::STATUS_BYTES;
-use crate::xmlrpc;
-use synod_testkit::golden_tables;
 
 #[test]
 fn tables_say_what_the_definitions_say() {

@@ -23,12 +23,12 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use serde::Serialize;
 use synod_base::info;
+use synod_protocol::acl::Object;
+use synod_protocol::faults::FaultKind;
+use synod_xmlrpc::Fault;
 
 use super::access::Principal;
 use crate::node::rate_limiter::RateLimiter;
-use crate::protocol::acl::Object;
-use crate::protocol::faults::FaultKind;
-use crate::xmlrpc::Fault;
 
 /// The target of all lines.
 const TARGET: &str = "audit";

@@ -6,10 +6,11 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use synod_protocol::faults::TOO_LARGE;
+use synod_xmlrpc::Fault;
+
 use super::multicall::too_much;
 use super::run::Outcome;
-use crate::protocol::faults::TOO_LARGE;
-use crate::xmlrpc::Fault;
 
 /// The budget in multiples of the response's limit, so that small results still fit after a few that did not.
 const RESPONSES: usize = 3;

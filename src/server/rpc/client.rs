@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use synod_protocol::faults::OTHER_CLUSTER;
+use synod_xmlrpc::{EncodeError, Fault, Limits, from_response, to_call};
 use ureq::config::Config;
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
@@ -24,12 +26,9 @@ use ureq::{Agent, Body, Error};
 
 use super::cluster_id::{self, ExpectedCluster};
 use super::http::{check_identity, not_a_certificate};
+pub use super::transport::open_socket;
 use super::transport::{PlainConnector, SocketConnector};
 use crate::node::measure::Histogram;
-use crate::protocol::faults::OTHER_CLUSTER;
-use crate::xmlrpc::{EncodeError, Fault, Limits, from_response, to_call};
-
-pub use super::transport::open_socket;
 
 /// How long a node waits for a peer's answer. Normally a peer answers as soon as its disk has written.
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(5);

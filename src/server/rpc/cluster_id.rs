@@ -18,11 +18,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use synod_base::warn;
+use synod_protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
+use synod_xmlrpc::Fault;
 
 use super::handle::Handle;
 use super::http::{Reply, while_blocked};
-use crate::protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
-use crate::xmlrpc::Fault;
 
 /// The name of the header.
 pub const HEADER: &str = "Synod-Cluster";

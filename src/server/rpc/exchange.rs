@@ -7,6 +7,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_lab::links::{FaultAction, Links};
+use synod_lab::trace::ring::Ring;
+use synod_protocol::answer;
+use synod_protocol::delivery::Outgoing;
+use synod_protocol::faults::{FAULTS, FaultKind};
+use synod_protocol::types::NodeId;
+use synod_protocol::{Message, registry};
+use synod_xmlrpc::{Call, Fault, I8, Limits, text, to_response};
+
 use super::client::Calling;
 use super::connection::{PeerConnection, Reachability, Shared};
 use super::methods::{METHODS, Method, Request};
@@ -14,15 +23,7 @@ use super::run::Answer;
 use super::service::reacted;
 use super::wire::Envelope;
 use super::{multicall, system};
-use crate::lab::links::{FaultAction, Links};
-use crate::lab::trace::ring::Ring;
 use crate::node::input::PeerResponse;
-use crate::protocol::answer;
-use crate::protocol::delivery::Outgoing;
-use crate::protocol::faults::{FAULTS, FaultKind};
-use crate::protocol::types::NodeId;
-use crate::protocol::{Message, registry};
-use crate::xmlrpc::{Call, Fault, I8, Limits, text, to_response};
 
 /// What the receiver of a message does.
 pub(crate) enum Outcome {

@@ -6,25 +6,25 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use synod_lab::parent::Parent;
+use synod_lab::trace::ring::Ring;
+use synod_protocol::Out;
+use synod_protocol::ask::Ask;
+use synod_protocol::delivery::Arrival;
+use synod_protocol::host::Host;
+use synod_protocol::method::slots::Slots;
+use synod_protocol::method::{NodeInfo, Topic};
+use synod_protocol::types::Instance;
 
 use super::access::Access;
 use super::audit::Refusals;
 use super::http::ServerCertificate;
 use super::peers::Peers;
-use crate::lab::parent::Parent;
-use crate::lab::trace::ring::Ring;
 use crate::node::batch_queue::BatchQueues;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::input::{Completion, Input, PeerResponse, ReadFn, Responder, Watch};
 use crate::node::rate_limiter::RateLimiter;
 use crate::node::status::Snapshot;
-use crate::protocol::Out;
-use crate::protocol::ask::Ask;
-use crate::protocol::delivery::Arrival;
-use crate::protocol::host::Host;
-use crate::protocol::method::slots::Slots;
-use crate::protocol::method::{NodeInfo, Topic};
-use crate::protocol::types::Instance;
 
 /// A node's identity, its shared parts, and the queues to its driver. Each method hands the driver a request together
 /// with a function that takes the answer. If the driver has ended, or ends first, it drops that function, and the

@@ -5,13 +5,13 @@
 
 use std::mem;
 
+use synod_xmlrpc::{self as xmlrpc, Fault, I8, Limits, Value};
 use tiny_http::StatusCode;
 
 use super::cluster_id;
 use super::http::{DeferredReply, Reply, Request};
 use super::methods::Method;
 use super::problem::{problem, with_status};
-use crate::xmlrpc::{self, Fault, I8, Limits, Value};
 
 /// The beginning of the paths that take calls with JSON.
 pub(super) const PATH: &str = "/v1/";

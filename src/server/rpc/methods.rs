@@ -5,6 +5,29 @@ use std::sync::{Arc, LazyLock};
 
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, Error as _, SeqAccess, Visitor};
+use synod_protocol::Message;
+use synod_protocol::acl::Object;
+use synod_protocol::answer::{self, MessageOf};
+use synod_protocol::method::{
+    self, ANY, BALLOT, Caller, Entry, Methods, NodeInfo, Parameter, Plan, Role, Runner, Shapes, method, methods,
+};
+use synod_protocol::paxos;
+use synod_protocol::paxos::methods::DecisionMethods;
+use synod_protocol::paxos::wire::CALLS;
+use synod_protocol::registry::methods::ProtocolMethods;
+use synod_protocol::service::board::methods::BoardMethods;
+use synod_protocol::service::elections::ElectionMethods;
+use synod_protocol::service::endpoints::EndpointMethods;
+use synod_protocol::service::files::methods::FileMethods;
+use synod_protocol::service::kv::history::methods::HistoryMethods;
+use synod_protocol::service::kv::methods::KvMethods;
+use synod_protocol::service::locks::methods::LockMethods;
+use synod_protocol::service::outcome::CallMethods;
+use synod_protocol::service::queues::methods::QueueMethods;
+use synod_protocol::service::sessions::methods::SessionMethods;
+use synod_protocol::service::txn::methods::TxnMethods;
+use synod_protocol::strong::methods::ClusterMethods;
+use synod_xmlrpc::{self as xmlrpc, DecodeError, Fault, I8, Limits};
 
 use super::lab::LabMethods;
 use super::node::NodeMethods;
@@ -12,30 +35,7 @@ use super::system::SystemMethods;
 use super::validator1::ValidatorMethods;
 use super::wire::Envelope;
 pub use crate::compat::in_rpc_methods::*;
-use crate::protocol::Message;
-use crate::protocol::acl::Object;
-use crate::protocol::answer::{self, MessageOf};
-use crate::protocol::method::{
-    self, ANY, BALLOT, Caller, Entry, Methods, NodeInfo, Parameter, Plan, Role, Runner, Shapes, method, methods,
-};
-use crate::protocol::paxos;
-use crate::protocol::paxos::methods::DecisionMethods;
-use crate::protocol::paxos::wire::CALLS;
-use crate::protocol::registry::methods::ProtocolMethods;
-use crate::protocol::service::board::methods::BoardMethods;
-use crate::protocol::service::elections::ElectionMethods;
-use crate::protocol::service::endpoints::EndpointMethods;
-use crate::protocol::service::files::methods::FileMethods;
-use crate::protocol::service::kv::history::methods::HistoryMethods;
-use crate::protocol::service::kv::methods::KvMethods;
-use crate::protocol::service::locks::methods::LockMethods;
-use crate::protocol::service::outcome::CallMethods;
-use crate::protocol::service::queues::methods::QueueMethods;
-use crate::protocol::service::sessions::methods::SessionMethods;
-use crate::protocol::service::txn::methods::TxnMethods;
-use crate::protocol::strong::methods::ClusterMethods;
 use crate::rpc::handle::Handle;
-use crate::xmlrpc::{self, DecodeError, Fault, I8, Limits};
 
 /// Declares the lists of methods. The flag says whether a number of the node's own in their answers may exceed 32 bits.
 macro_rules! registry {

@@ -11,12 +11,12 @@ use std::{fmt, mem};
 
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize, forward_to_deserialize_any};
+use synod_protocol::acl::{Space, Use};
+use synod_protocol::service::txn::methods::TxnMethods;
+use synod_xmlrpc::{self as xmlrpc, ArrayResponse, Call, Fault, I8, Value};
 
 use super::methods::{self, InOnePass, Method, Request};
 use super::run::{Outcome, cannot_encode};
-use crate::protocol::acl::{Space, Use};
-use crate::protocol::service::txn::methods::TxnMethods;
-use crate::xmlrpc::{self, ArrayResponse, Call, Fault, I8, Value};
 
 /// The limits of one `system.multicall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -310,9 +310,10 @@ impl<'de, E: serde::de::Error> Deserializer<'de> for Missing<E> {
 
 #[cfg(test)]
 mod tests {
+    use synod_protocol::service::calls::WriteOptions;
+    use synod_xmlrpc::from_response;
+
     use super::*;
-    use crate::protocol::service::calls::WriteOptions;
-    use crate::xmlrpc::from_response;
 
     fn written(results: Vec<Result<Value, Fault>>, output_bytes: usize) -> Vec<Value> {
         let mut out = Vec::new();

@@ -6,22 +6,22 @@ use std::sync::mpsc::sync_channel;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use synod_lab::parent::Request;
+use synod_protocol::acl::{Object, Rule, Space, Use};
+use synod_protocol::clock::Stamp;
+use synod_protocol::durable::InstanceState;
+use synod_protocol::faults::{NO_MEMBER, NOT_NOW};
+use synod_protocol::method::{AnswerOptions, Caller, Method, Options, Plan, disk_full, method, methods};
+use synod_protocol::strong::methods::Member;
+use synod_protocol::strong::status::StrongStatus;
+use synod_protocol::types::{Ballot, Instance, NodeId, Value};
+use synod_xmlrpc::Fault;
 
 use super::http::ServerCertificate;
 use super::run::stopped;
 use crate::formats::{self, Versions};
-use crate::lab::parent::Request;
 use crate::node::status::{InstanceStatus, RecoveryStatus, Snapshot};
-use crate::protocol::acl::{Object, Rule, Space, Use};
-use crate::protocol::clock::Stamp;
-use crate::protocol::durable::InstanceState;
-use crate::protocol::faults::{NO_MEMBER, NOT_NOW};
-use crate::protocol::method::{AnswerOptions, Caller, Method, Options, Plan, disk_full, method, methods};
-use crate::protocol::strong::methods::Member;
-use crate::protocol::strong::status::StrongStatus;
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
 use crate::rpc::handle::Handle;
-use crate::xmlrpc::Fault;
 
 const STATUS_INSTANCES: usize = 100;
 /// The list of instances ends early when their values exceed this size.
@@ -50,7 +50,7 @@ method! {
 #[derive(Debug)]
 pub(crate) struct InstanceName(Option<Instance>);
 
-crate::protocol::method::typed! { "string" => InstanceName; }
+synod_protocol::method::typed! { "string" => InstanceName; }
 
 impl<'de> Deserialize<'de> for InstanceName {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

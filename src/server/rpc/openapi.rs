@@ -6,11 +6,11 @@
 use std::sync::LazyLock;
 
 use serde_json::{Map, Value as Json, json};
+use synod_protocol::method::{ANY, BALLOT, Parameter, Shapes};
+use synod_xmlrpc::Shape;
 
 use super::json::PATH;
 use super::methods::{METHODS, Method};
-use crate::protocol::method::{ANY, BALLOT, Parameter, Shapes};
-use crate::xmlrpc::Shape;
 
 /// The document, in version 3.1 of OpenAPI.
 pub(crate) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {

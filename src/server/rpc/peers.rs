@@ -8,23 +8,23 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use synod_base::{debug, info, warn};
+use synod_lab::gates::Gates;
+use synod_lab::links::{FaultAction, Late, Links};
+use synod_lab::trace::Kind as Happening;
+use synod_lab::trace::MessageId;
+use synod_lab::trace::ring::Ring;
+use synod_protocol::Message;
+use synod_protocol::delivery::Arrival;
+pub use synod_protocol::delivery::{Kind, Outgoing}; // public for compatibility: see `compat`
+use synod_protocol::host::Sender;
+use synod_protocol::types::NodeId;
 
 use super::client::{Calling, Traffic};
 use super::connection::{PeerConnection, Reachability, Shared};
 pub use crate::compat::in_rpc_peers::*;
-use crate::lab::gates::Gates;
-use crate::lab::links::{FaultAction, Late, Links};
-use crate::lab::trace::Kind as Happening;
-use crate::lab::trace::MessageId;
-use crate::lab::trace::ring::Ring;
 use crate::node::Transport;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::input::Input;
-use crate::protocol::Message;
-use crate::protocol::delivery::Arrival;
-pub use crate::protocol::delivery::{Kind, Outgoing}; // public for compatibility: see `compat`
-use crate::protocol::host::Sender;
-use crate::protocol::types::NodeId;
 
 /// The connections to all peers of a node, and the gates and links before them.
 pub(crate) struct Peers {
@@ -287,11 +287,12 @@ mod tests {
     use std::net::TcpListener;
     use std::sync::mpsc::channel;
 
+    use synod_protocol::bully::{self, Election, Rank};
+    use synod_protocol::clock::Stamp;
+    use synod_protocol::log;
+    use synod_protocol::types::Ballot;
+
     use super::*;
-    use crate::protocol::bully::{self, Election, Rank};
-    use crate::protocol::clock::Stamp;
-    use crate::protocol::log;
-    use crate::protocol::types::Ballot;
 
     /// A follower that is busy with a part of the log must hear that its leader lives.
     #[test]

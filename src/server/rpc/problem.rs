@@ -1,10 +1,10 @@
 //! Faults as HTTP has them: a status, and problem details (RFC 9457).
 
 use serde_json::json;
+use synod_protocol::faults::FaultKind;
+use synod_xmlrpc::Fault;
 
 use super::http::Reply;
-use crate::protocol::faults::FaultKind;
-use crate::xmlrpc::Fault;
 
 /// The codes that all XML-RPC servers share.
 const NO_METHOD: i32 = -32601;
@@ -57,8 +57,9 @@ pub(super) fn with_status(status: u16, fault: &Fault) -> Reply {
 
 #[cfg(test)]
 mod tests {
+    use synod_protocol::faults::FAULTS;
+
     use super::*;
-    use crate::protocol::faults::FAULTS;
 
     #[test]
     fn a_status_says_whether_it_may_have_been_done() {

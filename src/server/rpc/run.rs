@@ -13,18 +13,18 @@ use oneshot::{Receiver, RecvTimeoutError, Sender};
 use parking_lot::Mutex;
 use serde::Serialize;
 use synod_base::{debug, error, info};
+use synod_protocol::ask::Ask;
+use synod_protocol::faults::{NOT_NOW, NOT_REACHED, STOPPED, UNAVAILABLE, UNKNOWN};
+use synod_protocol::host::Host;
+use synod_protocol::method::{Plan, Runner, Watcher};
+use synod_xmlrpc::{self as xmlrpc, ArrayResponse, EncodeError, Fault, I8, WithI8};
 
 use super::access::Permit;
 use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
 use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
 use super::{cluster_id, encoders, size};
-use crate::protocol::ask::Ask;
-use crate::protocol::faults::{NOT_NOW, NOT_REACHED, STOPPED, UNAVAILABLE, UNKNOWN};
-use crate::protocol::host::Host;
-use crate::protocol::method::{Plan, Runner, Watcher};
 use crate::rpc::handle::Handle;
-use crate::xmlrpc::{self, ArrayResponse, EncodeError, Fault, I8, WithI8};
 
 /// How often a waiting thread checks whether its caller has gone.
 const GLANCE: Duration = Duration::from_millis(200);

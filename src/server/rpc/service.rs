@@ -7,6 +7,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use synod_base::error;
+use synod_lab::links::FaultAction;
+use synod_protocol::Message;
+use synod_protocol::acl;
+use synod_protocol::answer::{self, Answer, Refusal};
+use synod_protocol::delivery::Arrival;
+use synod_protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB};
+use synod_protocol::host::Sender;
+use synod_protocol::method::{MAX_DEADLINE, Role};
+use synod_protocol::values::check_size;
+use synod_xmlrpc::{self as xmlrpc, Call, Fault, I8, Limits};
 
 use super::access::{Permit, Principal};
 use super::audit::AuditedCall;
@@ -19,18 +29,8 @@ use super::multicall::{self, OneCall};
 use super::problem::problem;
 use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, words_of};
 use super::wire;
-use crate::lab::links::FaultAction;
 use crate::node::input::PeerResponse;
-use crate::protocol::Message;
-use crate::protocol::acl;
-use crate::protocol::answer::{self, Answer, Refusal};
-use crate::protocol::delivery::Arrival;
-use crate::protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB};
-use crate::protocol::host::Sender;
-use crate::protocol::method::{MAX_DEADLINE, Role};
-use crate::protocol::values::check_size;
 use crate::rpc::handle::Handle;
-use crate::xmlrpc::{self, Call, Fault, I8, Limits};
 
 /// The XML-RPC service of a node.
 pub(crate) struct Service {
@@ -333,8 +333,9 @@ fn guarded<T>(panics: &AtomicU64, run: impl FnOnce() -> Result<T, Fault>) -> Res
 
 #[cfg(test)]
 mod tests {
+    use synod_protocol::faults::BAD_OPTION;
+
     use super::*;
-    use crate::protocol::faults::BAD_OPTION;
 
     #[test]
     fn a_panic_is_a_fault_that_tells_nothing_but_where_to_look() {

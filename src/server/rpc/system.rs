@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_protocol::faults::{FAULTS, FaultKind};
+use synod_protocol::method::{Caller, Method, Plan, method, methods};
+use synod_xmlrpc::Fault;
 
-use crate::protocol::faults::{FAULTS, FaultKind};
-use crate::protocol::method::{Caller, Method, Plan, method, methods};
 use crate::rpc::handle::Handle;
-use crate::xmlrpc::Fault;
 
 /// The version of the messages between nodes.
 const PROTOCOL_VERSION: i32 = 1;

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use synod_protocol::faults::BAD_OPTION;
+use synod_protocol::method::{Caller, Method, Plan, method, methods};
+use synod_protocol::type_encoding::holds_nil;
+use synod_protocol::types;
+use synod_xmlrpc::{Bytes, DateTime, Fault, Value, to_fragment};
+
 use super::run::cannot_encode;
-use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, Plan, method, methods};
-use crate::protocol::type_encoding::holds_nil;
-use crate::protocol::types;
 use crate::rpc::handle::Handle;
-use crate::xmlrpc::{Bytes, DateTime, Fault, Value, to_fragment};
 
 methods! {
     /// The methods of the validator1 suite.

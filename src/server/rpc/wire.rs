@@ -8,16 +8,16 @@ use std::sync::Arc;
 
 use serde::de::{self, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
+pub use synod_protocol::answer::Answer; // public for compatibility: see `compat`
+use synod_protocol::clock::Stamp;
+use synod_protocol::cluster::Cluster;
+use synod_protocol::host::Sender;
+use synod_protocol::recovery::Identity;
+use synod_protocol::types::NodeId;
+use synod_protocol::{Members, Message, paxos};
+use synod_xmlrpc as xmlrpc;
 
 pub use crate::compat::in_rpc_wire::*;
-pub use crate::protocol::answer::Answer; // public for compatibility: see `compat`
-use crate::protocol::clock::Stamp;
-use crate::protocol::cluster::Cluster;
-use crate::protocol::host::Sender;
-use crate::protocol::recovery::Identity;
-use crate::protocol::types::NodeId;
-use crate::protocol::{Members, Message, paxos};
-use crate::xmlrpc;
 
 /// The sender and the receiver of a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,11 @@
-//! Turns the answers of real nodes into the input of the [quorum x-ray](crate::lab::xray), for the shell and the page.
+//! Turns the answers of real nodes into the input of the [quorum x-ray](synod_lab::xray), for the shell and the page.
+
+use synod_lab::xray::{Acceptor, Cluster, Node, Protocol};
+use synod_protocol::recovery::state::Part;
+use synod_protocol::types::{Instance, NodeId};
 
 use super::lab::LinkRow;
 use super::node::Status;
-use crate::lab::xray::{Acceptor, Cluster, Node, Protocol};
-use crate::protocol::recovery::state::Part;
-use crate::protocol::types::{Instance, NodeId};
 
 /// What one node has answered.
 #[derive(Debug, Clone, Copy)]

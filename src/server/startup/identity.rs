@@ -5,14 +5,15 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use synod_protocol::Record;
+use synod_protocol::cluster::Stored;
+use synod_protocol::durable::Durable;
+use synod_protocol::log::members::{Change, Membership};
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::Record as RecoveryRecord;
+use synod_protocol::types::NodeId;
+
 use crate::node::NodeError;
-use crate::protocol::Record;
-use crate::protocol::cluster::Stored;
-use crate::protocol::durable::Durable;
-use crate::protocol::log::members::{Change, Membership};
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::state::Record as RecoveryRecord;
-use crate::protocol::types::NodeId;
 
 /// The file in which the previous release kept the initial members, or the word `joined`.
 const LEGACY_FILE: &str = "founders";

@@ -14,9 +14,25 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use synod_base::{debug, error};
+use synod_lab::parent::Parent;
+use synod_lab::trace::ring::Ring;
+use synod_protocol::Record;
+use synod_protocol::durable::Durable;
+use synod_protocol::host::{self, Host};
+use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS, Membership};
+use synod_protocol::method::{NodeInfo, Topic};
+use synod_protocol::paxos;
+use synod_protocol::recovery::StartContext;
+use synod_protocol::registry;
+use synod_protocol::strong::{self, Strong};
+use synod_protocol::types::NodeId;
+use synod_protocol::values::shown;
+use synod_store::Store;
+use synod_store::decided_files::{DecidedFiles, Line};
+use synod_store::sqlite::Sqlite;
 
-use crate::lab::parent::Parent;
-use crate::lab::trace::ring::Ring;
+pub use self::local::LocalSocket;
+use self::local::SocketFile;
 use crate::node::batch_queue::BatchQueues;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::decided_files::FileWriter;
@@ -24,30 +40,13 @@ use crate::node::driver::Driver;
 use crate::node::input::Input;
 use crate::node::snapshot_writer::SnapshotWriter;
 use crate::node::{NodeError, Transport};
-use crate::protocol::Record;
-use crate::protocol::durable::Durable;
-use crate::protocol::host::{self, Host};
-use crate::protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS, Membership};
-use crate::protocol::method::{NodeInfo, Topic};
-use crate::protocol::paxos;
-use crate::protocol::recovery::StartContext;
-use crate::protocol::registry;
-use crate::protocol::strong::{self, Strong};
-use crate::protocol::types::NodeId;
-use crate::protocol::values::shown;
 use crate::rpc::access::Access;
 use crate::rpc::audit::Refusals;
 use crate::rpc::client::Calling;
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, Server};
 use crate::rpc::peers::Peers;
-use crate::store::Store;
-use crate::store::decided_files::{DecidedFiles, Line};
-use crate::store::sqlite::Sqlite;
 use crate::web::{LocalWeb, Web};
-
-pub use self::local::LocalSocket;
-use self::local::SocketFile;
 
 /// How long a stopping node waits for the calls in flight. The longest deadline of a call would keep the shell waiting,
 /// so the clients of unfinished calls learn that the node stopped.
@@ -70,7 +69,7 @@ pub struct Settings {
     /// Whether the cluster is new, so that an empty directory is expected. Otherwise a node with an empty directory
     /// asks its peers whether it ever had a memory.
     pub new: bool,
-    /// The generation in which a node without a memory begins, if not the first; see [`crate::protocol::host`].
+    /// The generation in which a node without a memory begins, if not the first; see [`synod_protocol::host`].
     pub generation: Option<u64>,
     /// The directory of the node's state.
     pub data: PathBuf,
@@ -179,7 +178,7 @@ impl Node {
         debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
         let files = DecidedFiles::open(&data.join("decided")).map_err(io("making the directory of decided files"))?;
         let line =
-            |decision: crate::store::Decision| Line::new(decision.instance, &decision.at, &shown(&decision.value));
+            |decision: synod_store::Decision| Line::new(decision.instance, &decision.at, &shown(&decision.value));
         files
             .rebuild(store.decisions()?.into_iter().map(line).collect())
             .map_err(io("bringing the decided files up to date"))?;

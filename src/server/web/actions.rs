@@ -8,6 +8,9 @@ use std::fmt;
 
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use synod_protocol::types::{Instance, NodeId, Value};
+use synod_protocol::values::shown;
+use synod_xmlrpc::{self as xmlrpc, Fault};
 use tiny_http::Method;
 
 use super::form::Form;
@@ -16,12 +19,9 @@ use super::{Web, html, json, page, refusal, wants_html};
 use crate::api::{KeyAnswer, Proposed, Whose};
 use crate::control::race::{Case, Observer, Race};
 use crate::control::{self, Scope};
-use crate::protocol::types::{Instance, NodeId, Value};
-use crate::protocol::values::shown;
 use crate::rpc::client::CallError;
 use crate::rpc::http::{Reply, Request};
 use crate::rpc::problem::status_of;
-use crate::xmlrpc::{self, Fault};
 
 /// How long a browser waits until this node has applied what the browser wrote.
 const CATCH_UP_MS: i32 = 2000;

@@ -2,9 +2,9 @@
 
 use std::sync::LazyLock;
 
+use synod_lab::diagram::svg;
 use xxhash_rust::xxh64::xxh64;
 
-use crate::lab::diagram::svg;
 use crate::rpc::http::{Reply, Request};
 
 struct Asset {

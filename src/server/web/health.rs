@@ -5,10 +5,11 @@
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
+use synod_protocol::ask::Ask;
+
 use super::nodes::Nodes;
 use crate::node::driver::TICK;
 use crate::node::status::Snapshot;
-use crate::protocol::ask::Ask;
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{Reply, Request};
 

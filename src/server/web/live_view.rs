@@ -16,6 +16,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use synod_protocol::method::Role;
+use synod_protocol::types::{Instance, NodeId};
+use synod_xmlrpc::Fault;
 
 use super::html::serialize;
 use super::nodes::{Caller, Nodes};
@@ -24,10 +27,7 @@ use super::trace_feed::{Event, TraceFeed};
 use super::view::{BoardStatus, Eventual, Services, View};
 use crate::api::LinkRow;
 use crate::api::{InstanceRow, RingAnswer, Status};
-use crate::protocol::method::Role;
-use crate::protocol::types::{Instance, NodeId};
 use crate::rpc::http::Stream;
-use crate::xmlrpc::Fault;
 
 /// The maximum age of the view of this node.
 const MAX_AGE: Duration = Duration::from_millis(100);

@@ -10,13 +10,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
+use synod_protocol::recovery::state::Corruption;
+use synod_protocol::service::kv::limits::KvUsage;
+use synod_protocol::strong::status::StrongStatus;
 
 use crate::node::FreeSpace;
 use crate::node::measure::Histogram;
 use crate::node::status::{Counters, Snapshot};
-use crate::protocol::recovery::state::Corruption;
-use crate::protocol::service::kv::limits::KvUsage;
-use crate::protocol::strong::status::StrongStatus;
 use crate::rpc::access::Counts;
 use crate::rpc::handle::Handle;
 

@@ -67,6 +67,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod_protocol::faults::FORBIDDEN;
+use synod_protocol::method::Role;
+use synod_protocol::text::{escape_controls, shell_word};
+use synod_protocol::types::Instance;
 use tiny_http::Method;
 
 use self::csrf::Token;
@@ -78,10 +82,6 @@ use self::panels::Panel;
 use self::stage::Selection;
 use self::stage::run::Runs;
 use self::stage::tracer::Topic;
-use crate::protocol::faults::FORBIDDEN;
-use crate::protocol::method::Role;
-use crate::protocol::text::{escape_controls, shell_word};
-use crate::protocol::types::Instance;
 use crate::rpc::access::{Denied, Principal};
 use crate::rpc::client::Calling;
 use crate::rpc::cluster_id;
@@ -344,7 +344,7 @@ fn not_in_file(request: &Request<'_>, name: &str) -> Reply {
     let is_post = request.method == Method::Post;
     if is_post && is_for_calls(request.path) {
         let mut out = Vec::new();
-        crate::xmlrpc::to_fault(&FORBIDDEN.fault(why), &mut out);
+        synod_xmlrpc::to_fault(&FORBIDDEN.fault(why), &mut out);
         return Reply::xml(out);
     }
     if is_post && method_of(request.path).is_some() {

@@ -14,16 +14,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use synod_protocol::faults::NO_MEMBER;
+use synod_protocol::types::{Instance, NodeId};
+use synod_xmlrpc::{self as xmlrpc, Fault, Limits};
 
 use crate::api::Status;
 use crate::control;
-use crate::protocol::faults::NO_MEMBER;
-use crate::protocol::types::{Instance, NodeId};
 use crate::rpc::access::Principal;
 use crate::rpc::client::{CallError, Calling, Client};
 use crate::rpc::handle::Handle;
 use crate::rpc::service::Service;
-use crate::xmlrpc::{self, Fault, Limits};
 
 /// The timeout of another node's answer, since a user waits for the page.
 const TIMEOUT: Duration = Duration::from_secs(1);

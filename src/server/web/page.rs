@@ -1,13 +1,13 @@
 //! The live pages with their navigation, and the small pages besides them.
 
 use maud::{Markup, html};
+use synod_protocol::types::Instance;
 
 use super::assets::VERSION;
 use super::html::{document, static_page};
 use super::panels::{self, Panel};
 use super::stage::{self, Selection};
 use super::view::View;
-use crate::protocol::types::Instance;
 use crate::rpc::access::Grant;
 
 /// A page of the navigation.

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use synod_lab::trace::ring::Row;
+use synod_protocol::types::NodeId;
 
 use super::nodes::{Caller, Nodes};
 use crate::api::TracePage;
-use crate::lab::trace::ring::Row;
-use crate::protocol::types::NodeId;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The most events fetched from a node in one poll.

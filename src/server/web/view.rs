@@ -4,6 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_lab::xray::Cluster;
+use synod_protocol::strong::status::StrongStatus;
+use synod_protocol::types::{Instance, NodeId};
+use synod_xmlrpc::Fault;
 
 use super::nodes::{Caller, Nodes};
 use crate::api::LinkRow;
@@ -11,11 +15,7 @@ use crate::api::{Consistency, EventRow, LimitsAnswer, ReadOptions, Watched};
 use crate::api::{FileRow, KeyRow, Listed, ListedSessions, LockRow, PostRow, SessionRow};
 use crate::api::{InstanceRow, Status};
 use crate::api::{ListedQueues, Member, MembersAnswer, QueueRow, RingAnswer};
-use crate::lab::xray::Cluster;
-use crate::protocol::strong::status::StrongStatus;
-use crate::protocol::types::{Instance, NodeId};
 use crate::rpc::xray::{Report, acceptors, observe};
-use crate::xmlrpc::Fault;
 
 /// The most rows in a table, and the most posts on a board.
 pub(super) const ROWS: u32 = 100;

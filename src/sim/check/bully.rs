@@ -17,24 +17,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::ask::Ask;
+use synod_protocol::bully::{self, Announcement, Answer, Message, State};
+use synod_protocol::durable::Durable;
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::log::state::Record as LogRecord;
+use synod_protocol::log::{Message as LogMessage, Options as LogOptions};
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::Part;
+use synod_protocol::service::command::{Action, Command};
+use synod_protocol::strong::{self, Snapshots};
+use synod_protocol::types::{Ballot, NodeId, RequestId};
+use synod_protocol::{Effect, Message as HostMessage, Record};
 
 use super::{Call, NodeIdentity, Subject, Verdict, ensure};
-use crate::protocol::ask::Ask;
-use crate::protocol::bully::{self, Announcement, Answer, Message, State};
-use crate::protocol::durable::Durable;
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::log::state::Record as LogRecord;
-use crate::protocol::log::{Message as LogMessage, Options as LogOptions};
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::service::command::{Action, Command};
-use crate::protocol::strong::{self, Snapshots};
-use crate::protocol::types::{Ballot, NodeId, RequestId};
-use crate::protocol::{Effect, Message as HostMessage, Record};
-use crate::sim::LIVENESS_TICKS;
-use crate::sim::disk::DiskFaultEffects;
-use crate::sim::manual::Request;
-use crate::sim::report::Tally;
+use crate::LIVENESS_TICKS;
+use crate::disk::DiskFaultEffects;
+use crate::manual::Request;
+use crate::report::Tally;
 
 /// The names of the invariants.
 mod rule {

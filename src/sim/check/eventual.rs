@@ -6,22 +6,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::clock::VectorClock;
+use synod_protocol::durable::Durable;
+use synod_protocol::eventual::message::Have;
+use synod_protocol::eventual::state::{DurableState, Operation, Stamp};
+use synod_protocol::eventual::{Eventual, Message, Options};
+use synod_protocol::host::Host;
+use synod_protocol::recovery::state::{Part, Record as Memories};
+use synod_protocol::registry::state::Persistent as _;
+use synod_protocol::registry::{self, Registered};
+use synod_protocol::types::NodeId;
+use synod_protocol::{Effect, Message as HostMessage, Record};
 
 use super::{BoardCall, Call, NodeIdentity, Subject, Verdict, ensure};
-use crate::protocol::clock::VectorClock;
-use crate::protocol::durable::Durable;
-use crate::protocol::eventual::message::Have;
-use crate::protocol::eventual::state::{DurableState, Operation, Stamp};
-use crate::protocol::eventual::{Eventual, Message, Options};
-use crate::protocol::host::Host;
-use crate::protocol::recovery::state::{Part, Record as Memories};
-use crate::protocol::registry::state::Persistent as _;
-use crate::protocol::registry::{self, Registered};
-use crate::protocol::types::NodeId;
-use crate::protocol::{Effect, Message as HostMessage, Record};
-use crate::sim::disk::DiskFaultEffects;
-use crate::sim::manual::Request;
-use crate::sim::report::Tally;
+use crate::disk::DiskFaultEffects;
+use crate::manual::Request;
+use crate::report::Tally;
 
 /// The names of the invariants.
 mod rule {

@@ -7,7 +7,7 @@
 //! # Faults
 //!
 //! All faults are enabled. Disks are wiped, rolled back, and damaged row by row. A node that has forgotten something
-//! asks the others, and takes part in no quorum until enough have answered (see [`crate::protocol::recovery`]). The
+//! asks the others, and takes part in no quorum until enough have answered (see [`synod_protocol::recovery`]). The
 //! simulation avoids losses that no protocol could survive: enough other nodes remember that the node can ask N − m + 1
 //! of them, and every damaged entry has an intact copy somewhere.
 //!
@@ -41,31 +41,31 @@ mod watchers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rand::{RngExt, SeedableRng};
-use rand_pcg::Pcg64Mcg;
-
-use super::{Call, NodeIdentity, Subject, Verdict, ensure};
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::durable::Durable;
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::log::Message;
-use crate::protocol::log::state::{DurableState, Record as LogRecord};
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::state::{Part, Record as Memories};
-use crate::protocol::service::command::{Action, Command};
-use crate::protocol::service::reply::Reply;
-use crate::protocol::strong;
-use crate::protocol::types::{Ballot, NodeId, RequestId};
-use crate::protocol::{Effect, Event, Message as HostMessage, Record};
-use crate::sim::disk::DiskFaultEffects;
-use crate::sim::manual::Request;
-use crate::sim::report::Tally;
 use clients::Clients;
 pub(crate) use clients::manual::written;
 use expiry::Expiry;
 use ledger::{Ledger, StoredLog};
 use members::Changes;
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64Mcg;
 use readers::Readers;
+use synod_protocol::ask::{Ask, Done};
+use synod_protocol::durable::Durable;
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::log::Message;
+use synod_protocol::log::state::{DurableState, Record as LogRecord};
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::{Part, Record as Memories};
+use synod_protocol::service::command::{Action, Command};
+use synod_protocol::service::reply::Reply;
+use synod_protocol::strong;
+use synod_protocol::types::{Ballot, NodeId, RequestId};
+use synod_protocol::{Effect, Event, Message as HostMessage, Record};
+
+use super::{Call, NodeIdentity, Subject, Verdict, ensure};
+use crate::disk::DiskFaultEffects;
+use crate::manual::Request;
+use crate::report::Tally;
 
 /// The state of the logs in one simulation.
 #[derive(Debug, Clone)]

@@ -24,18 +24,18 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use rand_pcg::Pcg64Mcg;
+use synod_history::{self as history, History, check_alone};
+use synod_protocol::ask::Ask;
+use synod_protocol::durable::Durable;
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::recovery::state::Part;
+use synod_protocol::service::command::Command;
+use synod_protocol::types::{Instance, NodeId, RequestId};
+use synod_protocol::{self as protocol, Effect, Event, Message, Record, registry, strong};
 
 use super::disk::DiskFaultEffects;
 use super::manual::Request;
 use super::report::Tally;
-use crate::history::{self, History, check_alone};
-use crate::protocol::ask::Ask;
-use crate::protocol::durable::Durable;
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::recovery::state::Part;
-use crate::protocol::service::command::Command;
-use crate::protocol::types::{Instance, NodeId, RequestId};
-use crate::protocol::{self, Effect, Event, Message, Record, registry, strong};
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Checks overlays of a few nodes under every fault: Chord, flooding and the index, side by side on the same nodes.
 //!
 //! Clients set, get and remove a few keys of each, and make nodes leave and rejoin the ring. Every value is set only
-//! once, so a value identifies its call. No disk is damaged or lost here; [`crate::sim::overlay::measure`] shows how
+//! once, so a value identifies its call. No disk is damaged or lost here; [`crate::overlay::measure`] shows how
 //! well replication protects the keys.
 //!
 //! None of the three guarantees much while links are cut. So most rules concern which data are durable when they are
@@ -19,26 +19,26 @@ mod quiescence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ledger::Ledger;
+use quiescence::Sweep;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-
-use super::{Call, MANUAL_TICKS, NodeIdentity, Subject, Verdict, ensure};
-use crate::protocol::ask::Ask as AnyAsk;
-use crate::protocol::durable::Durable;
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::overlay::{
+use synod_protocol::ask::Ask as AnyAsk;
+use synod_protocol::durable::Durable;
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::overlay::{
     Answer, Ask, Call as KeyCall, Failure, Key, MAX_HOPS, Message, Options, Overlay, OverlayKind, Stamp, chord, flood,
     index,
 };
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::registry::{self, Registered};
-use crate::protocol::types::{NodeId, RequestId, Value};
-use crate::protocol::{Effect, Event, Message as HostMessage, Record};
-use crate::sim::manual::Request;
-use crate::sim::report::Tally;
-use ledger::Ledger;
-use quiescence::Sweep;
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::Part;
+use synod_protocol::registry::{self, Registered};
+use synod_protocol::types::{NodeId, RequestId, Value};
+use synod_protocol::{Effect, Event, Message as HostMessage, Record};
+
+use super::{Call, MANUAL_TICKS, NodeIdentity, Subject, Verdict, ensure};
+use crate::manual::Request;
+use crate::report::Tally;
 
 /// The names of the invariants.
 mod rule {

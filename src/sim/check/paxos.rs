@@ -8,20 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::ask::{Ask, Done};
+use synod_protocol::durable::{Durable, InstanceState};
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::paxos::{Message, Outcome, Proposal};
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::{Part, Record as Memories};
+use synod_protocol::types::{Ballot, Instance, NodeId, RequestId, Value};
+use synod_protocol::{Effect, Event, Message as HostMessage, Record};
 
 use self::instance::{Held, InstanceRecord};
 use super::{Call, NodeIdentity, Subject, Verdict, ensure, shown};
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::durable::{Durable, InstanceState};
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::paxos::{Message, Outcome, Proposal};
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::state::{Part, Record as Memories};
-use crate::protocol::types::{Ballot, Instance, NodeId, RequestId, Value};
-use crate::protocol::{Effect, Event, Message as HostMessage, Record};
-use crate::sim::disk::DiskFaultEffects;
-use crate::sim::manual::Request;
-use crate::sim::report::Tally;
+use crate::disk::DiskFaultEffects;
+use crate::manual::Request;
+use crate::report::Tally;
 
 /// The names of the invariants.
 mod rule {

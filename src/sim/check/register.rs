@@ -8,22 +8,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_history::{Answer, Event as Seen, Op};
+use synod_protocol::ask::Ask as AnyAsk;
+use synod_protocol::durable::Durable;
+use synod_protocol::host::Host;
+use synod_protocol::recovery::state::Part;
+use synod_protocol::register::state::{DurableState, Timestamped};
+use synod_protocol::register::{Ask, Done, Failure, Message, Register, Timestamp};
+use synod_protocol::registry::state::Persistent as _;
+use synod_protocol::registry::{self, Registered};
+use synod_protocol::types::{NodeId, RequestId, Value};
+use synod_protocol::{Event, Message as HostMessage, Record};
 
 use super::{Call, MANUAL_TICKS, NodeIdentity, Subject, Verdict, ensure, is_linearizable, shown};
-use crate::history::{Answer, Event as Seen, Op};
-use crate::protocol::ask::Ask as AnyAsk;
-use crate::protocol::durable::Durable;
-use crate::protocol::host::Host;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::register::state::{DurableState, Timestamped};
-use crate::protocol::register::{Ask, Done, Failure, Message, Register, Timestamp};
-use crate::protocol::registry::state::Persistent as _;
-use crate::protocol::registry::{self, Registered};
-use crate::protocol::types::{NodeId, RequestId, Value};
-use crate::protocol::{Event, Message as HostMessage, Record};
-use crate::sim::disk::DiskFaultEffects;
-use crate::sim::manual::Request;
-use crate::sim::report::Tally;
+use crate::disk::DiskFaultEffects;
+use crate::manual::Request;
+use crate::report::Tally;
 
 /// The names of the invariants.
 mod rule {

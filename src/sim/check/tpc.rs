@@ -8,21 +8,21 @@ use std::sync::Arc;
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::ask::Ask as AnyAsk;
+use synod_protocol::durable::Durable;
+use synod_protocol::host::Host;
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::Part;
+use synod_protocol::registry::state::{Persistent as _, Rows};
+use synod_protocol::registry::{self, Registered};
+use synod_protocol::tpc::state::DurableState;
+use synod_protocol::tpc::{Ask, Done, Failure, Message, Tpc, TransactionId, invariants};
+use synod_protocol::types::{NodeId, RequestId};
+use synod_protocol::{Event, Message as HostMessage, Record};
 
 use super::{Call, MANUAL_TICKS, NodeIdentity, Subject, Verdict, ensure};
-use crate::protocol::ask::Ask as AnyAsk;
-use crate::protocol::durable::Durable;
-use crate::protocol::host::Host;
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::registry::state::{Persistent as _, Rows};
-use crate::protocol::registry::{self, Registered};
-use crate::protocol::tpc::state::DurableState;
-use crate::protocol::tpc::{Ask, Done, Failure, Message, Tpc, TransactionId, invariants};
-use crate::protocol::types::{NodeId, RequestId};
-use crate::protocol::{Event, Message as HostMessage, Record};
-use crate::sim::manual::Request;
-use crate::sim::report::Tally;
+use crate::manual::Request;
+use crate::report::Tally;
 
 /// The names of the invariants.
 mod rule {

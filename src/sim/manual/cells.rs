@@ -2,15 +2,16 @@
 
 use std::fmt::Display;
 
-use crate::protocol::eventual::Eventual;
-use crate::protocol::host::Host;
-use crate::protocol::overlay::Overlay;
-use crate::protocol::overlay::chord::Phase;
-use crate::protocol::register::Register;
-use crate::protocol::tpc::Tpc;
-use crate::protocol::types::Instance;
-use crate::protocol::values::shown;
-use crate::sim::Protocol;
+use synod_protocol::eventual::Eventual;
+use synod_protocol::host::Host;
+use synod_protocol::overlay::Overlay;
+use synod_protocol::overlay::chord::Phase;
+use synod_protocol::register::Register;
+use synod_protocol::tpc::Tpc;
+use synod_protocol::types::Instance;
+use synod_protocol::values::shown;
+
+use crate::Protocol;
 
 /// Names and values.
 pub(super) type Cells = Vec<(&'static str, String)>;
@@ -58,7 +59,7 @@ fn log(host: &Host) -> Option<Cells> {
         ("promised", list(memory.promised)),
         ("entries", memory.length().to_string()),
         ("committed", memory.committed.to_string()),
-        ("value", list(crate::sim::check::log::written(strong.services()).as_ref().map(shown))),
+        ("value", list(crate::check::log::written(strong.services()).as_ref().map(shown))),
     ])
 }
 

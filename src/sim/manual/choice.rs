@@ -3,8 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::protocol::types::NodeId;
-use crate::sim::Protocol;
+use synod_protocol::types::NodeId;
+
+use crate::Protocol;
 
 /// The most ticks of one choice.
 const MAX_TICKS: u64 = 1000;

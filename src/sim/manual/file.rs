@@ -12,11 +12,12 @@
 
 use std::collections::BTreeSet;
 
+use synod_lab::trace::{Event, Kind, Trace};
+use synod_protocol::types::NodeId;
+
 use super::choice::number;
 use super::{Choice, Handling, MAX_STEPS, MessageName, Session, Setup};
-use crate::lab::trace::{Event, Kind, Trace};
-use crate::protocol::types::NodeId;
-use crate::sim::{MAX_NODES, Options, Protocol, museum};
+use crate::{MAX_NODES, Options, Protocol, museum};
 
 const FIRST_LINE: &str = "synod-run 1";
 /// How many of a seed's last steps can be undone one by one, and into how many parts the steps before are divided.

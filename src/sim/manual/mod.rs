@@ -36,12 +36,12 @@ mod view;
 pub use choice::{Choice, Handling, MessageName, Request};
 pub use search::{Found, Goal};
 use state::State;
+use synod_protocol::mutants::Mutant;
 pub use view::{FlightView, NodeView, StepView, View, ViolationView};
 
 use super::museum::Exhibit;
 use super::trace::{Event, Kind};
 use super::{MAX_NODES, Options, Protocol};
-use crate::mutants::Mutant;
 
 /// The most steps of a session, in all branches together.
 pub const MAX_STEPS: usize = 20_000;

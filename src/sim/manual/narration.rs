@@ -1,10 +1,11 @@
 //! Says in sentences what a choice means and what came of it.
 
+use synod_lab::trace::{Event, Facts, Kind};
+use synod_protocol::Message;
+
 use super::cells::cells;
 use super::{Choice, Handling, Request, Setup, State};
-use crate::lab::trace::{Event, Facts, Kind};
-use crate::protocol::Message;
-use crate::sim::Protocol;
+use crate::Protocol;
 
 /// The most sentences about one step.
 const MAX_EFFECTS: usize = 8;

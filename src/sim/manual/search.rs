@@ -10,11 +10,11 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 use synod_base::shrink::shrink;
+use synod_protocol::types::Value;
 
 use super::{Choice, Handling, Request, Session, State};
-use crate::protocol::types::Value;
-use crate::sim::Protocol;
-use crate::sim::world::manual::leads;
+use crate::Protocol;
+use crate::world::manual::leads;
 
 /// The effort for all short sequences, and for the walks: a protocol step counts 1.
 const BREADTH_EFFORT: u64 = 30_000;

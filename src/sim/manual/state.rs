@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use synod_protocol::eventual::Eventual;
+use synod_protocol::host::Host;
+use synod_protocol::mutants;
+use synod_protocol::types::{Instance, NodeId, Value};
+use synod_protocol::{Message, paxos};
+
 use super::{Choice, Handling, MessageName, Request, Setup};
-use crate::mutants;
-use crate::protocol::eventual::Eventual;
-use crate::protocol::host::Host;
-use crate::protocol::types::{Instance, NodeId, Value};
-use crate::protocol::{Message, paxos};
-use crate::sim::check::{Call, tpc};
-use crate::sim::trace::Event;
-use crate::sim::world::World;
-use crate::sim::world::manual::Flight;
-use crate::sim::{Protocol, unless_panic};
+use crate::check::{Call, tpc};
+use crate::trace::Event;
+use crate::world::World;
+use crate::world::manual::Flight;
+use crate::{Protocol, unless_panic};
 
 /// The time in which a new cluster elects its leader or forms its ring, in ticks.
 const WARM_UP_TICKS: u64 = 200;

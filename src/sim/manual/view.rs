@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use synod_lab::diagram::{Picture, Scope};
+use synod_lab::trace::{Event, Header, Kind, Trace};
+use synod_protocol::types::{Instance, NodeId};
+use synod_protocol::values::shown;
 
 use super::cells::cells;
 use super::{Goal, MAX_EVENTS, Request, Session, narration};
-use crate::lab::diagram::{Picture, Scope};
-use crate::lab::trace::{Event, Header, Kind, Trace};
-use crate::protocol::types::{Instance, NodeId};
-use crate::protocol::values::shown;
-use crate::sim::Protocol;
-use crate::sim::world::manual::leads;
+use crate::Protocol;
+use crate::world::manual::leads;
 
 /// How many steps before and after the present one a view has.
 const NEAR_STEPS: usize = 40;

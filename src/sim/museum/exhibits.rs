@@ -1,9 +1,10 @@
 //! The exhibits. To add one, list its mutants in `Mutant::is_in_museum`, find a run with `synod explore`, and save it
 //! in `runs/`.
 
+use synod_protocol::mutants::Mutant;
+
 use super::Exhibit;
-use crate::mutants::Mutant;
-use crate::sim::Protocol;
+use crate::Protocol;
 
 /// All exhibits, by protocol.
 pub static EXHIBITS: &[Exhibit] = &[

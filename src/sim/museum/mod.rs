@@ -1,6 +1,6 @@
 //! Mistakes that people make when they implement these protocols, each with a short run in which it does harm.
 //!
-//! An [`Exhibit`] switches [mutants](crate::mutants) on in the real protocol, inside a simulated cluster. Tests show of
+//! An [`Exhibit`] switches [mutants](synod_protocol::mutants) on in the real protocol, inside a simulated cluster. Tests show of
 //! each run that it violates an invariant with the mistake, that it does not without, and that it needs every one of its
 //! choices.
 
@@ -8,10 +8,10 @@ mod exhibits;
 
 pub use exhibits::EXHIBITS;
 use serde::Serialize;
+use synod_protocol::mutants::Mutant;
 
 use super::Protocol;
 use super::manual::Session;
-use crate::mutants::Mutant;
 
 /// One mistake.
 #[derive(Debug, PartialEq, Eq, Serialize)]

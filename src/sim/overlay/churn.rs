@@ -2,13 +2,13 @@
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
+use synod_protocol::overlay::Call;
+use synod_protocol::overlay::chord::{Chord, PERIOD_TICKS, Phase};
+use synod_protocol::types::{NodeId, RequestId};
 
 use super::net::Outcome;
 use super::run::{KEYS, Run, has_value, name};
 pub use crate::compat::in_overlay_churn::*;
-use crate::protocol::overlay::Call;
-use crate::protocol::overlay::chord::{Chord, PERIOD_TICKS, Phase};
-use crate::protocol::types::{NodeId, RequestId};
 
 /// The percentage of nodes that are replaced.
 pub const PERCENT: u32 = 20;

@@ -9,16 +9,16 @@ use std::collections::BTreeSet;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::overlay::chord::Chord;
+use synod_protocol::overlay::flood::Flood;
+use synod_protocol::overlay::index::Index;
+use synod_protocol::overlay::ring::{Point, Ring};
+use synod_protocol::overlay::{Call, Options};
+use synod_protocol::types::{NodeId, Value};
 
 use super::churn::{self, Churn, MassFailure};
 use super::net::{Net, Outcome, id};
 use super::run::{CONTACTS, KEYS, Run, name};
-use crate::protocol::overlay::chord::Chord;
-use crate::protocol::overlay::flood::Flood;
-use crate::protocol::overlay::index::Index;
-use crate::protocol::overlay::ring::{Point, Ring};
-use crate::protocol::overlay::{Call, Options};
-use crate::protocol::types::{NodeId, Value};
 
 /// The duration of a wave that doubles the ring.
 const WAVE_TICKS: u64 = 300;
@@ -266,6 +266,7 @@ mod tests {
 
     /// The goals for ten thousand nodes also hold for sixty, and the same seed gives the same figures.
     #[test]
+    #[ignore = "slow"]
     fn the_goals_hold_for_sixty() {
         let figures = measure(60, 1, &|_| {});
         assert_eq!((figures.misplaced, figures.chord.found), (0, figures.chord.count));

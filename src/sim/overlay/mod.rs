@@ -1,6 +1,6 @@
 //! Simulates overlays of up to ten thousand nodes, and measures their cost and robustness.
 //!
-//! [`net`] runs the protocols of [`crate::protocol::overlay`] unchanged, with messages that take a tick or two;
+//! [`net`] runs the protocols of [`synod_protocol::overlay`] unchanged, with messages that take a tick or two;
 //! [`measure`] builds overlays and measures lookups, and [`churn`] lets nodes join and leave. The simulation in
 //! [`super`] has every fault and a few nodes; this one has few faults and many nodes.
 
@@ -9,7 +9,7 @@ pub mod measure;
 mod run;
 
 #[doc(inline)]
-pub use crate::protocol::overlay::net;
+pub use synod_protocol::overlay::net;
 
 /// The most nodes in an overlay.
 pub const MAX_NODES: u32 = 10_000;

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::overlay::chord::{Chord, Phase};
+use synod_protocol::overlay::{Call, Key};
+use synod_protocol::types::{NodeId, RequestId};
 
 use super::net::{Member, Net, Outcome, id};
-use crate::protocol::overlay::chord::{Chord, Phase};
-use crate::protocol::overlay::{Call, Key};
-use crate::protocol::types::{NodeId, RequestId};
 
 /// The number of keys in the ring.
 pub(super) const KEYS: u32 = 2000;

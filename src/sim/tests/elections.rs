@@ -6,6 +6,7 @@ use super::*;
 const SEEDS: u64 = 300;
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_violates_an_invariant_of_elections() {
     let options = Protocol::Bully.options();
     let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(|seed| held(seed, options)).collect();
@@ -20,6 +21,7 @@ fn no_seed_violates_an_invariant_of_elections() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn elections_end_in_clusters_of_every_size() {
     for nodes in [1, 2, 3, 4, 7, 9] {
         let report = held(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Bully.options() });

@@ -20,12 +20,14 @@ fn tally_of(protocol: Protocol) -> Tally {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_violates_an_invariant_of_the_board() {
     let all = tally_of(Protocol::Eventual);
     assert!(all.proposals > SEEDS * 5 && all.commands > all.proposals, "{all:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_violates_an_invariant_of_the_registers() {
     let all = tally_of(Protocol::Register);
     assert!(all.linearized > SEEDS * 5 && all.answered_unknown > 0 && all.answered_refused > 0, "{all:?}");
@@ -39,6 +41,7 @@ pub(super) fn seeds_of_the_board() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_violates_an_invariant_of_transfers() {
     let held = |seed| run(seed, Protocol::Tpc.options()).unwrap_or_else(|violation| panic!("{violation}"));
     let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(held).collect();

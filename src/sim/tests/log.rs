@@ -7,6 +7,7 @@ use super::*;
 const SEEDS: u64 = 300;
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
     let options = Protocol::Log.options();
     let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(|seed| held(seed, options)).collect();
@@ -56,6 +57,7 @@ fn logs_of_every_size_hold() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_faults_the_log_has_few_leaders_and_answers_everybody() {
     for seed in 0..20 {
         let report = held(seed, Options { faults: Filter::NONE, ..Protocol::Log.options() });

@@ -7,10 +7,10 @@ use std::io::Write as _;
 
 use comfy_table::{Table, presets};
 use rayon::prelude::*;
+use synod_protocol::mutants::{Finder, Mutant, failure};
 
 use super::leaderless;
 use crate::Protocol;
-use crate::mutants::{Finder, Mutant, failure};
 
 /// Independent ranges of seeds, each of which must kill a mutant ...
 const RANGES: usize = 5;

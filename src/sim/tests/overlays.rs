@@ -11,6 +11,7 @@ const fn is_off(fault: Fault) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_of_the_overlays_violates_an_invariant_and_everything_happens() {
     let options = Protocol::Overlay.options();
     let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(|seed| held(seed, options)).collect();

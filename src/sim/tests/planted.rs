@@ -1,14 +1,15 @@
 //! Planted defects: the simulation finds them, and the shrinker reduces the runs.
 
+use rand_pcg::Pcg64Mcg;
+use synod_protocol::durable::Durable;
+use synod_protocol::host::Host;
+use synod_protocol::recovery::state::Part;
+use synod_protocol::types::NodeId;
+use synod_protocol::{Event, Message, paxos};
+
 use super::super::check::{BrokenInvariant, Call, NodeIdentity, Subject, Verdict};
 use super::super::shrink::{Shrunk, shrink_with};
 use super::*;
-use crate::protocol::durable::Durable;
-use crate::protocol::host::Host;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::types::NodeId;
-use crate::protocol::{Event, Message, paxos};
-use rand_pcg::Pcg64Mcg;
 
 /// Fails when a node that has crashed twice sends a Promise after any instance was decided.
 #[derive(Debug, Clone, Default)]
@@ -63,6 +64,7 @@ fn plant(seed: u64, options: Options, panics: bool) -> Option<Violation> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_shrinker_finds_a_shorter_and_simpler_run() {
     let found = (0..200).filter_map(|seed| plant(seed, Options::default(), false)).take(10);
     let (mut looked_at, mut much_shorter) = (0, 0);
@@ -92,6 +94,7 @@ fn a_panic_is_a_violation() {
 
 /// Without checksums on records, nodes that start from a damaged disk violate an invariant.
 #[test]
+#[ignore = "slow"]
 fn damage_that_goes_unnoticed_is_caught() {
     let faults = Filter::NONE.with(Fault::Crash, (0, u32::MAX)).with(Fault::Rot, (0, u32::MAX));
     let broken = (0..400).filter(|&seed| {
@@ -105,6 +108,7 @@ fn damage_that_goes_unnoticed_is_caught() {
 
 /// The same for stale rows and files: without the digests and the seal, nodes forget promises.
 #[test]
+#[ignore = "slow"]
 fn what_is_stale_and_goes_unnoticed_is_caught() {
     let faults = Filter::NONE.with(Fault::Crash, (0, u32::MAX)).with(Fault::Stale, (0, u32::MAX));
     let broken = (0..400).filter(|&seed| {

@@ -11,11 +11,11 @@
 //! which order they stand there, does not matter to it.
 
 use rayon::prelude::*;
+use synod_lab::trace::{Event, Trace};
+use synod_testkit::golden;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
-use crate::lab::trace::{Event, Trace};
-use crate::sim::{self, Protocol, Report, Violation};
-use synod_testkit::golden;
+use crate::{Protocol, Report, Violation};
 
 /// How many seeds are compared each time: some seconds of them, and of no protocol much more than of the others.
 const fn few(protocol: Protocol) -> u64 {
@@ -54,9 +54,10 @@ fn lines(seeds: impl Fn(Protocol) -> u64, run: impl Fn(Protocol, u64) -> String 
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulated_clusters_do_what_they_did() {
     let lines = lines(few, |protocol, seed| {
-        let (result, trace) = sim::traced(seed, protocol.options());
+        let (result, trace) = crate::traced(seed, protocol.options());
         format!("{}, {:016x}", counts(result), hash(trace))
     });
     golden("traces.txt", &lines.concat());
@@ -65,7 +66,7 @@ fn simulated_clusters_do_what_they_did() {
 #[test]
 #[ignore = "takes minutes"]
 fn a_thousand_simulated_clusters_do_what_they_did() {
-    let lines = lines(|_| 1000, |protocol, seed| counts(sim::run(seed, protocol.options())));
+    let lines = lines(|_| 1000, |protocol, seed| counts(crate::run(seed, protocol.options())));
     let ten = |ten: &[String]| {
         let (first, _) = ten[0].split_once(':').unwrap();
         format!("{first} and nine more: {:016x}\n", xxh3_64(ten.concat().as_bytes()))

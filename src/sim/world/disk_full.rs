@@ -1,11 +1,12 @@
 //! Full disks.
 
+use synod_protocol::host::Host;
+use synod_protocol::{Effect, Event as News, Out};
+
 use super::{Event, Pending, SenderIdentity, World};
-use crate::protocol::host::Host;
-use crate::protocol::{Effect, Event as News, Out};
-use crate::sim::check::Verdict;
-use crate::sim::faults::FaultRng;
-use crate::sim::trace::{About, Kind};
+use crate::check::Verdict;
+use crate::faults::FaultRng;
+use crate::trace::{About, Kind};
 
 impl World {
     /// Leaves only the reserve on a node's disk, or makes room again.

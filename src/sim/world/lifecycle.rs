@@ -2,18 +2,19 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use synod_protocol::Record;
+use synod_protocol::cluster::{Cluster, Stored};
+use synod_protocol::host::{Host, Options as HostOptions};
+use synod_protocol::paxos::Options as PaxosOptions;
+use synod_protocol::recovery::StartContext;
+use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
+use synod_protocol::strong::Strong;
+
 use super::{Event, Input, MAX_LATE_TICKS, World};
-use crate::protocol::Record;
-use crate::protocol::cluster::{Cluster, Stored};
-use crate::protocol::host::{Host, Options as HostOptions};
-use crate::protocol::paxos::Options as PaxosOptions;
-use crate::protocol::recovery::StartContext;
-use crate::protocol::recovery::state::{Part, Record as RecoveryRecord};
-use crate::protocol::strong::Strong;
-use crate::sim::check::{NodeIdentity, Verdict};
-use crate::sim::disk::{Disk, DiskFault, Recovered};
-use crate::sim::faults::{Fault, FaultRng};
-use crate::sim::trace::{About, Kind};
+use crate::check::{NodeIdentity, Verdict};
+use crate::disk::{Disk, DiskFault, Recovered};
+use crate::faults::{Fault, FaultRng};
+use crate::trace::{About, Kind};
 
 impl World {
     pub(super) fn start(&mut self, at: usize) -> Verdict {

@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use synod_protocol::description::Description as Details;
+use synod_protocol::host::Host;
+use synod_protocol::recovery::Identity;
+use synod_protocol::types::{Ballot, NodeId};
+use synod_protocol::{Message, log, paxos};
+
 use super::{Event, Input, World, index, members};
-use crate::protocol::description::Description as Details;
-use crate::protocol::host::Host;
-use crate::protocol::recovery::Identity;
-use crate::protocol::types::{Ballot, NodeId};
-use crate::protocol::{Message, log, paxos};
-use crate::sim::check::{BrokenInvariant, Call, Verdict, ensure};
-use crate::sim::manual::Request;
-use crate::sim::network::Network;
-use crate::sim::trace::{self, About, Kind};
-use crate::sim::{Filter, Options, Protocol};
+use crate::check::{BrokenInvariant, Call, Verdict, ensure};
+use crate::manual::Request;
+use crate::network::Network;
+use crate::trace::{self, About, Kind};
+use crate::{Filter, Options, Protocol};
 
 /// The most messages in flight; beyond that the oldest is lost, as in the queues of real nodes.
 const MAX_FLIGHTS: usize = 500;
@@ -105,7 +106,7 @@ impl World {
         let mut world = Self::new(seed, options);
         world.record();
         world.stops = Some(Box::new(Stops { earlier, last, copies: BTreeMap::new() }));
-        let played = crate::sim::unless_panic(|| world.play());
+        let played = crate::unless_panic(|| world.play());
         let copies = world.stops.take().map(|stops| stops.copies).unwrap_or_default();
         world.take_over();
         world.keep(played.or_else(|broken| if broken.rule == STOPPED { Ok(()) } else { Err(broken) }));

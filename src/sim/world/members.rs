@@ -8,11 +8,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::types::NodeId;
+use synod_protocol::{Effect, Event as News};
 
 use super::World;
-use crate::protocol::types::NodeId;
-use crate::protocol::{Effect, Event as News};
-use crate::sim::Protocol;
+use crate::Protocol;
 
 /// Decides whether members change in a seed: the number of nodes besides the founders, and the random stream for the
 /// rest. A separate stream keeps the seed's other runs unchanged.

@@ -1,12 +1,12 @@
 //! The phases of a run: the storm, the core, and the calm.
 
 use rand::RngExt;
+use synod_protocol::host::Host;
 
 use super::{Event, World};
-use crate::protocol::host::Host;
-use crate::sim::LIVENESS_TICKS;
-use crate::sim::check::{Verdict, ensure};
-use crate::sim::trace::{About, Kind};
+use crate::LIVENESS_TICKS;
+use crate::check::{Verdict, ensure};
+use crate::trace::{About, Kind};
 
 impl World {
     pub(crate) fn play(&mut self) -> Verdict {
@@ -82,7 +82,7 @@ impl World {
     }
 
     /// Whether a late message has made a node forget once more, and too few remember now. The world harms a disk only if the
-    /// others can make up for it, but it cannot foresee this: see the caveats of [`crate::protocol::recovery`].
+    /// others can make up for it, but it cannot foresee this: see the caveats of [`synod_protocol::recovery`].
     fn have_too_many_forgotten(&self) -> bool {
         let whole = self.nodes.iter().filter(|node| self.members.contains(node.id) && !node.disk.is_impaired()).count();
         self.is_loss_repeated && whole <= self.members.len() - self.members.majority()

@@ -5,18 +5,18 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use rand::RngExt;
+use synod_protocol::durable::InstanceState;
+use synod_protocol::eventual::Eventual;
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::recovery::Identity;
+use synod_protocol::tpc::Tpc;
+use synod_protocol::types::{Instance, NodeId};
+use synod_protocol::{Effect, Out};
 
 use super::{Event, Input, Pending, Replicated, TICK_MS, TRANSFER_TICKS, World};
-use crate::protocol::durable::InstanceState;
-use crate::protocol::eventual::Eventual;
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::recovery::Identity;
-use crate::protocol::tpc::Tpc;
-use crate::protocol::types::{Instance, NodeId};
-use crate::protocol::{Effect, Out};
-use crate::sim::check::{BoardCall, BrokenInvariant, Call, NodeIdentity, Verdict};
-use crate::sim::faults::Fault;
-use crate::sim::trace::{About, Kind};
+use crate::check::{BoardCall, BrokenInvariant, Call, NodeIdentity, Verdict};
+use crate::faults::Fault;
+use crate::trace::{About, Kind};
 
 impl World {
     /// Gives one input to a node, if it is up.

@@ -1,13 +1,13 @@
 //! Sends messages and determines when they arrive.
 
 use rand::RngExt;
+use synod_protocol::Message;
+use synod_protocol::types::NodeId;
 
 use super::{Event, Input, SenderIdentity, World, index};
-use crate::protocol::Message;
-use crate::protocol::types::NodeId;
-use crate::sim::check::Verdict;
-use crate::sim::faults::Fault;
-use crate::sim::trace::Kind;
+use crate::check::Verdict;
+use crate::faults::Fault;
+use crate::trace::Kind;
 
 impl World {
     /// An input reaches a node that is down.

@@ -1,15 +1,15 @@
 //! Verifies a converted database against its source, independently of the code that converted it.
 
 use rusqlite::{Connection, OptionalExtension};
+use synod_protocol::log::entries::Command;
+use synod_protocol::log::state::DurableState;
+use synod_protocol::service::Services;
+use synod_protocol::service::kv::limits::KvUsed;
+use synod_protocol::service::reply::Position;
 
 use super::Migration;
-use crate::protocol::log::entries::Command;
-use crate::protocol::log::state::DurableState;
-use crate::protocol::service::Services;
-use crate::protocol::service::kv::limits::KvUsed;
-use crate::protocol::service::reply::Position;
-use crate::store::loading::Inspection;
-use crate::store::{log_tables, schema};
+use crate::loading::Inspection;
+use crate::{log_tables, schema};
 
 /// The last format of the first release.
 const FIRST_RELEASE: i64 = 4;
@@ -111,9 +111,10 @@ fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite
 
 #[cfg(test)]
 mod tests {
+    use synod_protocol::service::command::{Action, Command as ServiceCommand};
+    use synod_protocol::types::{Ballot, NodeId};
+
     use super::*;
-    use crate::protocol::service::command::{Action, Command as ServiceCommand};
-    use crate::protocol::types::{Ballot, NodeId};
 
     #[test]
     fn a_write_beyond_the_old_limits_is_found() {

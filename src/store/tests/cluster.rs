@@ -8,22 +8,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use synod_protocol::ask::{Ask, Done};
+use synod_protocol::eventual::Eventual;
+use synod_protocol::host::{Host, Options, Sender};
+use synod_protocol::overlay::{self, Key, Overlay, OverlayKind};
+use synod_protocol::paxos::{Outcome, Proposal};
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::{Identity, StartContext};
+use synod_protocol::register::{self, Register};
+use synod_protocol::service::command::{Action, Command as Call};
+use synod_protocol::strong::{self, Snapshots};
+use synod_protocol::types::RequestId;
+use synod_protocol::{Effect, Event, Message, Out, registry};
 use tempfile::TempDir;
 
 use super::super::sqlite::Sqlite;
 use super::*;
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::eventual::Eventual;
-use crate::protocol::host::{Host, Options, Sender};
-use crate::protocol::overlay::{self, Key, Overlay, OverlayKind};
-use crate::protocol::paxos::{Outcome, Proposal};
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery::{Identity, StartContext};
-use crate::protocol::register::{self, Register};
-use crate::protocol::service::command::{Action, Command as Call};
-use crate::protocol::strong::{self, Snapshots};
-use crate::protocol::types::RequestId;
-use crate::protocol::{Effect, Event, Message, Out, registry};
 
 pub(super) const NODES: usize = 3;
 /// Longer than an election and a recovery together.

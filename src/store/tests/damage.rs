@@ -3,13 +3,13 @@
 
 use std::fs;
 
+use synod_protocol::log::state::Record as LogRecord;
+use synod_protocol::overlay::{Item, Key, Namespace, Record as Overlay, Stamp, Version};
+use synod_protocol::recovery::state::{BootId, PeerState};
 use tempfile::TempDir;
 
 use super::super::sqlite::Sqlite;
 use super::*;
-use crate::protocol::log::state::Record as LogRecord;
-use crate::protocol::overlay::{Item, Key, Namespace, Record as Overlay, Stamp, Version};
-use crate::protocol::recovery::state::{BootId, PeerState};
 
 mod files;
 
@@ -54,8 +54,8 @@ fn records(time: u64) -> Vec<Vec<Record>> {
         Overlay::Membership { joined: time == 1 }.into(),
     ]);
     let posts = |first: u64, count: u64| {
-        use crate::protocol::eventual::Eventual;
-        use crate::protocol::eventual::state::{Operation, Record as Board, Stamp};
+        use synod_protocol::eventual::Eventual;
+        use synod_protocol::eventual::state::{Operation, Record as Board, Stamp};
         let operation = |clock| {
             let stamp = Stamp { clock: first + clock, server: id(8000) };
             Operation { id: stamp, stamp, text: Some(format!("post {clock} {}", "y".repeat(200)).into()) }
@@ -67,8 +67,8 @@ fn records(time: u64) -> Vec<Vec<Record>> {
     };
     batches.push(vec![posts(100 * time, 20)]);
     for at in 0..8 {
-        use crate::protocol::register::state::{Record as Write, Timestamped};
-        use crate::protocol::register::{Register, Timestamp};
+        use synod_protocol::register::state::{Record as Write, Timestamped};
+        use synod_protocol::register::{Register, Timestamp};
         let held = Timestamped { timestamp: Timestamp { counter: time, node: id(8001) }, value: value("held") };
         batches.push(vec![Register::to_save(Write { name: format!("register {at}").into(), held })]);
     }

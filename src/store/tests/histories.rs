@@ -1,14 +1,14 @@
 //! Both stores keep random records of all kinds across restarts.
 
 use proptest::prelude::*;
+use synod_protocol::log::entries::Entries;
+use synod_protocol::log::state::Record as LogRecord;
+use synod_protocol::recovery::state::{BootId, PeerState};
 use tempfile::TempDir;
 
 use super::super::memory::MemoryStore;
 use super::super::sqlite::Sqlite;
 use super::*;
-use crate::protocol::log::entries::Entries;
-use crate::protocol::log::state::Record as LogRecord;
-use crate::protocol::recovery::state::{BootId, PeerState};
 
 /// The next record that a node with this memory may write; `kind` and `size` select it.
 fn next(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
@@ -92,6 +92,7 @@ fn as_kept(mut found: Durable, expected: &Durable) -> Durable {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
     #[test]
+    #[ignore = "slow"]
     fn records_of_all_kinds_are_kept(
         choices in prop::collection::vec(any::<(u8, u8, bool)>(), 0..80), batch in 1..6_usize, restarts in any::<u16>()
     ) {

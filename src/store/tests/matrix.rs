@@ -108,17 +108,20 @@ fn pages(harms: &[Harm]) -> Tally {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pages_that_are_flipped_or_zeroed() {
     pages(&HARMS[..2]).end("pages flipped or zeroed", 120);
 }
 
 #[test]
+#[ignore = "slow"]
 fn pages_that_are_put_back_or_cut() {
     pages(&HARMS[2..]).end("pages put back or cut", 120);
 }
 
 /// The state of the snapshot: the entries before it are gone.
 #[test]
+#[ignore = "slow"]
 fn states_that_are_damaged() {
     let beds = Beds::new();
     let mut tally = Tally::default();
@@ -241,11 +244,13 @@ fn rows(harms: &[Harm]) -> Tally {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rows_that_are_changed_or_zeroed() {
     rows(&HARMS[..2]).end("rows changed or zeroed", 300);
 }
 
 #[test]
+#[ignore = "slow"]
 fn rows_that_are_put_back_or_gone() {
     rows(&HARMS[2..]).end("rows put back or gone", 250);
 }

@@ -1,20 +1,20 @@
 //! A database of each format that existing nodes may have: `tests/record/node_5.sql` is one of format 5, with its seal.
 //!
 //! The current program must write the recorded file of its own format exactly, and must load the state of these records
-//! from each file. If you change the format on purpose, record again (see [`crate::record`]): this adds a file for the
+//! from each file. If you change the format on purpose, record again (see `synod::record`): this adds a file for the
 //! new format and keeps the older ones.
 
 use std::fmt::Write as _;
 use std::{fs, iter};
 
 use rusqlite::types::ValueRef;
+use synod_protocol::log::state::Record as LogRecord;
+use synod_protocol::overlay::{Item, Key, Namespace, Record as Overlay, Stamp, Version};
+use synod_protocol::recovery::state::{BootId, PeerState};
+use synod_testkit::golden;
 
 use super::super::schema::{self, int, text};
 use super::*;
-use crate::protocol::log::state::Record as LogRecord;
-use crate::protocol::overlay::{Item, Key, Namespace, Record as Overlay, Stamp, Version};
-use crate::protocol::recovery::state::{BootId, PeerState};
-use synod_testkit::golden;
 
 const AT: &str = "2026-11-20 09:44:00";
 const SEAL: &str = "-- seal: ";

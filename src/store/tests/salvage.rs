@@ -3,11 +3,12 @@
 
 use std::ops::Range;
 
+use synod_protocol::log::entries::{Entries, encode};
+use synod_protocol::log::state::{DurableState as Log, Record as LogRecord};
+use synod_protocol::quorum::Members;
+
 use super::super::entry_salvage::{self, Run};
 use super::*;
-use crate::protocol::log::entries::{Entries, encode};
-use crate::protocol::log::state::{DurableState as Log, Record as LogRecord};
-use crate::protocol::quorum::Members;
 
 /// The fields of an encoded entry.
 const EPOCH: Range<usize> = 0..12;

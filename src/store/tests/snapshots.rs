@@ -1,14 +1,15 @@
 //! The states of snapshots, in their files.
 
+use synod_protocol::log::entries::Entries;
+use synod_protocol::log::state::Record as LogRecord;
+use synod_protocol::service::Services;
+use synod_protocol::service::chunks::FilePosition;
+use synod_protocol::service::command::{Action, Command as ServiceCommand};
+use synod_protocol::service::reply::Position;
+use synod_protocol::service::snapshot::Builder;
+
 use super::damage::Bed;
 use super::*;
-use crate::protocol::log::entries::Entries;
-use crate::protocol::log::state::Record as LogRecord;
-use crate::protocol::service::Services;
-use crate::protocol::service::chunks::FilePosition;
-use crate::protocol::service::command::{Action, Command as ServiceCommand};
-use crate::protocol::service::reply::Position;
-use crate::protocol::service::snapshot::Builder;
 
 const ENTRIES: u64 = 40;
 

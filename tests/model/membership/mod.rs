@@ -48,12 +48,12 @@ mod node;
 mod properties;
 mod scenarios;
 
-use stateright::{Model, Property};
-
-use crate::quorum::{NodeId, PerNode, Set};
 use log::{Entry, Epoch, Log};
 use node::{Identity, Message, Node, Options, Role};
 use properties::Witness;
+use stateright::{Model, Property};
+
+use crate::quorum::{NodeId, PerNode, Set};
 
 /// A wrong rule that replaces one of the design.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -9,6 +9,7 @@ mod playback;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use playback::{Playback, pause};
 use serde_json::json;
 use synod::control::race::{Case, MAX_ROUNDS, Observer, Played, Race, Rounds};
 use synod::protocol::paxos::methods::committed;
@@ -20,7 +21,6 @@ use crate::console::Console;
 use crate::repl::command::{
     Arguments, Command, Ended, Failed, Lab, Literal, Port, Status, Typed, UsageError, and, shown,
 };
-use playback::{Playback, pause};
 
 /// The longest time between two steps.
 const MAX_PACE: Duration = Duration::from_secs(10);

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::style::class_of;
 use super::symbols::{self, path, rect, text};
 use super::{escaped, width_of};
-use crate::lab::diagram::{Arrow, Delivery, Mark, Picture, Row, Shape};
+use crate::diagram::{Arrow, Delivery, Mark, Picture, Row, Shape};
 
 /// The height of the lanes' names.
 pub(super) const NAMES: f64 = 34.0;

@@ -1,6 +1,6 @@
 //! The style sheet of a picture. It has no CSS variables, because the renderers of PNG and PDF do not know them.
 
-use crate::lab::diagram::Tone;
+use crate::diagram::Tone;
 
 /// The colours of a picture.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The symbols of a picture as SVG elements, in the colour of the enclosing group.
 
-use crate::lab::diagram::legend::Symbol;
-use crate::lab::diagram::{Delivery, Mark};
+use crate::diagram::legend::Symbol;
+use crate::diagram::{Delivery, Mark};
 
 /// The distances from the left and from the top.
 pub(super) type Point = (f64, f64);

@@ -14,13 +14,13 @@ use rand_pcg::Pcg64Mcg;
 
 use super::super::{Bully, Message, Options, Phase};
 use super::format;
-use crate::protocol::durable::Durable;
-use crate::protocol::host::Sender;
-use crate::protocol::log::{Holding, Message as LogMessage};
-use crate::protocol::quorum::Members;
-use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope, Node, members};
-use crate::protocol::types::{Ballot, NodeId};
-use crate::protocol::{Effect, Event, Message as AnyMessage, Out};
+use crate::durable::Durable;
+use crate::host::Sender;
+use crate::log::{Holding, Message as LogMessage};
+use crate::quorum::Members;
+use crate::testing::cluster::{Adapter, Cluster, Envelope, Node, members};
+use crate::types::{Ballot, NodeId};
+use crate::{Effect, Event, Message as AnyMessage, Out};
 
 /// How long the stub tries to get an epoch promised, in ticks.
 const PREPARE_TICKS: u64 = 40;

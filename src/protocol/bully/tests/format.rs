@@ -1,7 +1,7 @@
 //! Formats the events for the scripts' output.
 
 use super::super::{Announcement, Answer, Bully, Election, Heartbeat, Message, Phase, Rank, State};
-use crate::protocol::types::NodeId;
+use crate::types::NodeId;
 
 pub(super) fn message(message: &Message) -> String {
     match message {

@@ -21,13 +21,13 @@ use rand::{Rng, SeedableRng};
 use stateright::{Checker, HasDiscoveries, Model};
 
 use super::*;
+use crate::durable::Durable;
+use crate::log::{self, Message as LogMessage};
 use crate::mutants::Mutant;
-use crate::protocol::durable::Durable;
-use crate::protocol::log::{self, Message as LogMessage};
-use crate::protocol::recovery::Identity;
-use crate::protocol::strong::{self, Strong};
-use crate::protocol::{Effect, Event, Message as HostMessage};
+use crate::recovery::Identity;
+use crate::strong::{self, Strong};
 use crate::testing::explore::{self, ExternalInput, Messages, State as World3, Subject, World};
+use crate::{Effect, Event, Message as HostMessage};
 
 /// A moment, in ticks: the time a candidate waits for answers.
 const MOMENT: u64 = 6;

@@ -4,7 +4,7 @@ use rand::SeedableRng;
 
 use super::super::*;
 use super::node;
-use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope};
+use crate::testing::cluster::{Adapter, Cluster, Envelope};
 
 /// Each node has the members of its own log. As on a real network, it can send to those whose address is in its log, and
 /// respond to any message.

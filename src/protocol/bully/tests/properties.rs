@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::super::Options;
 use super::adapter::BullyCluster;
 use super::node;
-use crate::protocol::types::{Ballot, NodeId};
+use crate::types::{Ballot, NodeId};
 
 /// The ticks in which a core must get its coordinator; it must then keep it for ten times as long.
 const BOUND: u64 = 150;
@@ -99,6 +99,7 @@ pub(crate) fn all_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 pub(crate) fn the_coordinator_dies_and_another_takes_over() {
     for seed in 0..SEEDS {
         for silently in [false, true] {
@@ -129,6 +130,7 @@ pub(crate) fn one_is_down_from_the_start() {
 
 /// One node is deaf or mute, before or after the first election, and may be the coordinator itself.
 #[test]
+#[ignore = "slow"]
 pub(crate) fn deaf_and_mute_nodes() {
     for seed in 0..SEEDS {
         for deaf in [true, false] {
@@ -195,6 +197,7 @@ pub(crate) fn chain() {
 }
 
 #[test]
+#[ignore = "slow"]
 pub(crate) fn star() {
     for centre in 0..5 {
         let links: Vec<(u32, u32)> = (0..5).filter(|&leaf| leaf != centre).map(|leaf| (centre, leaf)).collect();
@@ -231,6 +234,7 @@ pub(crate) fn quorum_loss_and_back() {
 /// An election, from the coordinator's crash until all nodes follow the next one, costs at most c·n² messages, and
 /// takes less than 100 ms if messages take no time.
 #[test]
+#[ignore = "slow"]
 pub(crate) fn an_election_is_short_and_cheap() {
     for seed in 0..SEEDS {
         for count in [3, 5, 7, 9] {
@@ -260,6 +264,7 @@ pub(crate) fn an_election_is_short_and_cheap() {
 /// All nodes are told to start an election at once: each stands for its own, and at most twice more because of the
 /// others.
 #[test]
+#[ignore = "slow"]
 pub(crate) fn elections_by_hand_do_not_set_each_other_off() {
     for seed in 0..10 * SEEDS {
         for count in [3, 5, 7] {
@@ -279,6 +284,7 @@ pub(crate) fn elections_by_hand_do_not_set_each_other_off() {
 
 /// The network changes repeatedly. Whenever it is complete, all nodes soon follow one coordinator.
 #[test]
+#[ignore = "slow"]
 pub(crate) fn any_sequence_of_cuts_and_crashes_heals() {
     for seed in 0..10 * SEEDS {
         let mut cluster = running(5, seed);

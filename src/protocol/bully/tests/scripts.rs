@@ -7,9 +7,9 @@ use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, rest, word};
 use super::super::{Announcement, Answer, Election, Heartbeat, Message, Options, Rank};
 use super::adapter::BullyCluster;
 use super::format;
-use crate::protocol::Message as AnyMessage;
-use crate::protocol::quorum::Members;
-use crate::protocol::types::NodeId;
+use crate::Message as AnyMessage;
+use crate::quorum::Members;
+use crate::types::NodeId;
 
 synod_testkit::scripts! { BullyCluster::of(5, Options::default(), 1), "bully":
     believable_lie_heals

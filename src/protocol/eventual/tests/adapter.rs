@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::durable::Durable;
-use crate::protocol::eventual::state::Operation;
-use crate::protocol::eventual::{self, Eventual, Message as Eve};
-use crate::protocol::host::{Host, Options};
-use crate::protocol::quorum::Members;
-use crate::protocol::register::state::Timestamped;
-use crate::protocol::register::{Done, Failure, Message as Reg, Register};
-use crate::protocol::registry::{self, Message as Any, Steps};
-use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope, members};
-use crate::protocol::types::{NodeId, RequestId};
-use crate::protocol::{Event, Message, Out};
+use crate::durable::Durable;
+use crate::eventual::state::Operation;
+use crate::eventual::{self, Eventual, Message as Eve};
+use crate::host::{Host, Options};
+use crate::quorum::Members;
+use crate::register::state::Timestamped;
+use crate::register::{Done, Failure, Message as Reg, Register};
+use crate::registry::{self, Message as Any, Steps};
+use crate::testing::cluster::{Adapter, Cluster, Envelope, members};
+use crate::types::{NodeId, RequestId};
+use crate::{Event, Message, Out};
 
 pub(crate) type BoardCluster = Cluster<BoardAdapter>;
 

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::adapter::BoardCluster;
-use crate::protocol::clock::VectorClock;
-use crate::protocol::eventual::Options;
-use crate::protocol::eventual::board::Board;
-use crate::protocol::eventual::state::{DurableState, Operation, Stamp};
-use crate::protocol::quorum::Members;
-use crate::protocol::registry::state::Persistent as _;
-use crate::protocol::types::NodeId;
+use crate::clock::VectorClock;
+use crate::eventual::Options;
+use crate::eventual::board::Board;
+use crate::eventual::state::{DurableState, Operation, Stamp};
+use crate::quorum::Members;
+use crate::registry::state::Persistent as _;
+use crate::types::NodeId;
 
 fn node(number: u8) -> NodeId {
     NodeId::new(8000 + u32::from(number)).unwrap()

@@ -3,14 +3,14 @@
 use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, separated, word};
 
 use super::adapter::BoardCluster;
-use crate::protocol::Out;
-use crate::protocol::durable::Durable;
-use crate::protocol::eventual::message::{Have, Spread};
-use crate::protocol::eventual::state::{Operation, Stamp};
-use crate::protocol::eventual::{Eventual, Message, Options, Refusal};
-use crate::protocol::quorum::Members;
-use crate::protocol::register::QuorumSizes;
-use crate::protocol::types::{NodeId, Value};
+use crate::Out;
+use crate::durable::Durable;
+use crate::eventual::message::{Have, Spread};
+use crate::eventual::state::{Operation, Stamp};
+use crate::eventual::{Eventual, Message, Options, Refusal};
+use crate::quorum::Members;
+use crate::register::QuorumSizes;
+use crate::types::{NodeId, Value};
 
 synod_testkit::scripts! { BoardCluster::of(3, Options::default()), "eventual":
     away_for_too_long

@@ -1,10 +1,10 @@
 //! Boards of nodes that have lost their state; the simulation found these cases.
 
 use super::adapter::BoardCluster;
-use crate::protocol::eventual::Options;
-use crate::protocol::eventual::RENEWED_LEAP;
-use crate::protocol::registry::Recoverable;
-use crate::protocol::types::NodeId;
+use crate::eventual::Options;
+use crate::eventual::RENEWED_LEAP;
+use crate::registry::Recoverable;
+use crate::types::NodeId;
 
 fn three_nodes() -> (BoardCluster, [NodeId; 3]) {
     let world = BoardCluster::of(3, Options::default());

@@ -1,10 +1,10 @@
 //! A cluster of complete hosts with contact lists, on a network on which a node reaches only the addresses that it knows.
 
 use super::*;
-use crate::protocol::log::members::Change;
-use crate::protocol::recovery::StartContext;
-use crate::protocol::service::command::{Action, Command};
-use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope};
+use crate::log::members::Change;
+use crate::recovery::StartContext;
+use crate::service::command::{Action, Command};
+use crate::testing::cluster::{Adapter, Cluster, Envelope};
 
 pub(super) type HostCluster = Cluster<HostAdapter>;
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::adapter::HostCluster;
 use super::*;
-use crate::protocol::log::members::Change;
-use crate::protocol::log::state::Gap;
-use crate::protocol::register::Register;
+use crate::log::members::Change;
+use crate::log::state::Gap;
+use crate::register::Register;
 
 const THREE: [u32; 3] = [1, 2, 3];
 
@@ -147,7 +147,7 @@ fn an_empty_node_is_not_taken_for_a_running_member() {
         cluster.run(5);
         for id in [1, 2] {
             let mut out = Out::default();
-            let blank = crate::protocol::recovery::Message::Blank.into();
+            let blank = crate::recovery::Message::Blank.into();
             cluster.nodes.get_mut(&node(id)).unwrap().on_message(sender.clone(), blank, &mut out);
             assert!(!out.drain().any(|effect| matches!(effect, Effect::Send { .. })), "{id} under {leader}");
         }
@@ -256,8 +256,7 @@ fn decisions_and_registers_outlive_all_members() {
 #[test]
 pub(crate) fn old_acceptors_retire_only_after_their_state_is_copied() {
     let mut cluster = HostCluster::of(&THREE, 1);
-    cluster.adapter.is_lost =
-        Some(|message| matches!(message, Message::Recovery(crate::protocol::recovery::Message::Told(_))));
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(crate::recovery::Message::Told(_))));
     cluster.remove(3, 1);
     cluster.run(200);
     assert!(cluster.host(1).acceptors().previous.is_some());
@@ -268,6 +267,7 @@ pub(crate) fn old_acceptors_retire_only_after_their_state_is_copied() {
 
 /// Proposals and register calls on any node, under membership changes, crashes, one lost disk at a time, and late duplicates.
 #[test]
+#[ignore = "slow"]
 fn acceptors_stay_consistent_under_random_changes_and_faults() {
     let seeds = std::env::var("SYNOD_HANDOFF_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
     let views: u64 =

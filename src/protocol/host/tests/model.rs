@@ -1,6 +1,6 @@
 //! Explores every run of single-decree Paxos, and of a register, with three nodes of which one loses its disk.
 //!
-//! The nodes are complete [`Host`]s with [`crate::protocol::recovery`]: lives, nodes without a memory, and inquiries. A
+//! The nodes are complete [`Host`]s with [`crate::recovery`]: lives, nodes without a memory, and inquiries. A
 //! node may lose its disk at any time, and restarts like a process whose directory was wiped. Messages of its earlier
 //! life stay in transit, and may arrive at any time. The node knows that it joins an existing cluster; seeds of the
 //! simulation cover nodes that do not know this.
@@ -17,13 +17,13 @@ use stateright::{Checker, HasDiscoveries, Model};
 
 use super::*;
 use crate::mutants::Mutant;
-use crate::protocol::paxos::{Outcome, Proposal};
-use crate::protocol::recovery::StartContext;
-use crate::protocol::recovery::state::Part;
-use crate::protocol::register::state::Timestamped;
-use crate::protocol::register::{self, Register, Timestamp};
-use crate::protocol::{Event, registry};
+use crate::paxos::{Outcome, Proposal};
+use crate::recovery::StartContext;
+use crate::recovery::state::Part;
+use crate::register::state::Timestamped;
+use crate::register::{self, Register, Timestamp};
 use crate::testing::explore::{self, ExternalInput, Messages, Node, State, Subject, World};
+use crate::{Event, registry};
 
 const FOREVER: u64 = u64::MAX / 2;
 const NAME: &str = "x";

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use crate::protocol::log::entries::{Command, Entries};
-use crate::protocol::log::members::Membership;
-use crate::protocol::log::{self, Holding};
-use crate::protocol::recovery::message::{Inquiry, InquiryResponse, Log, Message as Memories, Page};
-use crate::protocol::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record as Saved};
-use crate::protocol::recovery::{Identity, StartContext};
+use crate::log::entries::{Command, Entries};
+use crate::log::members::Membership;
+use crate::log::{self, Holding};
+use crate::recovery::message::{Inquiry, InquiryResponse, Log, Message as Memories, Page};
+use crate::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record as Saved};
+use crate::recovery::{Identity, StartContext};
 
 /// The incarnation of a node that has lost its memory once.
 const LOST: u64 = 1 << 32;

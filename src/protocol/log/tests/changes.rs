@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::super::state::DurableState;
 use super::*;
-use crate::protocol::log::entries::{Command, Entry};
+use crate::log::entries::{Command, Entry};
 
 /// A node, and its messages since the last check.
 pub(super) struct TestNode {

@@ -1,9 +1,9 @@
 //! A node that has lost its promises and acceptances gets messages from its leader before its log is complete.
 
 use super::*;
-use crate::protocol::log::state::Gap;
-use crate::protocol::recovery::message::Log as Told;
-use crate::protocol::service::snapshot::Page;
+use crate::log::state::Gap;
+use crate::recovery::message::Log as Told;
+use crate::service::snapshot::Page;
 
 /// Entries of the second node's first epoch.
 pub(super) fn chain(epoch: Ballot, length: u64) -> Vec<Entry> {

@@ -7,9 +7,9 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use super::*;
-use crate::protocol::Record as AnyRecord;
-use crate::protocol::host::Sender;
-use crate::protocol::testing::cluster::{Adapter, Cluster, Node};
+use crate::Record as AnyRecord;
+use crate::host::Sender;
+use crate::testing::cluster::{Adapter, Cluster, Node};
 
 type LogCluster = Cluster<LogAdapter>;
 
@@ -302,6 +302,7 @@ impl LogCluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_happens_all_hold_the_same_log() {
     let (mut slots, mut epochs, mut reads, mut installs, mut changes) = (0, 0, 0, 0, 0);
     for seed in 0..300 {

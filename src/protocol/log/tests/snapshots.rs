@@ -2,7 +2,7 @@
 
 use super::recovering::{chain, damaged};
 use super::*;
-use crate::protocol::log::state::Snapshot;
+use crate::log::state::Snapshot;
 
 /// A node that has this snapshot of its first slots, and no entries.
 fn lender(was: &[Entry], slot: u64, text: &str) -> Log {

@@ -3,7 +3,7 @@
 use super::changes::{TestNode, epoch};
 use super::recovering::chain;
 use super::*;
-use crate::protocol::log::state::Gap;
+use crate::log::state::Gap;
 
 /// Node 1 of five, whose entries 2 to 5 of 6 are corrupt.
 fn repairing(entries: &[Entry]) -> TestNode {

@@ -2,7 +2,7 @@
 
 use super::super::{Finder, Mutant};
 use super::{assert_killed, script_fails, table_fails};
-use crate::protocol::overlay::{chord, counter, flood, index};
+use crate::overlay::{chord, counter, flood, index};
 
 /// What finds the defects of one overlay.
 struct Suite {

@@ -5,10 +5,10 @@ use synod_base::debug;
 
 use super::table::MAX_LIST;
 use super::{ANSWER_TICKS, Chord, Message, Phase};
-use crate::protocol::Out;
-use crate::protocol::overlay::MAX_HOPS;
-use crate::protocol::overlay::ring::{Point, Position};
-use crate::protocol::types::NodeId;
+use crate::Out;
+use crate::overlay::MAX_HOPS;
+use crate::overlay::ring::{Point, Position};
+use crate::types::NodeId;
 
 /// How many next points an answer names, so that a dead one among them costs no extra step.
 const NEARER: usize = 3;

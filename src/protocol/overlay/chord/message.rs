@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::overlay::ring::{Point, Position};
-use crate::protocol::overlay::{self, Item, Key, Stamp, Version};
-use crate::protocol::types::NodeId;
+use crate::overlay::ring::{Point, Position};
+use crate::overlay::{self, Item, Key, Stamp, Version};
+use crate::types::NodeId;
 
 /// The messages of the hash table; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -119,7 +119,7 @@ impl Message {
     }
 }
 
-impl From<Message> for crate::protocol::Message {
+impl From<Message> for crate::Message {
     fn from(message: Message) -> Self {
         overlay::Message::Dht(message).into()
     }

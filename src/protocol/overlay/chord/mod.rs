@@ -86,24 +86,23 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use lookup::{Lookup, Purpose};
+pub use message::{Digest, Message};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use storage::{Lease, Operation};
 use synod_base::debug;
+pub use table::{MAX_LIST, VirtualNode};
 
 use super::counter::DurableCounter;
 use super::items::Items;
 use super::ring::{Point, Position, points_of};
 use super::{DurableState, Failure, Namespace};
+use crate::Out;
 pub use crate::compat::in_overlay_chord::*;
-use crate::protocol::Out;
-use crate::protocol::overlay::{Answer, Record, done};
-use crate::protocol::quorum::Members;
-use crate::protocol::types::{NodeId, RequestId};
-use lookup::{Lookup, Purpose};
-use storage::{Lease, Operation};
-
-pub use message::{Digest, Message};
-pub use table::{MAX_LIST, VirtualNode};
+use crate::overlay::{Answer, Record, done};
+use crate::quorum::Members;
+use crate::types::{NodeId, RequestId};
 
 /// The interval in which each virtual node stabilises, in ticks.
 pub const PERIOD_TICKS: u64 = 100;
@@ -365,7 +364,7 @@ impl Chord {
                 let now = self.now;
                 for (request, _) in self.arrivals.extract_if(.., |(_, deadline)| *deadline <= now) {
                     let why = "it goes on looking for its place; ask dht.ring how far it is";
-                    super::done(request, Err(Failure::Unknown(why)), out);
+                    done(request, Err(Failure::Unknown(why)), out);
                 }
                 if *pause <= self.now && !self.lookups.values().any(|lookup| lookup.purpose == Purpose::Join) {
                     self.join_next_position(out);
@@ -395,7 +394,7 @@ impl Chord {
                 if *deadline <= self.now {
                     for request in std::mem::take(waiting) {
                         let why = "it goes on handing over its keys; ask dht.ring how far it is";
-                        super::done(request, Err(Failure::Unknown(why)), out);
+                        done(request, Err(Failure::Unknown(why)), out);
                     }
                 }
                 self.hand_over(out);

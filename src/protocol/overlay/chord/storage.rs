@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::lookup::Purpose;
 use super::{ANSWER_TICKS, COMPARE_ROUNDS, Chord, Digest, Message, PERIOD_TICKS, Phase};
-use crate::protocol::Out;
-use crate::protocol::overlay::ring::{Point, Position};
-use crate::protocol::overlay::{Answer, Call, Failure, Item, Key, Namespace, Record, Stamp, Version, done};
-use crate::protocol::types::{NodeId, RequestId};
+use crate::Out;
+use crate::overlay::ring::{Point, Position};
+use crate::overlay::{Answer, Call, Failure, Item, Key, Namespace, Record, Stamp, Version, done};
+use crate::types::{NodeId, RequestId};
 
 /// After how many ticks a call is repeated that found no way to the owners.
 const RETRY_TICKS: u64 = 20;
@@ -203,7 +203,7 @@ impl Chord {
             return self.say_outside(from, Some(id), out);
         }
         let version = self.items.version(key).cloned();
-        let room = version.is_some() || self.items.len() < crate::protocol::overlay::items::MAX_KEYS;
+        let room = version.is_some() || self.items.len() < crate::overlay::items::MAX_KEYS;
         let unsure = self.recovering && version.is_none();
         out.send(from, Message::Held { id, version, room, unsure });
     }
@@ -303,12 +303,7 @@ impl Chord {
         self.finish(id, Ok((None, copies)), out);
     }
 
-    fn finish(
-        &mut self,
-        id: u64,
-        result: Result<(Option<crate::protocol::types::Value>, usize), Failure>,
-        out: &mut Out,
-    ) {
+    fn finish(&mut self, id: u64, result: Result<(Option<crate::types::Value>, usize), Failure>, out: &mut Out) {
         let Some(operation) = self.operations.remove(&id) else { return };
         match operation.aim {
             Aim::Client { request, .. } => {
@@ -423,7 +418,7 @@ impl Chord {
             return out.ignore(from, "it names more than it may");
         }
         // Two keys at the same position are compared as one, by the later stamp.
-        let theirs: std::collections::BTreeMap<Position, Stamp> = have.iter().copied().collect();
+        let theirs: BTreeMap<Position, Stamp> = have.iter().copied().collect();
         let mut push = Vec::new();
         let mut more = have.len() == MAX_HAVE;
         let mut bytes = 0;

@@ -1,7 +1,7 @@
 //! A virtual node's tables: its predecessor, its successors, and fingers to distant points.
 
-use crate::protocol::overlay::ring::{Point, Position};
-use crate::protocol::types::NodeId;
+use crate::overlay::ring::{Point, Position};
+use crate::types::NodeId;
 
 /// The longest successor list accepted from any node.
 pub const MAX_LIST: usize = 64;

@@ -7,16 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-
 pub(crate) use scripts::{NAMES, holds};
 
 use super::{Chord, Message, PERIOD_TICKS, Phase, storage::LEASE_TICKS};
-use crate::protocol::overlay::net::{Net, Outcome, id};
-use crate::protocol::overlay::ring::{Position, Ring};
-use crate::protocol::overlay::{Call, Failure, Key, MAX_HOPS, Message as Any, Options};
-use crate::protocol::registry::Message as Registered;
-use crate::protocol::types::{NodeId, Value};
-use crate::protocol::{Effect, Message as AnyMessage, Out};
+use crate::overlay::net::{Net, Outcome, id};
+use crate::overlay::ring::{Position, Ring};
+use crate::overlay::{Call, Failure, Key, MAX_HOPS, Message as Any, Options};
+use crate::registry::Message as Registered;
+use crate::types::{NodeId, Value};
+use crate::{Effect, Message as AnyMessage, Out};
 
 const COPIES: usize = 3;
 
@@ -551,11 +550,12 @@ macro_rules! tables {
     };
 }
 
-use crate::protocol::overlay::items::tests::what_is_held_is_counted;
 use rings::{
     a_ring_that_does_not_know_a_place_is_told_who_stands_there, nobody_enters_before_it_has_its_places,
     two_rings_become_one,
 };
+
+use crate::overlay::items::tests::what_is_held_is_counted;
 
 tables! {
     what_is_held_is_counted

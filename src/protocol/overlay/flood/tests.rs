@@ -6,14 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-
 pub(crate) use scripts::{NAMES, holds};
 
 use super::Flood;
-use crate::protocol::overlay::net::{Net, Outcome, id};
-use crate::protocol::overlay::script::Scripted;
-use crate::protocol::overlay::{Call, Failure, Key, Options};
-use crate::protocol::types::Value;
+use crate::overlay::net::{Net, Outcome, id};
+use crate::overlay::script::Scripted;
+use crate::overlay::{Call, Failure, Key, Options};
+use crate::types::Value;
 
 fn cluster(nodes: u32, seed: u64) -> Net<Flood> {
     let mut net = Net::new(Options::default(), seed);

@@ -1,7 +1,7 @@
 //! The acceptor's rules as a table: its state, the message, and the effects.
 
 use super::*;
-use crate::protocol::durable::InstanceState;
+use crate::durable::InstanceState;
 
 /// Checks what 8000 does in this state with this message from 8001. `-` means nothing; a value follows its ballot.
 fn check(promised: &str, accepted: &str, asked: &str, expected: &[&str]) {

@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 
 use super::format;
-use crate::protocol::durable::{Durable, InstanceState};
-use crate::protocol::host::{self, Host};
-use crate::protocol::paxos::{Message, Options};
-use crate::protocol::quorum::Members;
-use crate::protocol::recovery;
-use crate::protocol::testing::cluster::{Adapter, Cluster, Envelope, members};
-use crate::protocol::types::{Instance, NodeId, Value};
-use crate::protocol::{Event, Message as HostMessage, Out, Record};
+use crate::durable::{Durable, InstanceState};
+use crate::host::{self, Host};
+use crate::paxos::{Message, Options};
+use crate::quorum::Members;
+use crate::recovery;
+use crate::testing::cluster::{Adapter, Cluster, Envelope, members};
+use crate::types::{Instance, NodeId, Value};
+use crate::{Event, Message as HostMessage, Out, Record};
 
 pub(super) type PaxosCluster = Cluster<PaxosAdapter>;
 

@@ -1,10 +1,10 @@
 //! Formats messages, records and events for the scripts' output.
 
-use crate::protocol::ask::Done;
-use crate::protocol::paxos::{Message, Outcome, learner};
-use crate::protocol::testing::cluster::Envelope;
-use crate::protocol::types::{Ballot, Instance, NodeId};
-use crate::protocol::{Event, Message as HostMessage, Record};
+use crate::ask::Done;
+use crate::paxos::{Message, Outcome, learner};
+use crate::testing::cluster::Envelope;
+use crate::types::{Ballot, Instance, NodeId};
+use crate::{Event, Message as HostMessage, Record};
 
 pub(super) fn envelope(Envelope { sender, to, message: sent, .. }: &Envelope) -> String {
     let to = if *to == NodeId::GUEST { "guest".to_owned() } else { to.to_string() };

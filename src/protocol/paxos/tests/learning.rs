@@ -1,8 +1,8 @@
 //! The learner: pages, complete answers, and which acceptances count.
 
 use super::*;
-use crate::protocol::Message as HostMessage;
-use crate::protocol::paxos::learner::{Answer, Ask, Known};
+use crate::Message as HostMessage;
+use crate::paxos::learner::{Answer, Ask, Known};
 
 fn named(number: usize) -> Instance {
     format!("i{number}").parse().unwrap()

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use stateright::{Checker, HasDiscoveries, Model};
 
 use super::*;
+use crate::Message as HostMessage;
+use crate::ask::Done;
+use crate::durable::InstanceState;
 use crate::mutants::Mutant;
-use crate::protocol::Message as HostMessage;
-use crate::protocol::ask::Done;
-use crate::protocol::durable::InstanceState;
-use crate::protocol::recovery::Identity;
+use crate::recovery::Identity;
 use crate::testing::explore::{self, ExternalInput, Messages, Node, State, Subject, World};
 
 /// The inputs from outside.

@@ -17,9 +17,7 @@ fn step(paxos: &mut Paxos, from: u32, message: Message) -> Vec<Effect> {
 /// The value of the Accepts among some effects.
 fn offered(effects: &[Effect]) -> Option<String> {
     effects.iter().find_map(|effect| match effect {
-        Effect::Send { message: crate::protocol::Message::Paxos(Message::Accept { value, .. }), .. } => {
-            Some(value.to_string())
-        }
+        Effect::Send { message: crate::Message::Paxos(Message::Accept { value, .. }), .. } => Some(value.to_string()),
         _ => None,
     })
 }

@@ -15,7 +15,7 @@
 //! | one peer switches partitions | `one_peer_switches_partitions` |
 //! | RPC counts aren't too high; message count | `basic_agreement`, `thrifty_asks_no_more_than_a_majority` |
 //! | crashes and restarts | `promise_survives_crash`, `acceptance_survives_crash`, `ballot_not_reused_after_crash` |
-//! | unreliable network, constant repartitioning, many requests | the simulation: `crate::sim` |
+//! | unreliable network, constant repartitioning, many requests | the simulation: `synod::sim` |
 //! | search of all states | `super::model` |
 //! | forgetting, Done and Max | none: instances are kept, and a full node refuses new ones (`full_node_refuses`) |
 //!
@@ -25,13 +25,13 @@ use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, rest, word};
 
 use super::adapter::PaxosCluster;
 use super::format;
-use crate::protocol::Message as HostMessage;
-use crate::protocol::ask::Ask;
-use crate::protocol::durable::InstanceState;
-use crate::protocol::host::{Host, Sender};
-use crate::protocol::paxos::{Message, Options, Proposal};
-use crate::protocol::testing::cluster::{Envelope, MAX_DELIVERIES};
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
+use crate::Message as HostMessage;
+use crate::ask::Ask;
+use crate::durable::InstanceState;
+use crate::host::{Host, Sender};
+use crate::paxos::{Message, Options, Proposal};
+use crate::testing::cluster::{Envelope, MAX_DELIVERIES};
+use crate::types::{Ballot, Instance, NodeId, Value};
 
 synod_testkit::scripts! { PaxosCluster::of(3, Options::default(), 1), "paxos":
     a_wins

@@ -1,17 +1,17 @@
 //! The methods of the board that all nodes show in one order.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::{BoardChange, BoardEvent, Post as Entry};
-use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, NodeInfo, Plan, Topic, method, methods};
-use crate::protocol::service::calls::{ReadOptions, WriteOptions, watch};
-use crate::protocol::service::command::Action;
-use crate::protocol::service::cursor::WatchCursor;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::Position;
-use crate::protocol::service::reply::{Reply, Wrote};
-use crate::xmlrpc::Fault;
+use crate::faults::BAD_OPTION;
+use crate::method::{Caller, Method, NodeInfo, Plan, Topic, method, methods};
+use crate::service::calls::{ReadOptions, WriteOptions, watch};
+use crate::service::command::Action;
+use crate::service::cursor::WatchCursor;
+use crate::service::limits::Limits;
+use crate::service::reply::Position;
+use crate::service::reply::{Reply, Wrote};
 
 methods! {
     /// The methods of the board.

@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::command::Action;
-use crate::protocol::service::tests::{Node, check_journal, small};
+use crate::service::command::Action;
+use crate::service::tests::{Node, check_journal, small};
 
 #[derive(Debug, Clone)]
 enum Op {

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::protocol::faults::RESULT_EVICTED;
-use crate::protocol::faults::{
+use crate::faults::RESULT_EVICTED;
+use crate::faults::{
     COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, FaultKind, NO_SESSION, NOT_HOLDER, REUSED, SUPERSEDED,
     TOO_LARGE,
 };
-use crate::protocol::service::locks::Share;
-use crate::protocol::service::outcome::OutcomeAnswer;
-use crate::protocol::service::reply::{Outcome, Position, Refusal, Resource};
+use crate::service::locks::Share;
+use crate::service::outcome::OutcomeAnswer;
+use crate::service::reply::{Outcome, Position, Refusal, Resource};
 
 const NAME: &str = "press";
 

@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::command::{Action, Command, raise};
-use crate::protocol::service::tests::{Node, small};
+use crate::service::command::{Action, Command, raise};
+use crate::service::tests::{Node, small};
 
 #[derive(Debug, Clone)]
 enum Op {
@@ -66,11 +66,7 @@ impl Model {
         let most = small().name_bytes;
         if client.len() > most {
             let (bytes, most) = (client.len() as u64, most as u64);
-            return Reply::Refused(Refusal::TooLarge {
-                what: crate::protocol::service::reply::Resource::Client,
-                bytes,
-                most,
-            });
+            return Reply::Refused(Refusal::TooLarge { what: crate::service::reply::Resource::Client, bytes, most });
         }
         let reply = self.put(at, key);
         self.entries.retain(|entry| entry.client != client);

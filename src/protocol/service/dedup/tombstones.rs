@@ -6,8 +6,8 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::{Xxh64, xxh64};
 
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::table::{Rows, Table};
+use crate::service::limits::Limits;
+use crate::service::table::{Rows, Table};
 
 /// The rows that one addition checks. The table then exceeds its limit by at most a third.
 const SWEPT: usize = 4;

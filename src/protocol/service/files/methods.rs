@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
+use synod_xmlrpc::flattened::flattened;
 
 use super::{FileEvent, FileInfo};
-use crate::protocol::method::{Caller, Method, NodeInfo, Plan, method, methods};
-use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions};
-use crate::protocol::service::command::Action;
-use crate::protocol::service::cursor::{Found, WatchCursor};
-use crate::protocol::service::kv::history::methods::look_back;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::Position;
-use crate::protocol::service::reply::Wrote;
-use crate::xmlrpc::Fault;
-use crate::xmlrpc::flattened::flattened;
+use crate::method::{Caller, Method, NodeInfo, Plan, method, methods};
+use crate::service::calls::{Freshness, ReadOptions, WriteOptions};
+use crate::service::command::Action;
+use crate::service::cursor::{Found, WatchCursor};
+use crate::service::kv::history::methods::look_back;
+use crate::service::limits::Limits;
+use crate::service::reply::Position;
+use crate::service::reply::Wrote;
 
 methods! {
     /// The methods of files.

@@ -16,8 +16,8 @@ use serde::ser::{Serialize, SerializeSeq, Serializer};
 pub(in crate::service) use self::block::Row;
 use self::tree::{Side, Tree};
 use super::KvEntry;
-use crate::protocol::service::chunks::{ChunkWriter, encode};
-use crate::protocol::service::table::{REMOVED, Rows, digest, read_rows, take_rows};
+use crate::service::chunks::{ChunkWriter, encode};
+use crate::service::table::{REMOVED, Rows, digest, read_rows, take_rows};
 
 mod block;
 #[cfg(test)]

@@ -14,7 +14,7 @@ use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
-use crate::protocol::service::table::{Rows, Table};
+use crate::service::table::{Rows, Table};
 
 /// How long a key lives that does not stay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

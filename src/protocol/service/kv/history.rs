@@ -17,11 +17,11 @@ use xxhash_rust::xxh64::Xxh64;
 
 use super::entries::Row;
 use super::{KvChange, KvEntry, KvEvent};
-use crate::protocol::service::journal::{Event as _, Journal, Pager, Watched};
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{Position, Refusal, Resource};
-use crate::protocol::service::table::{Rows, Table};
-use crate::protocol::types::Value;
+use crate::service::journal::{Event as _, Journal, Pager, Watched};
+use crate::service::limits::Limits;
+use crate::service::reply::{Position, Refusal, Resource};
+use crate::service::table::{Rows, Table};
+use crate::types::Value;
 
 pub mod methods;
 #[cfg(test)]

@@ -13,8 +13,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::service::reply::{Refusal, Resource};
-use crate::protocol::values::MAX_VALUE_BYTES;
+use crate::service::reply::{Refusal, Resource};
+use crate::values::MAX_VALUE_BYTES;
 
 /// The greatest limit of the number of keys.
 const MAX_KEYS: u64 = 1_000_000_000;

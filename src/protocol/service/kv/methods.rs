@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
+use synod_xmlrpc::flattened::flattened;
 
 use super::expiry::Lifetime;
 use super::history::methods::{HistoryRow, KeyOptions, Revision, look_back};
@@ -10,19 +12,17 @@ use super::history::{HistoryChange, KvBefore, KvSeen};
 use super::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
 use super::query::Range;
 use super::{KvChange, KvEntry, Page};
-use crate::protocol::acl::{Concerns as _, Object, Space, Use};
-use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, Topic, Typed as _, method, methods, typed};
-use crate::protocol::service::Services;
-use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, watch};
-use crate::protocol::service::command::Action;
-use crate::protocol::service::cursor::WatchCursor;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{Position, Reply, Wrote};
-use crate::protocol::types::Value;
-use crate::protocol::values::check_size;
-use crate::xmlrpc::Fault;
-use crate::xmlrpc::flattened::flattened;
+use crate::acl::{Concerns as _, Object, Space, Use};
+use crate::method::limits::Checker;
+use crate::method::{Caller, Method, NodeInfo, Options, Plan, Topic, Typed as _, method, methods, typed};
+use crate::service::Services;
+use crate::service::calls::{Freshness, ReadOptions, WriteOptions, watch};
+use crate::service::command::Action;
+use crate::service::cursor::WatchCursor;
+use crate::service::limits::Limits;
+use crate::service::reply::{Position, Reply, Wrote};
+use crate::types::Value;
+use crate::values::check_size;
 
 methods! {
     /// The methods of keys and values.

@@ -8,10 +8,10 @@ use smol_str::SmolStr;
 
 use super::entries::Row;
 use super::{Kv, KvEntry, Page, page};
-use crate::protocol::service::Services;
-use crate::protocol::service::journal::{Event as _, Pager, Watched};
-use crate::protocol::service::kv::history::{HistoryUsage, KvSeen, Stored};
-use crate::protocol::service::reply::{Position, Refusal};
+use crate::service::Services;
+use crate::service::journal::{Event as _, Pager, Watched};
+use crate::service::kv::history::{HistoryUsage, KvSeen, Stored};
+use crate::service::reply::{Position, Refusal};
 
 /// Which keys a list has.
 #[derive(Debug, Clone, Copy, Default)]

@@ -8,7 +8,7 @@ use std::iter;
 use std::sync::Arc;
 
 use super::{Grant, Locks, Share};
-use crate::protocol::acl::{Rules, may_read_lock};
+use crate::acl::{Rules, may_read_lock};
 
 /// The shortest cycle in the wait-for graph through this owner, beginning with it. The owner counts as waiting for the
 /// lock `name`, whose queue it has left if its wait timed out. Only exclusive and shared locks make a waiter depend on
@@ -45,9 +45,9 @@ pub(super) fn deadlock(locks: &Locks, name: &str, owner: &str, rules: &Rules) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::service::Services;
-    use crate::protocol::service::command::{Action, Command, Lease};
-    use crate::protocol::service::reply::Position;
+    use crate::service::Services;
+    use crate::service::command::{Action, Command, Lease};
+    use crate::service::reply::Position;
 
     /// The cycle through `owner`, which waits for `name`, after these acquisitions of locks by owners.
     fn cycle(acquisitions: &[(&str, &str, Share)], name: &str, owner: &str) -> Option<String> {

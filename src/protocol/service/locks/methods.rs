@@ -3,25 +3,24 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::waiting::Wanted;
+pub(in crate::service) use super::waiting::held_for_ms;
 use super::{LockInfo, Share};
-use crate::protocol::acl::{Concerns as _, Object, Space, Use};
-use crate::protocol::ask::Ask;
-use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{
+use crate::acl::{Concerns as _, Object, Space, Use};
+use crate::ask::Ask;
+use crate::faults::BAD_OPTION;
+use crate::method::limits::Checker;
+use crate::method::{
     Caller, MAX_DEADLINE, Method, NodeInfo, Options, Plan, Then, Topic, deadline, method, methods, ticks,
 };
-use crate::protocol::service::calls::{AnyWrote, ReadOptions, WriteOptions, after_read, watch_log};
-use crate::protocol::service::command::Action;
-use crate::protocol::service::queues::methods::ItemRow;
-use crate::protocol::service::reply::{LockStatus, Reply, Wrote};
-use crate::protocol::service::request::{caller_key, request_key};
-use crate::protocol::strong::Strong;
-use crate::xmlrpc::Fault;
-
-pub(in crate::service) use super::waiting::held_for_ms;
+use crate::service::calls::{AnyWrote, ReadOptions, WriteOptions, after_read, watch_log};
+use crate::service::command::Action;
+use crate::service::queues::methods::ItemRow;
+use crate::service::reply::{LockStatus, Reply, Wrote};
+use crate::service::request::{caller_key, request_key};
+use crate::strong::Strong;
 
 methods! {
     /// The methods of locks.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::service::reply::{Refusal, Resource};
+use crate::service::reply::{Refusal, Resource};
 
 /// The terms of a grant, or of a place in a queue. A row has them as one number, as in earlier versions, which knew only
 /// times: the highest bit says that the rest is the id of a session, the next two which kind of share it is, and 13 more for

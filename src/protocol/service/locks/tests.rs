@@ -3,9 +3,9 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::command::{Action, Lease, RequestKey};
-use crate::protocol::service::reply::{Notice, Outcome};
-use crate::protocol::service::tests::{Node, small};
+use crate::service::command::{Action, Lease, RequestKey};
+use crate::service::reply::{Notice, Outcome};
+use crate::service::tests::{Node, small};
 
 pub(crate) mod shares;
 
@@ -466,7 +466,7 @@ fn equal_owners_are_told_apart() {
 #[test]
 fn older_entries_mean_what_they_meant() {
     let acquire = |owner| Action::LockAcquire { name: "l", owner, ttl_ms: 100, wait_ms: 0 };
-    let command = |action| crate::protocol::service::command::Command { request: None, time_ms: 0, author: 1, action };
+    let command = |action| crate::service::command::Command { request: None, time_ms: 0, author: 1, action };
     // `LockAcquire` is the tenth action and `Expire` the thirteenth; the new one follows them.
     let tag = |action| command(action).encode()[11];
     assert_eq!((tag(acquire("o")), tag(Action::Expire)), (9, 12));

@@ -2,26 +2,27 @@
 
 use std::time::Duration;
 
+use synod_xmlrpc::Fault;
+
 use super::LockInfo;
 use super::deadlock::deadlock;
 use super::methods::{LockAnswer, lock_answer};
 use super::terms::Share;
-use crate::protocol::acl::Rules;
-use crate::protocol::ask::{Ask, Done};
-use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::host::Host;
-use crate::protocol::log::entries::Command as LogCommand;
-use crate::protocol::method::slots::Slot;
-use crate::protocol::method::{Caller, MAX_DEADLINE, NodeInfo, Plan, Topic, Watcher, deadline, ticks};
-use crate::protocol::service::Services;
-use crate::protocol::service::calls::{WriteOptions, command, failed};
-use crate::protocol::service::command::{Action, Lease, SessionKey, proposed_time};
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::queues::methods::ItemRow;
-use crate::protocol::service::reply::{LockStatus, Outcome, Position, Reply, Resource};
-use crate::protocol::service::request::{caller_key, request_key};
-use crate::protocol::strong::{Failure, Strong};
-use crate::xmlrpc::Fault;
+use crate::acl::Rules;
+use crate::ask::{Ask, Done};
+use crate::faults::BAD_OPTION;
+use crate::host::Host;
+use crate::log::entries::Command as LogCommand;
+use crate::method::slots::Slot;
+use crate::method::{Caller, MAX_DEADLINE, NodeInfo, Plan, Topic, Watcher, deadline, ticks};
+use crate::service::Services;
+use crate::service::calls::{WriteOptions, command, failed};
+use crate::service::command::{Action, Lease, SessionKey, proposed_time};
+use crate::service::limits::Limits;
+use crate::service::queues::methods::ItemRow;
+use crate::service::reply::{LockStatus, Outcome, Position, Reply, Resource};
+use crate::service::request::{caller_key, request_key};
+use crate::strong::{Failure, Strong};
 
 #[cfg(test)]
 mod tests;

@@ -1,21 +1,21 @@
 //! The methods of queues.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
+use synod_xmlrpc::flattened::flattened;
 
 use super::Item;
-use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, NodeInfo, Plan, method, methods};
-use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions};
-use crate::protocol::service::command::Action;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::locks::Share;
-use crate::protocol::service::locks::methods::LockAnswer;
-use crate::protocol::service::locks::waiting::Wanted;
-use crate::protocol::service::reply::{Reply, Wrote};
-use crate::protocol::types::Value;
-use crate::protocol::values::check_size;
-use crate::xmlrpc::Fault;
-use crate::xmlrpc::flattened::flattened;
+use crate::faults::BAD_OPTION;
+use crate::method::{Caller, Method, NodeInfo, Plan, method, methods};
+use crate::service::calls::{Freshness, ReadOptions, WriteOptions};
+use crate::service::command::Action;
+use crate::service::limits::Limits;
+use crate::service::locks::Share;
+use crate::service::locks::methods::LockAnswer;
+use crate::service::locks::waiting::Wanted;
+use crate::service::reply::{Reply, Wrote};
+use crate::types::Value;
+use crate::values::check_size;
 
 methods! {
     /// The methods of queues.

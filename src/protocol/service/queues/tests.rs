@@ -1,9 +1,9 @@
 //! Who gets which item, and when again; `locks::tests::shares` compares all of it with plain lists.
 
-use crate::protocol::service::command::{Action, Fence, Lease, SessionKey};
-use crate::protocol::service::locks::Share;
-use crate::protocol::service::reply::{LockStatus, Refusal, Reply, Resource};
-use crate::protocol::service::tests::{Node, small};
+use crate::service::command::{Action, Fence, Lease, SessionKey};
+use crate::service::locks::Share;
+use crate::service::reply::{LockStatus, Refusal, Reply, Resource};
+use crate::service::tests::{Node, small};
 
 const TTL_MS: u64 = 100;
 

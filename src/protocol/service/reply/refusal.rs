@@ -4,15 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
-use crate::protocol::faults::{
+use crate::faults::{
     BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, NO_SESSION, NOT_FOUND, NOT_HOLDER, RESULT_EVICTED,
     REUSED, SUPERSEDED, TOO_LARGE, UNKNOWN,
 };
-use crate::protocol::service::locks::Share;
-use crate::protocol::service::reply::Position;
-use crate::protocol::service::request::OF_CALLER;
-use crate::xmlrpc::Fault;
+use crate::service::locks::Share;
+use crate::service::reply::Position;
+use crate::service::request::OF_CALLER;
 
 /// Why a command was refused. Nothing has changed, but an earlier attempt of the same request may have been applied.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
@@ -397,7 +397,7 @@ fn in_words(refusal: &Refusal) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::service::request::{caller_key, request_key};
+    use crate::service::request::{caller_key, request_key};
 
     #[test]
     fn a_refusal_tells_a_caller_of_its_client_only() {

@@ -1,18 +1,18 @@
 //! The methods of sessions.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
+use synod_xmlrpc::flattened::flattened;
 
 use super::{SessionIds, SessionInfo, Sessions};
-use crate::protocol::ask::Ask;
-use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
-use crate::protocol::service::calls::{Freshness, ReadOptions, WriteOptions, after_read};
-use crate::protocol::service::command::{Action, SessionKey};
-use crate::protocol::service::kv::history::methods::look_back;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{Reply, Wrote};
-use crate::xmlrpc::Fault;
-use crate::xmlrpc::flattened::flattened;
+use crate::ask::Ask;
+use crate::faults::BAD_OPTION;
+use crate::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
+use crate::service::calls::{Freshness, ReadOptions, WriteOptions, after_read};
+use crate::service::command::{Action, SessionKey};
+use crate::service::kv::history::methods::look_back;
+use crate::service::limits::Limits;
+use crate::service::reply::{Reply, Wrote};
 
 methods! {
     /// The methods of sessions.

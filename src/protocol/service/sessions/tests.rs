@@ -1,10 +1,10 @@
 //! What lives by a session, and what ends with it.
 
 use super::*;
-use crate::protocol::service::command::Action;
-use crate::protocol::service::kv::KvChange;
-use crate::protocol::service::reply::LockStatus;
-use crate::protocol::service::tests::Node;
+use crate::service::command::Action;
+use crate::service::kv::KvChange;
+use crate::service::reply::LockStatus;
+use crate::service::tests::Node;
 
 const TTL_MS: u64 = 1000;
 

@@ -8,12 +8,12 @@ use std::fmt::Write as _;
 use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, word};
 
 use super::Node;
-use crate::protocol::service::board::BoardChange;
-use crate::protocol::service::command::{Action, Command, Fence, RequestKey};
-use crate::protocol::service::kv::KvChange;
-use crate::protocol::service::kv::limits::KvLimitsChange;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{LockStatus, Notice, Outcome, Refusal, Reply};
+use crate::service::board::BoardChange;
+use crate::service::command::{Action, Command, Fence, RequestKey};
+use crate::service::kv::KvChange;
+use crate::service::kv::limits::KvLimitsChange;
+use crate::service::limits::Limits;
+use crate::service::reply::{LockStatus, Notice, Outcome, Refusal, Reply};
 
 synod_testkit::scripts! { Replicas::default(), "service":
     board_keeps_the_leaders_order
@@ -206,7 +206,7 @@ impl Replicas {
 
     fn watched<E>(
         &mut self,
-        watched: Result<crate::protocol::service::journal::Watched<E>, Refusal>,
+        watched: Result<crate::service::journal::Watched<E>, Refusal>,
         told: impl Fn(&E) -> String,
     ) -> Fallible {
         match watched {

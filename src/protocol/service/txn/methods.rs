@@ -1,20 +1,20 @@
 //! The method of transactions, `kv.txn`.
 
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::{Fault, any_u64};
 
 use super::{Comparison, Operation, Txn};
-use crate::protocol::acl::{Concerns, Object, Space, Use};
-use crate::protocol::faults::BAD_OPTION;
-use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{Caller, Method, NodeInfo, Plan, Typed, method, methods};
-use crate::protocol::service::calls::{WriteOptions, lease};
-use crate::protocol::service::command::Action;
-use crate::protocol::service::kv::KvEntry;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{Position, Reply, Wrote};
-use crate::protocol::types::Value;
-use crate::protocol::values::{MAX_VALUE_BYTES, check_size};
-use crate::xmlrpc::{Fault, any_u64};
+use crate::acl::{Concerns, Object, Space, Use};
+use crate::faults::BAD_OPTION;
+use crate::method::limits::Checker;
+use crate::method::{Caller, Method, NodeInfo, Plan, Typed, method, methods};
+use crate::service::calls::{WriteOptions, lease};
+use crate::service::command::Action;
+use crate::service::kv::KvEntry;
+use crate::service::limits::Limits;
+use crate::service::reply::{Position, Reply, Wrote};
+use crate::types::Value;
+use crate::values::{MAX_VALUE_BYTES, check_size};
 
 methods! {
     /// The method of transactions.

@@ -1,15 +1,15 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::board::Post;
-use crate::protocol::service::command::version;
-use crate::protocol::service::files::FileText;
-use crate::protocol::service::kv::KvEntry;
-use crate::protocol::service::kv::expiry::Lifetime;
-use crate::protocol::service::kv::limits::KvLimitsChange;
-use crate::protocol::service::reply::Position;
-use crate::protocol::service::tests::{Node, small};
-use crate::protocol::values::MAX_VALUE_BYTES;
+use crate::service::board::Post;
+use crate::service::command::version;
+use crate::service::files::FileText;
+use crate::service::kv::KvEntry;
+use crate::service::kv::expiry::Lifetime;
+use crate::service::kv::limits::KvLimitsChange;
+use crate::service::reply::Position;
+use crate::service::tests::{Node, small};
+use crate::values::MAX_VALUE_BYTES;
 
 fn run(node: &mut Node, compare: &[Comparison<'_>], then: &[Operation<'_>], otherwise: &[Operation<'_>]) -> Reply {
     let txn = Txn { compare: compare.to_vec(), then: then.to_vec(), otherwise: otherwise.to_vec() };

@@ -1,8 +1,8 @@
 //! What is answered for certain, and what is not.
 
 use super::*;
-use crate::protocol::strong::snapshots::tests::Alone;
-use crate::protocol::{Effect, Event};
+use crate::strong::snapshots::tests::Alone;
+use crate::{Effect, Event};
 
 impl Strong {
     /// A call with a request id that these leaders have had one after the other; the last one still has it.

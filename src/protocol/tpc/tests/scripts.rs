@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, rest, word};
 
 use super::TpcCluster;
-use crate::protocol::testing::cluster::node;
-use crate::protocol::tpc::Pending;
+use crate::testing::cluster::node;
+use crate::tpc::Pending;
 
 synod_testkit::scripts! { TpcCluster::of(3), "two_phase_commit":
     coordinator_crashes_after_the_decision

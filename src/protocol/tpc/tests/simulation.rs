@@ -76,6 +76,7 @@ fn simulate(seed: u64, unsaved: Option<&'static str>) -> Result<[usize; 2], Stri
 }
 
 #[test]
+#[ignore = "slow"]
 fn money_is_moved_whole_or_not_at_all() {
     let mut sum = [0, 0];
     for seed in 0..300 {

@@ -1,11 +1,12 @@
 //! The cases: which message reaches which acceptor next, and the words for it.
 
+use synod_protocol::delivery::Kind::{Accept, Commit, Prepare};
+use synod_protocol::types::{NodeId, Value};
+use synod_protocol::values::shown;
+
 use super::schedule::Schedule;
 use super::{Acceptors, Case, Race, Rounds, are_down, list};
 use crate::control::{Error, Nodes};
-use crate::protocol::delivery::Kind::{Accept, Commit, Prepare};
-use crate::protocol::types::{NodeId, Value};
-use crate::protocol::values::shown;
 
 /// Plays a race until both proposers have answered. Returns the value that must have been chosen.
 pub(super) fn play<'a>(

@@ -19,18 +19,18 @@ mod schedule;
 
 use std::collections::BTreeMap;
 
+pub use order::trace_in;
+use schedule::Schedule;
 use serde::Serialize;
 use serde::de::IgnoredAny;
+use synod_lab::names::Names;
+use synod_lab::trace::Trace;
+use synod_protocol::types::{Instance, NodeId, Value};
+use synod_protocol::values::shown;
 
 use super::{Error, Nodes, PATIENCE, call_all, poll, settled, statuses};
 use crate::api::{GateRow, InstanceRow, LinkRow, Status};
-use crate::lab::names::Names;
-use crate::lab::trace::Trace;
-use crate::protocol::types::{Instance, NodeId, Value};
-use crate::protocol::values::shown;
 use crate::rpc::xray;
-pub use order::trace_in;
-use schedule::Schedule;
 
 /// The most rounds of a livelock that ends by itself.
 pub const MAX_ROUNDS: u32 = 50;

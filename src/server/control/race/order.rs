@@ -11,8 +11,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::lab::trace::{Event, Facts, Header, Kind, Trace};
-use crate::protocol::types::Instance;
+use synod_lab::trace::{Event, Facts, Header, Kind, Trace};
+use synod_protocol::types::Instance;
 
 /// Where an event stands in the trace. Events in the same place are of one node, and keep their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use synod_lab::trace::merge;
+use synod_lab::trace::{Event, Kind as Happening, Trace};
+use synod_protocol::delivery::Kind;
+use synod_protocol::types::{Instance, NodeId, Value};
 
 use super::order::{self, Turn};
 use super::{Acceptors, Line, Observer, in_vain};
 use crate::api::{MAX_EVENTS, Released, TracePage};
 use crate::control::{Error, Nodes, PATIENCE, poll};
-use crate::lab::trace::merge;
-use crate::lab::trace::{Event, Kind as Happening, Trace};
-use crate::protocol::delivery::Kind;
-use crate::protocol::types::{Instance, NodeId, Value};
 
 /// Gates open by themselves after this, should the program that plays be killed. A long race renews them.
 const GATE_MS: u32 = 40_000;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use synod_protocol::overlay::Message as Overlay;
+use synod_protocol::overlay::chord::Message as Dht;
+use synod_protocol::overlay::flood::Message as Flood;
+use synod_protocol::overlay::index::Message as Index;
+use synod_protocol::registry::Message as Registered;
+
 use super::*;
-use crate::protocol::overlay::Message as Overlay;
-use crate::protocol::overlay::chord::Message as Dht;
-use crate::protocol::overlay::flood::Message as Flood;
-use crate::protocol::overlay::index::Message as Index;
-use crate::protocol::registry::Message as Registered;
 
 /// Lists what there is, and says which of it a message is.
 macro_rules! kinds {

@@ -1,8 +1,8 @@
 //! The messages of the overlays.
 
-use crate::protocol::overlay::ring::{Point, Position};
-use crate::protocol::overlay::{Item, Key, Message, Stamp, Version, chord, flood, index};
-use crate::protocol::types::{NodeId, Value};
+use synod_protocol::overlay::ring::{Point, Position};
+use synod_protocol::overlay::{Item, Key, Message, Stamp, Version, chord, flood, index};
+use synod_protocol::types::{NodeId, Value};
 
 const ID: u64 = 1 << 60;
 const AT: Position = Position(u64::MAX - 3);

@@ -12,7 +12,7 @@
 //! allow = ["kv:app/* read,write", "lock:app read,write"]
 //! ```
 //!
-//! With `allow` a caller may use only the names in these [`acl`](crate::protocol::acl), and never the page, which
+//! With `allow` a caller may use only the names in these [`acl`](synod_protocol::acl), and never the page, which
 //! shows all.
 //!
 //! The nodes of a cluster share a secret, which has its own file, and call each other with it. It is random and long,
@@ -50,20 +50,18 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::RwLock;
 use subtle::ConstantTimeEq;
+use synod_protocol::acl::Rules;
+use synod_protocol::method::Caller;
+pub use synod_protocol::method::Role;
 use xxhash_rust::xxh64::xxh64;
 
 pub use self::files::{AccessError, add, allow, list, make_cluster_secret, remove};
-pub use self::hashing::Counts;
-
-pub(super) use self::permit::Permit;
-
 use self::files::{Entries, Entry};
+pub use self::hashing::Counts;
 use self::hashing::Hashing;
+pub(super) use self::permit::Permit;
 use super::http::while_blocked;
-pub use crate::compat::in_rpc_access::*;
-use crate::protocol::acl::Rules;
-use crate::protocol::method::Caller;
-pub use crate::protocol::method::Role; // public for compatibility: see `compat`
+pub use crate::compat::in_rpc_access::*; // public for compatibility: see `compat`
 
 /// The name under which nodes call each other.
 pub const NODE_NAME: &str = "synod-node";

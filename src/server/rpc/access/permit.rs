@@ -1,9 +1,10 @@
 //! Authorizes a call a second time when its answer is ready, because the credentials may be reloaded while it waits.
 
+use synod_protocol::acl::{self, Object};
+use synod_protocol::faults::{FORBIDDEN, UNKNOWN};
+use synod_xmlrpc::Fault;
+
 use super::{Access, Principal, Role};
-use crate::protocol::acl::{self, Object};
-use crate::protocol::faults::{FORBIDDEN, UNKNOWN};
-use crate::xmlrpc::Fault;
 
 /// A running call's caller, and the rights that the call needs.
 pub(in crate::rpc) struct Permit {

@@ -24,26 +24,25 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::Serialize;
 use synod_base::{debug, warn};
+use synod_lab::links::{Late, Links};
+use synod_lab::trace::Kind as Happening;
+use synod_lab::trace::MessageId;
+use synod_lab::trace::ring::Ring;
+use synod_protocol::Message;
+use synod_protocol::answer::Answer;
+use synod_protocol::delivery::{Arrival, Kind, Outgoing};
+use synod_protocol::host::Sender;
+use synod_protocol::recovery::Identity;
+use synod_protocol::restart_count::RestartCount;
+use synod_protocol::types::NodeId;
+use synod_xmlrpc::{EncodeError, Fault, to_call};
 
 use self::http::{Answers, Blocking, NoAnswer};
+pub(super) use self::reachability::Reachability;
 use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode};
 use super::wire::{self, Envelope, Item};
-use crate::lab::links::{Late, Links};
-use crate::lab::trace::Kind as Happening;
-use crate::lab::trace::MessageId;
-use crate::lab::trace::ring::Ring;
 use crate::node::combining_queue::{CombiningQueue, Ended};
 use crate::node::input::Input;
-use crate::protocol::Message;
-use crate::protocol::answer::Answer;
-use crate::protocol::delivery::{Arrival, Kind, Outgoing};
-use crate::protocol::host::Sender;
-use crate::protocol::recovery::Identity;
-use crate::protocol::restart_count::RestartCount;
-use crate::protocol::types::NodeId;
-use crate::xmlrpc::{EncodeError, Fault, to_call};
-
-pub(super) use self::reachability::Reachability;
 
 const MAX_QUEUED: usize = 4096;
 /// The most messages in one `system.multicall`, and the most bytes of values in it.

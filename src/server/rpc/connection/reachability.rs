@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use synod_base::info;
+use synod_protocol::types::NodeId;
 
 use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
-use crate::protocol::types::NodeId;
 use crate::rpc::client::Traffic;
 
 /// A peer as its connections find it.

@@ -4,13 +4,14 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread::{self, JoinHandle};
 
+use synod_protocol::clock::Stamp;
+use synod_protocol::log::members::Change;
+use synod_protocol::paxos;
+use synod_protocol::strong;
+use synod_protocol::types::{Ballot, Instance, Value};
+use synod_xmlrpc::to_response;
+
 use super::*;
-use crate::protocol::clock::Stamp;
-use crate::protocol::log::members::Change;
-use crate::protocol::paxos;
-use crate::protocol::strong;
-use crate::protocol::types::{Ballot, Instance, Value};
-use crate::xmlrpc::to_response;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

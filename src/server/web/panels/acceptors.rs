@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use synod_protocol::types::Ballot;
+use synod_protocol::values::shown;
 
 use super::super::html::{icon, post_form};
 use super::super::view::View;
 use super::short;
 use crate::api::InstanceRow;
-use crate::protocol::types::Ballot;
-use crate::protocol::values::shown;
 
 pub(super) fn draw(view: &View, token: &str) -> Markup {
     let chosen = chosen(view);

@@ -2,13 +2,13 @@
 //! fail.
 
 use maud::{Markup, html};
+use synod_protocol::strong::status::StrongStatus;
+use synod_protocol::types::NodeId;
 
 use super::super::html::icon;
 use super::super::view::View;
 use super::tables;
 use crate::api::Status;
-use crate::protocol::strong::status::StrongStatus;
-use crate::protocol::types::NodeId;
 
 pub(super) fn draw(view: &View) -> Markup {
     let learners = &view.services.learners;

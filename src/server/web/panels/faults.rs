@@ -1,12 +1,12 @@
 //! The panel of a lab's faults: the failing links, and the forms that cut and heal links.
 
 use maud::{Markup, html};
+use synod_protocol::types::NodeId;
 
 use super::super::html::{icon, post_form};
 use super::super::view::View;
 use super::tables::{row, table};
 use crate::api::{LinkGroup, LinkRow};
-use crate::protocol::types::NodeId;
 
 pub(super) fn draw(view: &View, token: &str) -> Markup {
     let is_member = |node: NodeId| view.here.members.iter().any(|member| member.node == node);

@@ -9,10 +9,10 @@ mod tables;
 mod xray;
 
 use maud::{Markup, html};
+use synod_protocol::method::Role;
 
 use super::stage;
 use super::view::View;
-use crate::protocol::method::Role;
 use crate::rpc::access::Grant;
 
 /// A part of the page.

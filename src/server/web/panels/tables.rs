@@ -3,11 +3,11 @@
 use std::fmt::Display;
 
 use maud::{Markup, html};
+use synod_protocol::values::shown;
 
 use super::super::view::{ROWS, SERVICES, View};
 use super::short;
 use crate::api::LockRow;
-use crate::protocol::values::shown;
 
 const ROWS_SHOWN: usize = ROWS as usize;
 

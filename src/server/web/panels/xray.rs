@@ -1,10 +1,10 @@
 //! The panel of the quorum x-ray: what each side of the cluster can do.
 
 use maud::{Markup, html};
+use synod_lab::explain::list;
 
 use super::super::html::icon;
 use super::super::view::View;
-use crate::lab::explain::list;
 
 pub(super) fn draw(view: &View) -> Markup {
     let xray = view.observed().xray();

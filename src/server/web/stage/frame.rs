@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, Render, html};
+use synod_lab::diagram::{Delivery, Mark, Row, Shape};
+use synod_lab::explain::list;
+use synod_lab::steps::{Cells, LECTURE, Message, Question, Step};
+use synod_protocol::types::NodeId;
+use synod_protocol::values::shown;
 
 use super::super::panels::short;
 use super::super::view::View;
 use super::tracer::Topic;
-use crate::lab::diagram::{Delivery, Mark, Row, Shape};
-use crate::lab::explain::list;
-use crate::lab::steps::{Cells, LECTURE, Message, Question, Step};
-use crate::protocol::types::NodeId;
-use crate::protocol::values::shown;
 
 /// The size of the drawing above the nodes, in its own units.
 const WIDTH: f64 = 1000.0;

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use maud::{Markup, PreEscaped, html};
+use synod_lab::diagram::{Picture, Scope, svg};
+use synod_lab::steps;
+use synod_lab::trace::{Event, Kind, Trace};
+use synod_protocol::types::Instance;
 
 use super::super::nodes::{Caller, Nodes};
 use super::frame;
 use super::tracer::{Topic, Tracer};
 use crate::control::race::trace_in;
-use crate::lab::diagram::{Picture, Scope, svg};
-use crate::lab::steps;
-use crate::lab::trace::{Event, Kind, Trace};
-use crate::protocol::types::Instance;
 
 /// The maximum age of the events. All open stages share them.
 const MAX_AGE: Duration = Duration::from_millis(250);

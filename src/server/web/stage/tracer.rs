@@ -7,12 +7,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
+use synod_lab::trace::merge::{Part, merge};
+use synod_lab::trace::ring::Row;
+use synod_lab::trace::{Facts, Kind, Trace};
+use synod_protocol::types::{Instance, NodeId};
+
 use super::super::nodes::{Caller, Nodes};
 use crate::api::{MAX_EVENTS, Status, TracePage};
-use crate::lab::trace::merge::{Part, merge};
-use crate::lab::trace::ring::Row;
-use crate::lab::trace::{Facts, Kind, Trace};
-use crate::protocol::types::{Instance, NodeId};
 use crate::rpc::client::CallError;
 
 /// The most events that are fetched from a node at once, and that are kept of one node and topic.

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_protocol::service::Services;
+use synod_protocol::service::command::{Action, Command, Lease, V6};
+use synod_protocol::service::kv::expiry::Lifetime;
+use synod_protocol::service::reply::Reply;
+use synod_protocol::service::txn::{Operation, Txn};
+
 use super::rule;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Command, Lease, V6};
-use crate::protocol::service::kv::expiry::Lifetime;
-use crate::protocol::service::reply::Reply;
-use crate::protocol::service::txn::{Operation, Txn};
-use crate::sim::check::{Verdict, ensure};
+use crate::check::{Verdict, ensure};
 
 /// The names of keys that do not stay begin like this, and those of no others.
 pub(super) const PREFIX: &str = "e";

@@ -7,22 +7,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+use synod_history::{Answer, Event as Seen};
+use synod_protocol::ask::Ask;
+use synod_protocol::service::Services;
+use synod_protocol::service::command::{Action, Command, RequestKey};
+use synod_protocol::service::reply::{LockStatus, Refusal, Reply};
+use synod_protocol::service::sessions::SessionIds;
+use synod_protocol::strong::Failure;
+use synod_protocol::types::{NodeId, RequestId};
 
 use self::sessions::{Bound, Session};
 use super::operation::{ClientOperation, QUEUE, key_name, value_text};
 use super::transactions::Transfer;
 use super::watchers::Watchers;
 use super::{rule, transactions};
-use crate::history::{Answer, Event as Seen};
-use crate::protocol::ask::Ask;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Command, RequestKey};
-use crate::protocol::service::reply::{LockStatus, Refusal, Reply};
-use crate::protocol::service::sessions::SessionIds;
-use crate::protocol::strong::Failure;
-use crate::protocol::types::{NodeId, RequestId};
-use crate::sim::check::{BrokenInvariant, Call, NodeIdentity, Verdict, ensure, is_linearizable};
-use crate::sim::report::Tally;
+use crate::check::{BrokenInvariant, Call, NodeIdentity, Verdict, ensure, is_linearizable};
+use crate::report::Tally;
 
 pub(super) mod manual;
 pub(super) mod sessions;

@@ -4,14 +4,15 @@
 
 use std::collections::BTreeMap;
 
+use synod_protocol::log::entries::Command as LogCommand;
+use synod_protocol::service::Services;
+use synod_protocol::service::command::{Action, Command};
+use synod_protocol::service::kv::expiry::Lifetime;
+use synod_protocol::strong::Strong;
+use synod_protocol::types::{Ballot, NodeId};
+
 use super::rule;
-use crate::protocol::log::entries::Command as LogCommand;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Command};
-use crate::protocol::service::kv::expiry::Lifetime;
-use crate::protocol::strong::Strong;
-use crate::protocol::types::{Ballot, NodeId};
-use crate::sim::check::{NodeIdentity, Verdict, ensure};
+use crate::check::{NodeIdentity, Verdict, ensure};
 
 /// What rounding to milliseconds may add to a deadline.
 const ROUNDING_MS: u64 = 9;

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_protocol::service::Services;
+use synod_protocol::service::command::{Action, Command, Fence};
+use synod_protocol::service::locks::{LockInfo, Share};
+use synod_protocol::service::reply::{LockStatus, Reply};
+
 use super::operation::{QUEUE, lock_name};
 use super::rule;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Command, Fence};
-use crate::protocol::service::locks::{LockInfo, Share};
-use crate::protocol::service::reply::{LockStatus, Reply};
-use crate::sim::check::{Verdict, ensure};
+use crate::check::{Verdict, ensure};
 
 /// The grants and items after the last entry.
 #[derive(Debug, Clone, Default)]

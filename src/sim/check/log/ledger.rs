@@ -6,13 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_protocol::log::entries::{Command, Entry};
+use synod_protocol::log::state::{DurableState, Gap, Record, Snapshot};
+use synod_protocol::quorum::Members;
+use synod_protocol::types::{Ballot, NodeId};
+
 use super::replay::Replay;
 use super::rule;
-use crate::protocol::log::entries::{Command, Entry};
-use crate::protocol::log::state::{DurableState, Gap, Record, Snapshot};
-use crate::protocol::quorum::Members;
-use crate::protocol::types::{Ballot, NodeId};
-use crate::sim::check::{Verdict, ensure};
+use crate::check::{Verdict, ensure};
 
 /// Consecutive entries as their hashes, with the memberships among them.
 type Rest = Vec<(u64, Option<Members>)>;

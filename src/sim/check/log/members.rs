@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::ask::Ask;
+use synod_protocol::log::members::Change;
+use synod_protocol::quorum::Members;
+use synod_protocol::service::reply::Reply;
+use synod_protocol::strong::Failure;
+use synod_protocol::types::{NodeId, RequestId};
 
 use super::ledger::Ledger;
 use super::rule;
-use crate::protocol::ask::Ask;
-use crate::protocol::log::members::Change;
-use crate::protocol::quorum::Members;
-use crate::protocol::service::reply::Reply;
-use crate::protocol::strong::Failure;
-use crate::protocol::types::{NodeId, RequestId};
-use crate::sim::check::{Call, NodeIdentity, Verdict, ensure};
-use crate::sim::report::Tally;
+use crate::check::{Call, NodeIdentity, Verdict, ensure};
+use crate::report::Tally;
 
 /// Their request numbers begin here; those of the services' clients are lower.
 const FIRST_REQUEST: u64 = 1 << 40;

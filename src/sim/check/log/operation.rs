@@ -1,14 +1,15 @@
 //! What the simulated clients want, as a command and as an operation of a history.
 
+use synod_history::Op;
+use synod_protocol::service::command::{Action, Command, Fence, Lease, RequestKey};
+use synod_protocol::service::kv::history::HistoryChange;
+use synod_protocol::service::kv::limits::KvLimitsChange;
+use synod_protocol::service::locks::Share;
+use synod_protocol::service::txn::{Operation, Txn};
+use synod_protocol::types::NodeId;
+
 use super::clients::sessions::Bound;
 use super::transactions::Transfer;
-use crate::history::Op;
-use crate::protocol::service::command::{Action, Command, Fence, Lease, RequestKey};
-use crate::protocol::service::kv::history::HistoryChange;
-use crate::protocol::service::kv::limits::KvLimitsChange;
-use crate::protocol::service::locks::Share;
-use crate::protocol::service::txn::{Operation, Txn};
-use crate::protocol::types::NodeId;
 
 /// The number of the lock that is a queue.
 pub(super) const QUEUE: u64 = 13;

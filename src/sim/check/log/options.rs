@@ -2,10 +2,9 @@
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-
-use crate::protocol::bully;
-use crate::protocol::log::Options as LogOptions;
-use crate::protocol::strong::{self, Snapshots};
+use synod_protocol::bully;
+use synod_protocol::log::Options as LogOptions;
+use synod_protocol::strong::{self, Snapshots};
 
 /// Options that make rare paths common: short logs, small pages, few messages in flight.
 pub(super) fn draw(rng: &mut Pcg64Mcg) -> strong::Options {

@@ -3,12 +3,13 @@
 //! A node that votes with too little loses a chosen entry only if the next election has just the wrong majority. Random
 //! schedules seldom get that far. So these invariants ask at once whether *any* majority could do harm.
 
+use synod_protocol::log::Beginning;
+use synod_protocol::quorum::Members;
+use synod_protocol::types::{Ballot, NodeId};
+
 use super::ledger::StoredLog;
 use super::{LogChecker, rule};
-use crate::protocol::log::Beginning;
-use crate::protocol::quorum::Members;
-use crate::protocol::types::{Ballot, NodeId};
-use crate::sim::check::{NodeIdentity, Verdict, ensure};
+use crate::check::{NodeIdentity, Verdict, ensure};
 
 /// What others may rely on of a node whose disk was harmed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -96,13 +97,13 @@ impl LogChecker {
 mod tests {
     use rand::SeedableRng;
     use rand_pcg::Pcg64Mcg;
+    use synod_protocol::durable::Durable;
+    use synod_protocol::log::entries::{Command, Entry};
+    use synod_protocol::log::state::Record;
 
     use super::*;
-    use crate::protocol::durable::Durable;
-    use crate::protocol::log::entries::{Command, Entry};
-    use crate::protocol::log::state::Record;
-    use crate::sim::check::Subject;
-    use crate::sim::disk::DiskFaultEffects;
+    use crate::check::Subject;
+    use crate::disk::DiskFaultEffects;
 
     const WIPED: DiskFaultEffects = DiskFaultEffects { forgot: true, noticed: false };
 

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::ask::Ask;
+use synod_protocol::types::{NodeId, RequestId};
 
 use super::rule;
-use crate::protocol::ask::Ask;
-use crate::protocol::types::{NodeId, RequestId};
-use crate::sim::check::{Call, NodeIdentity, Verdict, ensure};
+use crate::check::{Call, NodeIdentity, Verdict, ensure};
 
 /// Their request numbers begin here.
 const FIRST_REQUEST: u64 = 1 << 41;

@@ -4,18 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use synod_protocol::log::entries::{Command as LogCommand, Entry};
+use synod_protocol::log::state::Snapshot;
+use synod_protocol::service::Services;
+use synod_protocol::service::command::{Action, Command, RequestKey};
+use synod_protocol::service::reply::{Position, Refusal, Reply};
+use synod_protocol::types::NodeId;
+
 use super::bound::Bound;
 use super::expiry::Leases;
 use super::grants::Grants;
 use super::rule;
 use super::shadows::Shadows;
-use crate::protocol::log::entries::{Command as LogCommand, Entry};
-use crate::protocol::log::state::Snapshot;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Command, RequestKey};
-use crate::protocol::service::reply::{Position, Refusal, Reply};
-use crate::protocol::types::NodeId;
-use crate::sim::check::{Verdict, ensure};
+use crate::check::{Verdict, ensure};
 
 /// The replay of one generation's log.
 #[derive(Debug, Clone, Default)]

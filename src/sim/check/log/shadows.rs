@@ -1,12 +1,13 @@
 //! Two more copies of the reference state: one that evicts clients' records at once, and a backup that is restored when
 //! the run ends.
 
+use synod_protocol::service::Services;
+use synod_protocol::service::command::{Action, Command, V6};
+use synod_protocol::service::limits::Limits;
+use synod_protocol::service::reply::{LockStatus, Position, Refusal, Reply};
+
 use super::rule;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Command, V6};
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{LockStatus, Position, Refusal, Reply};
-use crate::sim::check::{Verdict, ensure};
+use crate::check::{Verdict, ensure};
 
 /// The copies, from the first entry of the newest version on.
 #[derive(Debug, Clone, Default)]

@@ -1,12 +1,13 @@
 //! The transactions of the simulated clients, and what a history says of them.
 
+use synod_history::{Answer, Held, Op};
+use synod_protocol::service::command::{Action, Command, RequestKey};
+use synod_protocol::service::kv::KvEntry;
+use synod_protocol::service::reply::Reply;
+use synod_protocol::service::txn::{Comparison, Operation, Txn};
+use synod_protocol::types::NodeId;
+
 use super::operation::{key_name, value_text};
-use crate::history::{Answer, Held, Op};
-use crate::protocol::service::command::{Action, Command, RequestKey};
-use crate::protocol::service::kv::KvEntry;
-use crate::protocol::service::reply::Reply;
-use crate::protocol::service::txn::{Comparison, Operation, Txn};
-use crate::protocol::types::NodeId;
 
 /// Writes two keys if the first one still has a value, and reads both otherwise.
 #[derive(Debug, Clone)]

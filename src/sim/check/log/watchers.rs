@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
-use crate::history::{Answer, Change, Event, Op, Row};
-use crate::protocol::service::Services;
-use crate::protocol::service::command::V6;
-use crate::protocol::service::kv::history::KvSeen;
-use crate::protocol::service::kv::query::Range;
-use crate::protocol::service::kv::{KvChange, KvEntry, KvEvent};
-use crate::protocol::service::reply::Refusal;
-use crate::sim::report::Tally;
+use synod_history::{Answer, Change, Event, Op, Row};
+use synod_protocol::service::Services;
+use synod_protocol::service::command::V6;
+use synod_protocol::service::kv::history::KvSeen;
+use synod_protocol::service::kv::query::Range;
+use synod_protocol::service::kv::{KvChange, KvEntry, KvEvent};
+use synod_protocol::service::reply::Refusal;
+
+use crate::report::Tally;
 
 /// The keys that each watcher wants. All keys of the clients begin with "k".
 const WATCHED: [&[&str]; 3] = [&["k"], &["k0"], &["k2", "k1"]];

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_protocol::overlay::{DurableState, Item, Namespace, Overlay, Record, Version};
+
 use super::{
     Key, KeyCall, Message, NodeId, NodeIdentity, Origin, OverlayKind, Stamp, Value, Verdict, chord, ensure, flood,
     index, rule,
 };
-use crate::protocol::overlay::{DurableState, Item, Namespace, Overlay, Record, Version};
-use crate::sim::check::shown;
+use crate::check::shown;
 
 /// A key of an overlay in a generation; each generation is checked separately.
 type ItemKey = (u64, Namespace, Key);
@@ -274,8 +275,9 @@ impl Ledger {
 
 #[cfg(test)]
 mod tests {
+    use synod_protocol::registry::state::Persistent as _;
+
     use super::*;
-    use crate::protocol::registry::state::Persistent as _;
 
     /// A value set while the release of an old one waits for its sync is a new copy, and must not be forgotten with the
     /// old one.

@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_protocol::host::Host;
+use synod_protocol::overlay::chord::Phase;
+use synod_protocol::overlay::ring::{Position, Ring};
+use synod_protocol::overlay::{Ask, Overlay, Stamp};
+use synod_protocol::types::Value;
+
 use super::{
     Answer, Call, Failure, KEYS, Key, KeyCall, Ledger, Members, NodeId, Options, OverlayKind, RequestId, name,
 };
-use crate::protocol::host::Host;
-use crate::protocol::overlay::chord::Phase;
-use crate::protocol::overlay::ring::{Position, Ring};
-use crate::protocol::overlay::{Ask, Overlay, Stamp};
-use crate::protocol::types::Value;
 
 /// The deadline for a call in the calm phase.
 const DEADLINE_TICKS: u64 = 300;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_protocol::durable::InstanceState;
+use synod_protocol::types::{Ballot, Instance, NodeId, Value};
+
 use super::{Verdict, ensure, rule, shown};
-use crate::protocol::durable::InstanceState;
-use crate::protocol::types::{Ballot, Instance, NodeId, Value};
 
 /// The state of one instance in one generation.
 #[derive(Debug, Clone, Default)]

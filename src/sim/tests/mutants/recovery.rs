@@ -3,10 +3,11 @@
 
 use std::io::Write as _;
 
+use synod_protocol::mutants::{Finder, Mutant};
+
 use super::search::{Kill, kill};
 use super::simulate;
-use crate::mutants::{Finder, Mutant};
-use crate::sim::Protocol;
+use crate::Protocol;
 
 /// Whose seeds look for them, in this order, and how many at most.
 const HUNTS: [(Protocol, u64); 2] = [(Protocol::Paxos, 3000), (Protocol::Log, 1500)];

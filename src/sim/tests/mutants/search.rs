@@ -10,10 +10,10 @@ use std::{env, fs};
 
 use parking_lot::Mutex;
 use rayon::prelude::*;
+use synod_protocol::mutants::Mutant;
 
 use super::simulate;
-use crate::mutants::Mutant;
-use crate::sim::Protocol;
+use crate::Protocol;
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/record/kills.txt");
 

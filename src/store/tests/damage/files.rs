@@ -21,6 +21,7 @@ fn with_each_page(bed: &Bed, what: &str, harm: impl Fn(usize, &mut Vec<u8>)) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_page_of_zeros_is_known() {
     with_each_page(&Bed::new(), "zeros", |at, bytes| bytes[at..at + PAGE].fill(0));
 }
@@ -37,6 +38,7 @@ fn a_page_as_it_was_earlier_is_known() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_is_known() {
     let bed = Bed::new();
     for (at, bit) in

@@ -7,6 +7,7 @@ mod program;
 use std::fmt;
 use std::time::Duration;
 
+use options::ProgramOptions;
 use serde_json::json;
 use synod::api::{LockAnswer, LockOptions, LockRow, WriteOptions};
 use synod::protocol::faults::NOT_HOLDER;
@@ -19,7 +20,6 @@ use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, Word, and, one_line, shown,
     word_of,
 };
-use options::ProgramOptions;
 
 /// How long a lock is held if its command gives no time.
 const DEFAULT_TTL: Duration = Duration::from_secs(30);

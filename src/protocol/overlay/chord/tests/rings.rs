@@ -4,13 +4,13 @@ use rand::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 
 use super::{cluster, get, ring_of, set, settle};
-use crate::protocol::overlay::chord::{Chord, Message, Phase};
-use crate::protocol::overlay::net::id;
-use crate::protocol::overlay::ring::{Point, Position};
-use crate::protocol::overlay::{DurableState, Message as Any, Options};
-use crate::protocol::registry::Message as Registered;
-use crate::protocol::types::NodeId;
-use crate::protocol::{Effect, Message as AnyMessage, Out};
+use crate::overlay::chord::{Chord, Message, Phase};
+use crate::overlay::net::id;
+use crate::overlay::ring::{Point, Position};
+use crate::overlay::{DurableState, Message as Any, Options};
+use crate::registry::Message as Registered;
+use crate::types::NodeId;
+use crate::{Effect, Message as AnyMessage, Out};
 
 #[test]
 fn nodes_that_start_at_once_form_one_ring() {

@@ -1,10 +1,10 @@
 //! Scenarios, one script each in `tests/scripts/dht`, which describes what it shows.
 
-use crate::protocol::Out;
-use crate::protocol::overlay::Message as Any;
-use crate::protocol::overlay::chord::{Chord, Message};
-use crate::protocol::overlay::script::{Scripted, empty, listed};
-use crate::protocol::types::RequestId;
+use crate::Out;
+use crate::overlay::Message as Any;
+use crate::overlay::chord::{Chord, Message};
+use crate::overlay::script::{Scripted, empty, listed};
+use crate::types::RequestId;
 
 impl Scripted for Chord {
     fn shown(message: &Any) -> Option<String> {
@@ -22,7 +22,7 @@ impl Scripted for Chord {
                 None => "Held(nothing)".to_owned(),
             },
             Message::Copies { items, .. } => {
-                let of = |version: &crate::protocol::overlay::Version| {
+                let of = |version: &crate::overlay::Version| {
                     version.value.as_ref().map_or_else(|| "removed".to_owned(), |value| format!("'{value}'"))
                 };
                 let items: Vec<String> =

@@ -1,10 +1,10 @@
 //! Scenarios, one script each in `tests/scripts/flood`, which describes what it shows.
 
-use crate::protocol::Out;
-use crate::protocol::overlay::Message as Any;
-use crate::protocol::overlay::flood::{Flood, Message};
-use crate::protocol::overlay::script::{Scripted, empty, listed};
-use crate::protocol::types::RequestId;
+use crate::Out;
+use crate::overlay::Message as Any;
+use crate::overlay::flood::{Flood, Message};
+use crate::overlay::script::{Scripted, empty, listed};
+use crate::types::RequestId;
 
 impl Scripted for Flood {
     fn shown(message: &Any) -> Option<String> {

@@ -1,10 +1,10 @@
 //! Scenarios, one script each in `tests/scripts/index`, which describes what it shows.
 
-use crate::protocol::Out;
-use crate::protocol::overlay::Message as Any;
-use crate::protocol::overlay::index::{Index, Message};
-use crate::protocol::overlay::script::{Scripted, empty, listed};
-use crate::protocol::types::RequestId;
+use crate::Out;
+use crate::overlay::Message as Any;
+use crate::overlay::index::{Index, Message};
+use crate::overlay::script::{Scripted, empty, listed};
+use crate::types::RequestId;
 
 impl Scripted for Index {
     fn shown(message: &Any) -> Option<String> {
@@ -27,7 +27,7 @@ impl Scripted for Index {
 
     /// Serial numbers begin at a random value, so they are not shown.
     fn holds(&self) -> String {
-        let bare = |items: &crate::protocol::overlay::items::Items| {
+        let bare = |items: &crate::overlay::items::Items| {
             let all = listed(items);
             all.split(", ").map(|item| item.split(" (").next().unwrap_or_default().to_owned()).collect::<Vec<_>>()
         };

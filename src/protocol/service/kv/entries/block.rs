@@ -19,10 +19,10 @@ use std::{iter, str};
 use smol_str::SmolStr;
 use xxhash_rust::xxh64::xxh64;
 
-use crate::protocol::service::chunks::encode;
-use crate::protocol::service::kv::KvEntry;
-use crate::protocol::service::reply::Position;
-use crate::protocol::types::Value;
+use crate::service::chunks::encode;
+use crate::service::kv::KvEntry;
+use crate::service::reply::Position;
+use crate::types::Value;
 
 /// A larger block is split. The first write after a snapshot copies the block, and the snapshot keeps the old one: larger
 /// blocks would need less of a tree, but more memory for those copies.

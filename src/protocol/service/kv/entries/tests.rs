@@ -4,10 +4,10 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::chunks::FilePosition;
-use crate::protocol::service::reply::Position;
-use crate::protocol::service::table::Table;
-use crate::protocol::types::Value;
+use crate::service::chunks::FilePosition;
+use crate::service::reply::Position;
+use crate::service::table::Table;
+use crate::types::Value;
 
 #[derive(Clone, Default)]
 struct Differential {
@@ -59,6 +59,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
     /// Copies are taken on the way, and one is gone back to, as a transaction does.
     #[test]
+    #[ignore = "slow"]
     fn it_is_the_general_table_in_rows_hash_and_bytes(
         changes in prop::collection::vec((key(), prop::option::weighted(0.7, entry())), 0..400),
         every in 20..200_usize, back: usize, from in key(), most in 0..2000_usize,

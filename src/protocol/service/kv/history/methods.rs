@@ -5,19 +5,19 @@ use std::fmt;
 use serde::de::{self, Deserializer, Visitor};
 use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
+use synod_xmlrpc::Fault;
 
 use super::{HistoryChange, HistoryUsage, KvSeen};
-use crate::protocol::method::limits::Checker;
-use crate::protocol::method::{Caller, Method, NodeInfo, Options, Plan, Topic, deadline, method, methods};
-use crate::protocol::service::Services;
-use crate::protocol::service::calls::{Consistency, Freshness, ReadOptions, WriteOptions, after_read, log_of};
-use crate::protocol::service::command::Action;
-use crate::protocol::service::kv::limits::KvLimitsChange;
-use crate::protocol::service::kv::methods::EventRow;
-use crate::protocol::service::limits::Limits;
-use crate::protocol::service::reply::{Position, Reply, Wrote};
-use crate::protocol::strong::Strong;
-use crate::xmlrpc::Fault;
+use crate::method::limits::Checker;
+use crate::method::{Caller, Method, NodeInfo, Options, Plan, Topic, deadline, method, methods};
+use crate::service::Services;
+use crate::service::calls::{Consistency, Freshness, ReadOptions, WriteOptions, after_read, log_of};
+use crate::service::command::Action;
+use crate::service::kv::limits::KvLimitsChange;
+use crate::service::kv::methods::EventRow;
+use crate::service::limits::Limits;
+use crate::service::reply::{Position, Reply, Wrote};
+use crate::strong::Strong;
 
 methods! {
     /// The methods about the history of keys.
@@ -142,7 +142,7 @@ impl<'de> Deserialize<'de> for Revision {
 
             /// The form in which a node sends a counter beyond 32 bits.
             fn visit_f64<E: de::Error>(self, counter: f64) -> Result<Revision, E> {
-                crate::xmlrpc::any_u64(de::IntoDeserializer::into_deserializer(counter)).map(Revision::At)
+                synod_xmlrpc::any_u64(de::IntoDeserializer::into_deserializer(counter)).map(Revision::At)
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Revision, E> {

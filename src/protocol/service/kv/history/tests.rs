@@ -3,12 +3,12 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::command::Action;
-use crate::protocol::service::kv::limits::KvLimitsChange;
-use crate::protocol::service::kv::query::Range;
-use crate::protocol::service::reply::Reply;
-use crate::protocol::service::tests::{Node, small};
-use crate::protocol::service::txn::{Operation, Txn};
+use crate::service::command::Action;
+use crate::service::kv::limits::KvLimitsChange;
+use crate::service::kv::query::Range;
+use crate::service::reply::Reply;
+use crate::service::tests::{Node, small};
+use crate::service::txn::{Operation, Txn};
 
 fn keep(node: &mut Node, history: HistoryChange) -> Reply {
     node.run(Action::KvHistory { limits: KvLimitsChange::default(), history })

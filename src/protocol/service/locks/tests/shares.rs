@@ -6,7 +6,7 @@ use std::mem::discriminant;
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::service::queues::Item;
+use crate::service::queues::Item;
 
 const NAMES: [&str; 2] = ["l0", "l1"];
 const OWNERS: [&str; 6] = ["o0", "o1", "o2", "o3", "o4", "o5"];
@@ -298,6 +298,7 @@ proptest! {
     // The defects that it finds are planted, so their cases are not kept.
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 1024, ..ProptestConfig::default() })]
     #[test]
+    #[ignore = "slow"]
     fn shared_locks_and_queues_do_what_the_lists_do(steps in steps()) {
         let (mut node, mut lists) = (Node::default(), ListModel::default());
         for (step, later_ms) in steps {

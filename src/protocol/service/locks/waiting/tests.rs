@@ -1,10 +1,10 @@
 //! What a client that waits for a lock is told.
 
 use super::*;
-use crate::protocol::method::Method as _;
-use crate::protocol::service::command::{Command, RequestKey};
-use crate::protocol::service::locks::methods::{Acquire, LockOptions};
-use crate::protocol::types::NodeId;
+use crate::method::Method as _;
+use crate::service::command::{Command, RequestKey};
+use crate::service::locks::methods::{Acquire, LockOptions};
+use crate::types::NodeId;
 
 const NAME: &str = "press";
 const MS: u64 = 1000;

@@ -2,12 +2,12 @@
 
 use rand::SeedableRng;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::service::Services;
+use synod_protocol::types::{NodeId, Value};
 
 use super::{Client, ClientOperation, Clients, key_name};
-use crate::protocol::service::Services;
-use crate::protocol::types::{NodeId, Value};
-use crate::sim::check::{Call, MANUAL_TICKS};
-use crate::sim::manual::Request;
+use crate::check::{Call, MANUAL_TICKS};
+use crate::manual::Request;
 
 const KEY: u64 = 0;
 

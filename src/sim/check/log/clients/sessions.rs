@@ -5,15 +5,15 @@
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::service::Services;
+use synod_protocol::service::command::{Action, Lease, SessionKey};
+use synod_protocol::service::reply::{Refusal, Reply};
 
 use super::super::bound::PREFIX;
 use super::super::operation::{ClientOperation, lock_name};
 use super::super::rule;
 use super::Clients;
-use crate::protocol::service::Services;
-use crate::protocol::service::command::{Action, Lease, SessionKey};
-use crate::protocol::service::reply::{Refusal, Reply};
-use crate::sim::check::{NodeIdentity, Verdict, ensure};
+use crate::check::{NodeIdentity, Verdict, ensure};
 
 /// A client's session.
 #[derive(Debug, Clone)]

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
+use synod_protocol::service::locks::Share;
 
 use super::super::operation::{ClientOperation, QUEUE};
-use crate::protocol::service::locks::Share;
 
 /// The locks before the queue, by number; those that one client holds at a time have lower ones.
 const BARRIER: u64 = QUEUE - 1;

@@ -1,7 +1,7 @@
 //! How fast the codec is, beside others on the same data: quick-xml alone, which it stands on, the crates dxr and
 //! serde_xmlrpc, and Python's `xmlrpc.client`.
 //!
-//! `cargo bench --bench codec` lets criterion measure each case, and then prints a table of all of them, measured by
+//! `cargo bench -p synod-codec-bench` lets criterion measure each case, and then prints a table of all of them, measured by
 //! turns in this very run, so that what slows the machine slows all alike. The instruction counts are callgrind's: this
 //! program runs itself with `--case NAME --times N` under valgrind, if there is one.
 
@@ -17,7 +17,7 @@ use dxr::{TryFromParams, TryFromValue, TryToParams, TryToValue};
 use quick_xml::Reader;
 use quick_xml::events::Event;
 use serde::{Deserialize, Serialize};
-use synod::xmlrpc::{Call, Limits, from_response, text, to_call, to_response};
+use synod_xmlrpc::{Call, Limits, from_response, text, to_call, to_response};
 
 /// Who speaks to whom, as the nodes put it into every call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, TryFromValue, TryToValue)]
@@ -257,7 +257,7 @@ fn instructions(name: &str) -> Option<f64> {
 
 /// Nanoseconds of `loads` and `dumps` on a document.
 fn python(document: &str) -> Option<[f64; 2]> {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/codec_python.py");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/codec_python.py");
     let mut child = Command::new("python3").arg(script).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().ok()?;
     child.stdin.take()?.write_all(document.as_bytes()).ok()?;
     let output = child.wait_with_output().ok()?;

@@ -1,0 +1,5 @@
+// The recommended rules, for scripts of the pages and for tests under Node. `.ci/run` chooses the files.
+const js = require("@eslint/js");
+const globals = require("globals");
+
+module.exports = [js.configs.recommended, { languageOptions: { globals: { ...globals.browser, ...globals.node } } }];
