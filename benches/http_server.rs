@@ -1,6 +1,6 @@
 //! The HTTP server against a plain echo over `std::net` with a thread per connection, which knows the length of its
 //! requests beforehand and looks at none of them. Same payload, same clients, one run, turn by turn.
-//! `cargo bench --bench http_server` prints what `XMLRPC.md` asks for.
+//! `cargo bench --bench http_server` runs it.
 
 #![allow(clippy::print_stdout)] // it is what a benchmark is for
 

@@ -1,6 +1,6 @@
 //! The HTTP server of a real node, from outside the process: what an attack costs it, what happens when descriptors run
 //! out, and what clients see when it is told to stop. The tests of single answers over raw sockets are in
-//! `src/server/rpc/server/tests.rs`.
+//! `src/http/tests.rs`.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};

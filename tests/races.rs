@@ -36,6 +36,7 @@ const VALUES: [[(&str, &str); 2]; 4] = [
 ];
 
 #[test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
 fn races_end_as_they_must_with_any_proposers_and_values() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
@@ -93,6 +94,7 @@ fn ports_in(status: &[String], decided: &str) -> Vec<u16> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
 fn livelock_shows_as_many_rounds_as_it_is_asked_for_and_their_ballots_climb() {
     let sandbox = Sandbox::new();
     let [p1, p2] = [sandbox.port(3), sandbox.port(1)];

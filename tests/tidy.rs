@@ -26,7 +26,9 @@ fn protocols_name_nothing_of_the_outside() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut looked_at = 0;
     for folder in ["protocol"] {
-        for file in rust_files(&root.join(folder)) {
+        // The switches of the mutants are thread-local, and are no protocol.
+        let mutants = root.join(folder).join("mutants");
+        for file in rust_files(&root.join(folder)).into_iter().filter(|file| !file.starts_with(&mutants)) {
             let text = fs::read_to_string(&file).unwrap();
             looked_at += 1;
             for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//")) {
@@ -111,7 +113,10 @@ fn messages_are_named_in_their_protocols_folder_only() {
         let is_for_tests = ["protocol/mutants", "server/record", "server/rpc/exchange.rs"]
             .iter()
             .any(|start| place.starts_with(start));
-        if is_for_tests || place.starts_with("sim") || place.starts_with("protocol/registry") {
+        let is_simulation = ["sim", "protocol/overlay/net.rs", "protocol/overlay/script.rs"]
+            .iter()
+            .any(|start| place.starts_with(start));
+        if is_for_tests || is_simulation || place.starts_with("protocol/registry") {
             continue;
         }
         let folder = place.strip_prefix("protocol/").and_then(|place| place.split_once('/')).map(|(folder, _)| folder);

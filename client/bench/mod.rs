@@ -37,6 +37,9 @@ const MAX_MULTICALL: u64 = 3 << 20;
 
 /// Runs a benchmark to its end.
 pub(crate) fn run(args: &BenchArgs) -> Status {
+    if cfg!(debug_assertions) && std::io::IsTerminal::is_terminal(&std::io::stderr()) {
+        warn!("this is a debug build; for representative figures, build with --release");
+    }
     let interrupted = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
         // Asked twice, it ends at once: the nodes end with it, but their directory stays.

@@ -12,9 +12,9 @@
 //! }
 //!
 //! impl Method for Put {
-//!     type Node = Place;
+//!     type Node = NodeInfo;
 //!
-//!     fn start(self, place: &Place, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> { … }
+//!     fn start(self, node: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> { … }
 //! }
 //! ```
 //!

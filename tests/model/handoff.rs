@@ -6,7 +6,7 @@
 //! | action | meaning | code, in `src/protocol` |
 //! |---|---|---|
 //! | `Prepare`, `Accept` | the two phases of a ballot, with the quorums of its view | `paxos` |
-//! | `NextView` | the leader commits a joint view, or retires the old acceptors | `strong/handoff.rs` |
+//! | `NextView` | the leader commits a joint view, or retires the old acceptors | `strong/membership.rs` |
 //! | `Ask` | a new acceptor copies from an old one, or a wiped one recovers by rule 3 | `host/recovering.rs` |
 //! | `DelayAnswer`, `DeliverAnswer`, `Wipe` | faults | |
 //!

@@ -1,4 +1,4 @@
-//! What `src/sync.rs` gives to the files under test, made of shuttle: the same names with the same signatures.
+//! What `src/base/sync.rs` gives to the files under test, made of shuttle: the same names with the same signatures.
 //!
 //! Time passes only while the poller waits. A wait of up to [`SHORT`] ends by its timeout if nothing else ends it. A
 //! longer one may end at once, as if the time had passed, or it may last forever: so what waits in vain is a deadlock,

@@ -16,8 +16,8 @@
 //! The tests reach the transport through [`crate::rpc::exchange`] only, and name the messages in [`samples`] only. A change that
 //! moves or renames something adapts these two; the files stay.
 //!
-//! After a change that is wanted, this writes all files anew, in some minutes; without the last two words, in some seconds, all
-//! but `traces_1000.txt`:
+//! After a change that is wanted, this writes all files again, in some minutes; without the last two words, in seconds, all
+//! but the two of the simulation:
 //!
 //! ```text
 //! UPDATE_GOLDENFILES=1 cargo test --lib --bins record:: -- --include-ignored

@@ -10,7 +10,7 @@
 //! | `Repair` | States of a node | `log/repair.rs` |
 //! | `Campaign`, `Send` by a candidate, `Lead` | Quorums | `log/campaign.rs` |
 //! | `Write`, `Send` by a leader | Quorums | `log/leader.rs`, `log/follower.rs` |
-//! | `Change`, `Repeat` | Quorums | `log/changing.rs`, `log/leader.rs` |
+//! | `Change`, `Repeat` | Quorums | `log/leader.rs` |
 //! | every message | Cluster identity; Readmission, rule 1 | `host/identity.rs`, `recovery/mod.rs` |
 //! | `Restart`, `Wipe`, `RollBack`, `Corrupt` | Assumptions and limits | |
 //! | `Heal` | Assumptions and limits: progress | |

@@ -521,7 +521,7 @@ fn the_coordinator_dies() {
     assert_eq!(exhaust(dead(), &[AFTER_A_CRASH, SUSPICION_ENDS]), 1_447_910);
 }
 
-/// `cargo test --lib bully::tests::model -- --ignored`
+/// `cargo test -p synod-protocol --features testing bully::tests::model -- --ignored`
 #[test]
 #[ignore = "takes long"]
 fn the_coordinator_is_cut_off() {
@@ -529,7 +529,7 @@ fn the_coordinator_is_cut_off() {
     assert!(exhaust(cut_off(), &[ONE_RESIGNS, A_LOWER_WINS]) > 1);
 }
 
-/// `cargo test --lib bully::tests::model -- --ignored`
+/// `cargo test -p synod-protocol --features testing bully::tests::model -- --ignored`
 #[test]
 #[ignore = "takes long"]
 fn both_followers_see_the_coordinator_die() {
