@@ -343,7 +343,7 @@ impl Out {
     }
 
     /// An effect as it stands.
-    #[cfg(test)]
+    #[cfg(all(test, feature = "testing"))]
     pub(crate) fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }

@@ -1,5 +1,6 @@
 //! Golden scripts for whole scenarios, and properties over many seeds.
 
+#[cfg(feature = "testing")]
 use super::*;
 use crate::testing::cluster::node;
 

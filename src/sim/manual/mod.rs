@@ -5,8 +5,8 @@
 //! a file needs to hold nothing else.
 //!
 //! ```
-//! use synod::sim::Protocol;
-//! use synod::sim::manual::{Session, Setup};
+//! use synod_sim::Protocol;
+//! use synod_sim::manual::{Session, Setup};
 //!
 //! let mut session = Session::new(Setup::new(Protocol::Paxos, 3)?);
 //! session.choose("propose 8000 red".parse()?)?;
