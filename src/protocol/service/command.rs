@@ -298,7 +298,7 @@ pub enum Action<'a> {
     },
     /// Compares, and does several writes or none: see [`txn`](super::txn).
     Txn {
-        /// The encoded [`Txn`](txn::Txn).
+        /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
         /// The token that must still hold its lock.
@@ -336,7 +336,7 @@ pub enum Action<'a> {
     },
     /// Like [`Action::Txn`], with puts of keys that do not stay.
     TxnFor {
-        /// The encoded [`Txn`](txn::Txn).
+        /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
         /// The session that its puts name, if they name one.
