@@ -90,6 +90,8 @@ class Api:
         """Yield the path and item of each child that is not omitted, following re-exports."""
         for item in (self.index[str(id_)] for id_ in ids if id_ is not None):
             use = item["inner"].get("use")
+            if use and use["id"] not in self.index:
+                continue  # a re-export of a hidden item
             if use and use["is_glob"]:
                 yield from self.children(parent, self.index[str(use["id"])]["inner"]["module"]["items"])
                 continue
