@@ -69,7 +69,7 @@ impl<W: Write> Write for Escaping<W> {
     }
 }
 
-/// Writes a text to stdout, whole.
+/// Writes a whole string to stdout.
 ///
 /// # Errors
 /// It cannot be written; a pipe without a reader is no error.
@@ -80,7 +80,7 @@ pub(crate) fn write(text: &str) -> io::Result<()> {
     }
 }
 
-/// Writes a text to stdout, whole, which must have a reader.
+/// Writes a whole string to stdout, which must have a reader.
 ///
 /// # Errors
 /// It cannot be written.
@@ -103,7 +103,7 @@ fn write_all(text: &str) -> io::Result<()> {
     stdout.flush()
 }
 
-/// Writes a text to stdout, whole, and returns how the program ends. `what` is what else to say if stdout takes
+/// Writes a whole string to stdout, and returns how the program ends. `what` is what else to say if stdout takes
 /// nothing.
 pub(crate) fn print(text: &str, what: &str) -> Status {
     match write(text) {

@@ -1,6 +1,6 @@
 //! What the program says about itself, as `tests/record/help.txt` has it: `--help` of every subcommand, and the shell's
 //! `help` of every command; and the tables of the README and the guide that repeat its definitions. How to write all of
-//! it anew stands in `src/server/record/mod.rs`.
+//! it again is described in `src/server/record/mod.rs`.
 
 use std::collections::BTreeMap;
 

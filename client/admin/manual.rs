@@ -53,7 +53,7 @@ pub(crate) fn write_completions(mut program: Command, shell: Shell) -> Status {
     print(&text)
 }
 
-/// Writes a text to stdout, whole: a program that is killed by a closed pipe would leave half of it.
+/// Writes a whole string to stdout: a program that is killed by a closed pipe would leave half of it.
 fn print(text: &[u8]) -> Status {
     output::print(&String::from_utf8_lossy(text), "")
 }
