@@ -159,14 +159,14 @@ fn a_server_that_does_not_run_within_its_limits_is_told_why() {
     let class = Class::new();
     let hog = format!("{} -c 'import time; x = b\"x\" * 40000000; time.sleep(999)'", *PYTHON);
     for (start, setting, expected) in [
-        ("echo no such module; exit 3", "", "exit code 3. Its last output:\\n  no such module"),
-        ("sleep 999", "start_seconds = 1", "does not listen"),
-        ("sleep 999", "total_seconds = 1", "used up its time"),
+        ("echo no such module; exit 3", "", "exited with code 3. Its last output:\\n  no such module"),
+        ("sleep 999", "start_seconds = 1", "did not listen"),
+        ("sleep 999", "total_seconds = 1", "exceeded its time limit"),
         (&hog, "memory_mb = 30", "more than 30 MB of memory"),
         ("yes > big", "disk_mb = 1", "more than 1 MB of files"),
         ("for n in $(seq 300); do : > $n; done; sleep 999", "disk_mb = 1", "more than 1 MB of files"),
         ("for n in 1 2 3 4 5; do setsid sleep 999 & done", "processes = 4", "more than 4 processes"),
-        ("true", "build = 'echo syntax error; false'", "The build ended with exit code 1"),
+        ("true", "build = 'echo syntax error; false'", "The build exited with code 1"),
     ] {
         class.submit("group", "2pc", PATIENT, &format!("start = ''': ARGS; {start} '''\n{setting}"));
         let report = class.grade("group --case commit");
@@ -233,7 +233,7 @@ fn cases_are_skipped_where_links_cannot_be_told_apart() {
     let mut command = class.command("grade --all -j 2 group group --case commit,vote-lost --output json");
     let reports: Value = serde_json::from_str(Ran::of(command.env("PATH", class.0.path()), "").good()[0]).unwrap();
     assert_eq!([0, 1].map(|at| verdicts(&reports[at])), [["passed", "skipped"]; 2]);
-    assert!(reports[0]["cases"][1]["reason"].to_string().contains("network namespaces do not work"));
+    assert!(reports[0]["cases"][1]["reason"].to_string().contains("network namespaces are unavailable"));
     assert_eq!([&reports[0]["score"], &reports[0]["possible"]], [20.0, 30.0]);
 }
 
@@ -242,7 +242,7 @@ fn running_servers_are_reached_and_left_running() {
     let (class, ports) = (Class::new(), Ports::take(12));
     let row = |row: usize| [0, 1, 2].map(|at| format!("127.0.0.1:{}", ports.at(3 * row + at)));
     class.submit("group", "2pc", PATIENT, &format!("addresses = {:?}\nproxies = {:?}", row(0), [1, 2, 3].map(row)));
-    class.run("grade group").complains(&["no server listens"]);
+    class.run("grade group").complains(&["no server is listening"]);
     let _servers = [1, 2, 3].map(|node| {
         let (port, peers) = (ports.at(node - 1), row(node).join(","));
         let script = format!("mkdir {node}; cd {node}; exec {} ../group/2pc.py {node} {port} {peers}", *PYTHON);
@@ -271,7 +271,7 @@ fn a_class_is_reported_by_the_teachers_rubric() {
         "grade --all in/ada in/=<b>, in/typo in/loud -j 2 --case commit,abort --rubric teacher --csv class.csv \
          --junit class.xml --html class.html --reports back",
     );
-    assert_eq!(ran.ended_with(1).last(), Some(&"4 graded, 1 passed every case; the mean is 0.1 points."));
+    assert_eq!(ran.ended_with(1).last(), Some(&"4 graded, 1 passed every case; the mean score is 0.1 points."));
     let expected = "submission,score,possible,commit,abort,remark\nada,0.3,0.3,0.1,0.2,\n\
                     \"'=<b>,\",0.1,0.3,0.1,0,failed: abort\ntypo,0,0.3,,,\"stopped: in/typo/lab.toml";
     assert!(class.read("class.csv").starts_with(expected), "{}", class.read("class.csv"));
@@ -312,16 +312,16 @@ fn mistakes_say_what_to_do() {
     for (servers, line, expected) in [
         ("", "grade", "'synod lab new'"),
         ("", "grade group group", "add --all"),
-        ("", "grade group --case comit", "no case 'comit'; its cases are commit, abort"),
+        ("", "grade group --case comit", "unknown case 'comit'; this lab's cases are commit, abort"),
         ("", "grade group --lab bully", "unknown field"),
-        ("", "grade group --csv nowhere/class.csv", "a directory that exists"),
+        ("", "grade group --csv nowhere/class.csv", "an existing directory"),
         ("", "grade --all --csv group/lab.toml group", "looks like a lab file"),
         ("", "lab new group", "not empty"),
-        ("[rubric]\ncommit = -1", "grade group", "give 0 to"),
+        ("[rubric]\ncommit = -1", "grade group", "expected 0 to"),
         ("start = 'SERVER'", "grade group", "{port} or {listen}"),
-        ("start = 'SERVER {port} {peer.1.4}'", "grade group", "{peer.1.4} is unknown or names no server"),
+        ("start = 'SERVER {port} {peer.1.4}'", "grade group", "unknown placeholder or server number in {peer.1.4}"),
         ("start = ['{port}']\ncount = 3", "grade group", "one entry for each"),
-        ("addresses = ['8001']", "grade group", "write host:port"),
+        ("addresses = ['8001']", "grade group", "expected host:port"),
     ] {
         class.submit("group", "2pc", PATIENT, servers);
         let ran = class.run(line);

@@ -139,7 +139,7 @@ fn a_failure_comes_with_the_steps_that_matter() {
         "Server 1 sends Accept: lost on the way to 2, 3.",
         "A client proposes \"banana\" to server 3.",
         "Server 3 sends Prepare until it has a majority: delivered to 2; lost on the way to 1.",
-        "The first Accept of server 1 arrives late at the others.",
+        "The first Accept from server 1 arrives late at the other servers.",
     ];
     assert_eq!(cases[0]["schedule"], Value::from(steps));
 }

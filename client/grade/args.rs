@@ -13,43 +13,43 @@ pub struct GradeArgs {
     #[command(subcommand)]
     pub(crate) action: Option<GradeAction>,
 
-    /// The lab file of a submission, or the directory that holds its lab.toml.
+    /// A submission's lab file, or the directory that contains its lab.toml.
     #[arg(value_name = "LAB.toml", default_value = "lab.toml")]
     pub(crate) files: Vec<PathBuf>,
 
-    /// Grade a whole class, and print one line for each submission.
+    /// Grade a whole class and print one line per submission.
     #[arg(long)]
     pub(crate) all: bool,
 
-    /// How many submissions to grade at a time.
+    /// Grade N submissions concurrently.
     #[arg(short, long, value_name = "N", default_value = "1")]
     pub(crate) jobs: NonZeroUsize,
 
-    /// The lab; without it the one that the file names, or paxos.
+    /// Select the lab (default: the lab file's, or paxos).
     #[arg(long, value_enum)]
     pub(crate) lab: Option<LabKind>,
 
-    /// Play only these cases; 'b-wins' also selects 'b-wins-seen'.
+    /// Run only these cases; 'b-wins' also selects 'b-wins-seen'.
     #[arg(long = "case", value_name = "ID", value_delimiter = ',')]
     pub(crate) cases: Vec<String>,
 
-    /// Take the lab, points, limits and number of schedules from this lab file, whatever a submission says.
+    /// Override each submission's lab, points, limits and number of schedules with this lab file.
     #[arg(long, value_name = "FILE")]
     pub(crate) rubric: Option<PathBuf>,
 
-    /// The seed of the first random schedule.
+    /// Set the seed of the first random schedule.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) seed: u64,
 
-    /// How many random schedules to play, in place of the file's number.
+    /// Run N random schedules, overriding the lab file.
     #[arg(long, value_name = "N")]
     pub(crate) schedules: Option<NonZeroUsize>,
 
-    /// How much a failure tells: 0 what happened, 1 also the broken rule, 2 also a question, 3 also where to look.
+    /// Set the hint level: 0 shows the evidence, 1 adds the violated rule, 2 a question, 3 where to look.
     #[arg(long, value_name = "0..3", default_value_t = 2, value_parser = value_parser!(u8).range(0..=3))]
     pub(crate) hints: u8,
 
-    /// How the report is written to stdout.
+    /// Set the format of the report on stdout.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Format::Text)]
     pub(crate) output: Format,
 
@@ -61,7 +61,7 @@ pub struct GradeArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
 
-    /// Write the results.json of a Gradescope autograder.
+    /// Write the report as a Gradescope autograder's results.json.
     #[arg(long, value_name = "FILE", conflicts_with = "all")]
     pub(crate) gradescope: Option<PathBuf>,
 
@@ -69,20 +69,20 @@ pub struct GradeArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
 
-    /// Write a table with a line for each submission and a column for each case.
+    /// Write a CSV table with one row per submission and one column per case.
     #[arg(long, value_name = "FILE")]
     pub(crate) csv: Option<PathBuf>,
 
-    /// Write an HTML report for each submission into this directory, to hand back.
+    /// Write one HTML report per submission to this directory, for students.
     #[arg(long, value_name = "DIR")]
     pub(crate) reports: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GradeAction {
-    /// Ask running servers for their methods, and write a first lab file to stdout.
+    /// Generate a lab file from the methods of running servers, and print it.
     Init {
-        /// The servers, as in localhost:8001.
+        /// Server addresses, such as localhost:8001.
         #[arg(value_name = "URL", required = true)]
         urls: Vec<String>,
     },
@@ -97,9 +97,9 @@ pub(crate) enum GradeAction {
 /// The format of the report on stdout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One JSON object on a line for each result.
+    /// One line of JSON: an object, or an array with --all.
     Json,
 }
 
@@ -116,13 +116,13 @@ pub(crate) enum LabKind {
 }
 
 const EXAMPLES: &str = "\
-It runs the commands of the lab file with your rights: grade other people's code in a container or a virtual machine.
-'synod help teaching' and 'synod help grading' tell more.
+The lab file's commands run with your privileges: grade untrusted code in a container or a virtual machine.
+See 'synod help teaching' and 'synod help grading'.
 
-Exit codes: 0 no case failed, 1 a case failed, 2 wrong arguments or lab file, 5 a report was not written, 130 interrupted.
+Exit codes: 0 no case failed, 1 a case failed, 2 invalid arguments or lab file, 5 report not written, 130 interrupted.
 
 Examples:
-  synod grade                                        the lab.toml of this directory
+  synod grade                                        grade ./lab.toml
   synod grade --case b-wins --hints 3 --html report.html
   synod grade --all submissions/*/lab.toml -j 2 --csv class.csv --reports reports
   synod grade init localhost:8001 localhost:8002 localhost:8003 > lab.toml";
@@ -130,12 +130,12 @@ Examples:
 /// What `synod lab` does.
 #[derive(Debug, Subcommand)]
 pub enum LabAction {
-    /// Write a handout, a starter server and its lab file into a new directory.
+    /// Create a lab directory with a handout, a starter server and its lab file.
     #[command(after_help = "Examples:\n  synod lab new paxos-lab --language python\n  synod grade paxos-lab")]
     New {
-        /// The directory; it must be empty or not exist.
+        /// The directory to create; it must be empty if it exists.
         dir: PathBuf,
-        /// The language of the starter server.
+        /// Select the starter server's language.
         #[arg(long, value_enum, default_value_t = Language::Python)]
         language: Language,
     },

@@ -1,4 +1,4 @@
-//! From lab files to results: reads them, applies the rubric, and grades several submissions at a time.
+//! Reads lab files, applies the rubric, and grades several submissions concurrently.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -45,7 +45,7 @@ const STEPS: u64 = 1000;
 /// does not stop the others; only a mistake of the teacher is an error.
 pub(super) fn grade(args: &GradeArgs) -> Result<Vec<Grade>, String> {
     let teacher = args.rubric.as_deref().map(|path| read(&lab_file(path))).transpose()?.map(|(common, _)| common);
-    let interrupted = supervisor::stop_flag().map_err(|error| format!("cannot watch for Ctrl-C: {error}"))?;
+    let interrupted = supervisor::stop_flag().map_err(|error| format!("cannot install the Ctrl-C handler: {error}"))?;
     let grader = Grader { args, teacher, interrupted, bar: ProgressBar::new(STEPS * args.files.len() as u64) };
     grader.teacher.as_ref().map(|teacher| grader.cases(teacher)).transpose()?;
     let style = ProgressStyle::with_template("{bar:30} {percent:>3}% {elapsed:>3}  {wide_msg}");
@@ -115,10 +115,10 @@ impl Grader<'_> {
         let mut unknown = (common.rubric.keys().filter(|id| !ids.contains(&id.as_str())))
             .chain(self.args.cases.iter().filter(|word| !ids.iter().any(|id| selects(word, id))));
         if let Some(id) = unknown.next() {
-            return Err(format!("this lab has no case '{id}'; its cases are {}", ids.join(", ")));
+            return Err(format!("unknown case '{id}'; this lab's cases are {}", ids.join(", ")));
         }
         if let Some((id, points)) = common.rubric.iter().find(|(_, points)| !(0.0..=1e6).contains(*points)) {
-            return Err(format!("[rubric] gives '{id}' {points} points; give 0 to 1000000"));
+            return Err(format!("[rubric]: '{id}' has {points} points; expected 0 to 1000000"));
         }
         cases.retain(|case| self.args.cases.is_empty() || self.args.cases.iter().any(|word| selects(word, &case.id)));
         for case in &mut cases {
@@ -134,7 +134,7 @@ fn lab_file(path: &Path) -> PathBuf {
 
 fn read(file: &Path) -> Result<(CommonKeys, String), String> {
     let text = fs::read_to_string(file).map_err(|error| {
-        format!("cannot read {}: {error}; 'synod lab new' and 'synod grade init' write a lab file", file.display())
+        format!("cannot read {}: {error}; create a lab file with 'synod lab new' or 'synod grade init'", file.display())
     })?;
     Ok((toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?, text))
 }

@@ -1,4 +1,4 @@
-//! `synod grade init`: a first lab file from the names of a running server's methods. It changes no state of the servers.
+//! `synod grade init`: generates a lab file from a running server's method names, without changing server state.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
@@ -27,7 +27,7 @@ const WORDS: [(&str, &[&str]); 7] = [
 /// The text of a lab file for the servers at these URLs.
 pub(crate) fn init(urls: &[String]) -> Result<String, String> {
     let servers = urls.iter().map(|url| Server::reach(url)).collect::<Result<Vec<_>, _>>()?;
-    let first = servers.first().ok_or("name a server, as in localhost:8001")?;
+    let first = servers.first().ok_or("expected a server address, such as localhost:8001")?;
     let mut text = dialect(first.methods()?);
     if first.path != default_path() {
         text += &format!("path = {:?}\n", first.path);
@@ -36,7 +36,8 @@ pub(crate) fn init(urls: &[String]) -> Result<String, String> {
     let table = if [3, 5].contains(&servers.len()) {
         let addresses: Vec<_> = servers.iter().map(|server| server.address.to_string()).collect();
         format!(
-            "addresses = {addresses:?}\n# Most cases need servers that the grader starts. Replace the addresses by:\n# count = {}\n# {start}",
+            "addresses = {addresses:?}\n# Most cases need servers that the grader starts. Replace the addresses \
+             with:\n# count = {}\n# {start}",
             servers.len()
         )
     } else {
@@ -54,8 +55,8 @@ fn dialect(mut methods: Vec<String>) -> String {
     let [(_, course), (_, textbook), _] = SAMPLES;
     let sample = if has("decided") { textbook } else { course };
     let mut text =
-        "# The names of the methods come from the server. Their arguments and answers, the ballots and the file\n\
-                    # are guesses: compare them with your code. 'synod help grading' explains each key.\n"
+        "# The method names come from the server. The arguments, responses, ballot format and file name\n# are \
+         guesses: check them against your code. 'synod help grading' explains each key.\n"
             .to_owned();
     let line = |key| sample.lines().find(|line| line.starts_with(key));
     methods.retain(|method| !method.starts_with("system.") && encode("/", method, &Value::Array(vec![])).is_some());
@@ -72,7 +73,7 @@ fn dialect(mut methods: Vec<String>) -> String {
                 line.replacen(&format!("\"{old}("), &format!("\"{method}("), 1) + "\n"
             }
             (None, Some(line)) if ["commit", "learn", "reset"].contains(&key) => format!("# {line}\n"),
-            (None, Some(line)) => format!("{line} # no such method was found\n"),
+            (None, Some(line)) => format!("{line} # method not found\n"),
             (_, None) => String::new(),
         };
     }
@@ -93,7 +94,7 @@ impl Server {
         let rest = url.strip_prefix("http://").unwrap_or(url);
         let (host, path) =
             rest.find('/').map_or_else(|| (rest, default_path()), |at| (&rest[..at], rest[at..].to_owned()));
-        let mut why = format!("'{url}' is no address; write HOST:PORT or http://HOST:PORT/PATH");
+        let mut why = format!("invalid address '{url}'; expected HOST:PORT or http://HOST:PORT/PATH");
         for address in host.to_socket_addrs().into_iter().flatten() {
             let server = Self { address, path: path.clone() };
             match server.call("system.listMethods") {
@@ -120,7 +121,9 @@ impl Server {
         match unknown.flatten().filter(|why| found.is_empty() && why.starts_with(NO_XML_RPC)) {
             Some(why) => {
                 let Self { address, path } = self;
-                Err(format!("{address} answers every call of {path} with {why}; write http://HOST:PORT/PATH"))
+                Err(format!(
+                    "{address} returns {why} for every call to {path}; specify the path as http://HOST:PORT/PATH"
+                ))
             }
             None => Ok(found),
         }
@@ -128,10 +131,10 @@ impl Server {
 
     fn call(&self, method: &str) -> Result<Reply, String> {
         let Self { address, path } = self;
-        let request = encode(path, method, &Value::Array(Vec::new())).ok_or("the call cannot be written")?;
+        let request = encode(path, method, &Value::Array(Vec::new())).ok_or("cannot encode the call")?;
         let response = request
             .send(*address, TIMEOUT)
-            .map_err(|error| format!("{address} does not answer: {error}; start the servers first"))?;
+            .map_err(|error| format!("cannot reach {address}: {error}; start the servers first"))?;
         // Some libraries answer an unknown method with an HTTP error instead of a fault.
         let fault = synod_xmlrpc::Fault { code: 0, string: format!("{NO_XML_RPC} {}", response.status) };
         Ok(decode(&response).unwrap_or(Err(fault)))

@@ -38,33 +38,34 @@ const RUST: Starter = Starter {
 const TASKS: [(&str, &str, &[&str]); 5] = [
     (
         "One proposer",
-        "Write `prepare`, `accept` and `propose`. A proposed value reaches the file of every server.",
+        "Implement `prepare`, `accept` and `propose`. A proposed value must be written to every server's file.",
         &["file", "single", "kinds", "instances", "reset"],
     ),
     (
         "Two proposers",
-        "Two clients propose different values on different servers. Both must get the same answer.",
+        "Two clients propose different values to different servers. Both must receive the same chosen value.",
         &["a-wins", "b-wins-seen", "b-wins-unseen", "highest", "unique-ballots"],
     ),
     (
         "Livelock",
-        "A refused proposer tries again. Two such proposers can stop each other for ever; cure that by a random pause.",
+        "A rejected proposer retries with a higher ballot. Two proposers can pre-empt each other \
+         indefinitely;\nprevent this with randomised backoff.",
         &["preempted", "livelock", "five-clients"],
     ),
     (
         "Crashes",
-        "A majority decides without the rest. Without a majority, `propose` gives up within three seconds.\n\
-         A server may be killed and started again at any moment.",
+        "A majority must choose a value without the other servers. Without a majority, `propose` must fail \
+         within\nthree seconds. A server may be killed and restarted at any time.",
         &["one-down", "two-down", "majority-down", "counts-once", "promise-kept", "acceptance-kept"],
     ),
-    ("A bad network", "Messages get lost, come late or come twice. Complete `decided`, too.", &[]),
+    ("An unreliable network", "Messages are lost, delayed or duplicated. Also complete `decided`.", &[]),
 ];
 
 /// Writes the kit, and returns the name of the file that students complete.
 pub(super) fn write(dir: &Path, language: Language) -> Result<&'static str, String> {
     let shown = dir.display();
     if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(format!("{shown} is not empty; name a new directory"));
+        return Err(format!("{shown} is not empty; specify a new directory"));
     }
     let Starter { files, servers, run } = match language {
         Language::Python => PYTHON,
@@ -90,7 +91,7 @@ fn tasks() -> String {
         let cases = || CASES.iter().filter(|case| task_of(case.id) == at);
         let points: f64 = cases().map(|case| case.points).sum();
         let mut text = format!("### {}. {title} ({points} points)\n\n{description}\n\n", at + 1);
-        text += "| case | what the grader plays | points |\n|---|---|---|\n";
+        text += "| case | scenario | points |\n|---|---|---|\n";
         text.extend(cases().map(|case| format!("| `{}` | {} | {} |\n", case.id, case.title, case.points)));
         text
     });

@@ -1,18 +1,18 @@
-//! `synod grade` and `synod lab`: grade servers in any language by what they do on the wire.
+//! `synod grade` and `synod lab`: black-box grading of servers written in any language.
 //!
-//! The grader starts a group's servers, puts a proxy on every link between them, and plays cases by holding, losing and
-//! delivering their messages. A verdict rests on messages, answers and files, never on what a server prints.
+//! The grader starts a submission's servers, puts a proxy on every link between them, and runs cases by holding,
+//! dropping and delivering their messages. Verdicts depend on requests, responses and files, never on a server's output.
 //!
-//! | module | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | `args` | the command line |
-//! | `class` | from lab files to results, several submissions at a time |
-//! | `labs` | the cases and rules of Paxos, two-phase commit, Bully and boards |
+//! | `args` | command-line arguments |
+//! | `class` | reads lab files and grades submissions concurrently |
+//! | `labs` | the cases and rules for Paxos, two-phase commit, Bully and boards |
 //! | `engine` | the case runner and the cluster that all labs use |
 //! | `servers` | a submission's processes: directories, ports, limits, network namespaces |
 //! | `wire` | HTTP, the proxies, and patterns for XML-RPC values |
-//! | `results`, `report` | verdicts and points, and their formats |
-//! | `init`, `kit` | a first lab file; the handout and the starter servers |
+//! | `results`, `report` | verdicts, scores and report formats |
+//! | `init`, `kit` | lab file generation; the handout and the starter servers |
 
 mod args;
 mod class;
@@ -85,7 +85,9 @@ pub fn lab(LabAction::New { dir, language }: &LabAction, quote: fn(&str) -> Cow<
     let source = kit::write(dir, *language).map_err(Error::Usage)?;
     let dir = dir.to_string_lossy();
     let word = quote(&dir);
-    Ok(format!("The lab is in {dir}. Read README.md, complete {source}, and check it with:\n  synod grade {word}\n"))
+    Ok(format!(
+        "Created the lab in {dir}. Read README.md, complete {source}, and check your work with:\n  synod grade {word}\n"
+    ))
 }
 
 fn grade(args: &GradeArgs, colours: bool, print: &mut dyn FnMut(&str)) -> Result<Outcome, Error> {
@@ -97,7 +99,7 @@ fn grade(args: &GradeArgs, colours: bool, print: &mut dyn FnMut(&str)) -> Result
     let submitted = class.len();
     class.retain(|graded| graded.stop != Some(Stop::Interrupted));
     match &class[..] {
-        [] => return Err(Error::Interrupted("all servers are stopped".to_owned())),
+        [] => return Err(Error::Interrupted("all servers were stopped".to_owned())),
         // Gradescope shows a student nothing but the report, so the error must go there.
         [Grade { stop: Some(Stop::Setup(why)), .. }] if !args.all && args.gradescope.is_none() => {
             return Err(Error::Usage(why.clone()));
@@ -108,7 +110,7 @@ fn grade(args: &GradeArgs, colours: bool, print: &mut dyn FnMut(&str)) -> Result
     print(&if args.output == Format::Text { report.text(colours) } else { report.json() });
     report.write_files(args).map_err(Error::Write)?;
     if class.len() < submitted {
-        return Err(Error::Interrupted(format!("the reports hold {} of {submitted} submissions", class.len())));
+        return Err(Error::Interrupted(format!("the reports cover {} of {submitted} submissions", class.len())));
     }
     let has_failed = |graded: &Grade| graded.stop.is_some() || graded.cases_with("failed").count() > 0;
     Ok(if class.iter().any(has_failed) { Outcome::Failure } else { Outcome::Success })

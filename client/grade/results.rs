@@ -1,4 +1,4 @@
-//! What grading finds: a verdict for each case, and the points of a submission.
+//! Grading results: a verdict for each case, and the score of a submission.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(crate) struct Rule {
 pub(crate) const RUNS: Rule = Rule {
     name: "runs",
     source: "the lab file",
-    statement: "A server starts, listens at its address, and keeps running within the limits.",
+    statement: "A server starts, listens on its address, and keeps running within the resource limits.",
     hints: [
         "Does the start command work in a fresh copy of your directory?",
         "Compare [servers] in the lab file with the arguments that your server reads.",

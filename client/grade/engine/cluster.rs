@@ -224,7 +224,9 @@ fn open_proxies(servers: &mut Servers, handler: &Handler) -> Result<Vec<Proxy>, 
         for &to in nodes.iter().filter(|&&to| to != from) {
             let address = servers.submission().settings().proxy_address(from, to);
             let proxy = Proxy::open(from, to, address, handler.clone()).map_err(|error| {
-                Stop::Setup(format!("the proxy from server {from} to {to} cannot listen at {address}: {error}"))
+                Stop::Setup(format!(
+                    "cannot listen on {address} for the proxy from server {from} to server {to}: {error}"
+                ))
             })?;
             servers.route(from, to, proxy.address());
             proxies.push(proxy);

@@ -1,12 +1,12 @@
-//! The lab on replicated boards, over the HTTP routes that Synod's own page has, too.
+//! The replicated board lab. It uses the same HTTP routes as Synod's own board page.
 //!
 //! | request | meaning |
 //! |---|---|
-//! | `GET /board` | the posts in order, as HTML or JSON |
-//! | `POST /board` with `entry` | a new post |
-//! | `POST /board/ID/` with `entry` and `delete` | changes a post (`delete=0`) or deletes it (`delete=1`) |
+//! | `GET /board` | lists the posts in order, as HTML or JSON |
+//! | `POST /board` with `entry` | creates a post |
+//! | `POST /board/ID/` with `entry` and `delete` | edits a post (`delete=0`) or deletes it (`delete=1`) |
 //!
-//! The grader finds its posts in a page by their texts, so the markup and the servers' own messages are free.
+//! The grader finds its posts in a page by their content, so servers may use any markup and any peer protocol.
 
 use std::cell::Cell;
 
@@ -32,19 +32,25 @@ pub(super) struct Board {
 impl Scripts for Board {
     const CASES: &'static [Case<Script<Self>>] = &[
         case("strong-post", 10.0, "Posts appear on all servers", |lab, run| lab.strong(run)?.posts(run)),
-        case("strong-edit", 10.0, "Posts are changed and deleted", |lab, run| lab.strong(run)?.edits(run)),
-        case("strong-order", 15.0, "Concurrent posts never show two orders", |lab, run| {
+        case("strong-edit", 10.0, "Posts can be edited and deleted", |lab, run| lab.strong(run)?.edits(run)),
+        case("strong-order", 15.0, "Concurrent posts always appear in one order", |lab, run| {
             lab.strong(run)?.one_order(run)
         }),
-        case("strong-crash", 15.0, "Any one server may crash", |lab, run| lab.strong(run)?.crashes(run)),
+        case("strong-crash", 15.0, "The board tolerates any single crash", |lab, run| lab.strong(run)?.crashes(run)),
         case("eventual-post", 10.0, "Posts appear on all servers", |lab, run| lab.eventual(run)?.posts(run)),
-        case("eventual-edit", 10.0, "Posts are changed and deleted", |lab, run| lab.eventual(run)?.edits(run)),
-        case("eventual-order", 10.0, "Concurrent posts end in one order", |lab, run| lab.eventual(run)?.converges(run)),
-        case("eventual-partition", 10.0, "Both sides of a partition work", |lab, run| {
+        case("eventual-edit", 10.0, "Posts can be edited and deleted", |lab, run| lab.eventual(run)?.edits(run)),
+        case("eventual-order", 10.0, "Concurrent posts converge to one order", |lab, run| {
+            lab.eventual(run)?.converges(run)
+        }),
+        case("eventual-partition", 10.0, "Both sides of a partition stay available", |lab, run| {
             lab.eventual(run)?.partition(run)
         }),
-        case("eventual-conflict", 5.0, "Two servers change one post", |lab, run| lab.eventual(run)?.conflict(run)),
-        case("eventual-late", 5.0, "Old messages bring no post back", |lab, run| lab.eventual(run)?.late(run)),
+        case("eventual-conflict", 5.0, "Two servers edit one post concurrently", |lab, run| {
+            lab.eventual(run)?.conflict(run)
+        }),
+        case("eventual-late", 5.0, "Duplicate messages do not restore a deleted post", |lab, run| {
+            lab.eventual(run)?.late(run)
+        }),
     ];
 }
 
@@ -75,7 +81,7 @@ struct Post {
 
 impl Client {
     fn open(run: &mut Run, path: Option<&str>, key: &str) -> Outcome<Self> {
-        let path = path.ok_or_else(|| Abort::Skipped(format!("the lab file has no line {key} = \"/PATH\"")))?;
+        let path = path.ok_or_else(|| Abort::Skipped(format!("the lab file does not set {key} = \"/PATH\"")))?;
         // Servers that run already still have the posts of earlier cases.
         let nonce = run.submission().why_no_restarts().and_then(|_| getrandom::u32().ok()).unwrap_or(0);
         let (prefix, route) = (format!("post{nonce}"), regex::escape(path.trim_matches('/')));
@@ -124,7 +130,7 @@ impl Client {
     fn crashes(&self, run: &mut Run) -> Outcome {
         for node in (1..=run.count()).rev() {
             if node < run.count() {
-                run.step("Stop all servers, and delete their files.");
+                run.step("Stop all servers and delete their files.");
                 run.cluster.servers.wipe()?;
                 run.settle()?;
                 run.start_all()?;
@@ -146,7 +152,7 @@ impl Client {
     }
 
     fn partition(&self, run: &mut Run) -> Outcome {
-        run.set_policy("Lose all messages to and from server 1.", |message| {
+        run.set_policy("Drop all messages to and from server 1.", |message| {
             if message.from == 1 || message.to == 1 { Action::Drop } else { Action::Deliver }
         })?;
         for (node, name) in [(1, 'A'), (2, 'B')] {
@@ -180,7 +186,7 @@ impl Client {
         let old = run.messages.clone();
         self.edit(run, 1, 'A', None)?;
         self.expect(run, &["BC"], &REPLICATED)?;
-        run.step("Deliver all messages from before the deletion again.");
+        run.step("Redeliver all messages sent before the deletion.");
         old.iter().try_for_each(|message| run.redeliver(message))?;
         run.settle()?;
         self.expect(run, &["BC"], &IDEMPOTENT)
@@ -188,13 +194,13 @@ impl Client {
 
     /// Posts until a post of each server reaches all. During an election a correct board may refuse or lose posts.
     fn await_service(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
-        run.step("Wait until each server takes a post and passes it on.");
+        run.step("Wait until each server accepts and replicates a post.");
         let running = run.running();
         running.iter().try_for_each(|&from| {
             let text = format!("{}probe{}x", self.prefix, self.probes.replace(self.probes.get() + 1));
             run.eventually(|run| {
                 let answer = run.request(from, form(&self.path, format!("entry={text}")))?;
-                let evidence = format!("Given a post, server {from} {}.", describe(answer.as_ref()));
+                let evidence = format!("Server {from} did not accept a post: it {}.", describe(answer.as_ref()));
                 require(answer.is_some_and(|answer| answer.status < 400), rule, evidence)?;
                 run.within(run.patience / 5, |run| {
                     running.iter().try_for_each(|&to| {
@@ -228,7 +234,7 @@ impl Client {
 
     /// Waits until all servers show the same posts in the same order, and these are one of the `allowed` sets.
     fn expect(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome {
-        run.step("Wait until all boards are equal.");
+        run.step("Wait until all boards are identical.");
         run.eventually(|run| {
             let (mut boards, mut seen) = (Vec::new(), Vec::new());
             for node in run.running() {
@@ -239,14 +245,14 @@ impl Client {
             }
             let fits = |set: &&str| set.len() == boards[0].len() && set.chars().all(|name| boards[0].contains(name));
             let sets = allowed.iter().map(|set| listed(set)).collect::<Vec<_>>().join(" or ");
-            let evidence = format!("All should show {sets} in one order, but {}.", seen.join(", "));
+            let evidence = format!("Expected {sets} in the same order on all servers, but {}.", seen.join(", "));
             require(boards.iter().all(|board| *board == boards[0]) && allowed.iter().any(fits), rule, evidence)
         })
     }
 
     fn post(&self, run: &mut Run, node: usize, name: char) -> Outcome<RequestId> {
         run.step(&format!("Post {name} on server {node}."));
-        run.mark(node, &format!("is given post {name}"));
+        run.mark(node, &format!("request: post {name}"));
         run.send(node, form(&self.path, format!("entry={}{name}", self.prefix)))
     }
 
@@ -254,11 +260,15 @@ impl Client {
     fn edit(&self, run: &mut Run, node: usize, old: char, new: Option<char>) -> Outcome {
         let id = self.read(run, node, &REPLICATED)?.into_iter().find(|post| post.name == old);
         let Some(id) = id.and_then(|post| post.id) else {
-            return require(false, &REPLICATED, format!("Server {node} shows no form and no id for post {old}."));
+            return require(
+                false,
+                &REPLICATED,
+                format!("Server {node} shows neither a form nor an ID for post {old}."),
+            );
         };
         let what = new.map_or_else(|| format!("delete {old}"), |new| format!("change {old} to {new}"));
         run.step(&format!("On server {node}, {what}."));
-        run.mark(node, &format!("is told to {what}"));
+        run.mark(node, &format!("request: {what}"));
         let fields = format!("entry={}{}&delete={}", self.prefix, new.unwrap_or(old), u8::from(new.is_none()));
         run.send(node, form(&format!("{}/{id}/", self.path.trim_end_matches('/')), fields)).map(drop)
     }
@@ -269,7 +279,7 @@ impl Client {
 
     fn page(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<u8>> {
         let answer = run.request(node, self.get())?;
-        let evidence = format!("Asked for {}, server {node} {}.", self.path, describe(answer.as_ref()));
+        let evidence = format!("GET {} failed: server {node} {}.", self.path, describe(answer.as_ref()));
         answer.filter(|page| page.status == 200).map(|page| page.body).ok_or(Abort::Violated(rule, evidence))
     }
 
@@ -332,41 +342,53 @@ fn listed(names: &str) -> String {
 }
 
 const MACHINES: &str = "Schneider, Implementing Fault-Tolerant Services Using the State Machine Approach";
-const DATA_TYPES: &str = "Shapiro and others, Conflict-free Replicated Data Types";
+const DATA_TYPES: &str = "Shapiro et al., Conflict-free Replicated Data Types";
 
 const REPLICATED: Rule = Rule {
     name: "replicated",
     source: MACHINES,
-    statement: "Every running server receives every post, change and deletion.",
-    hints: ["Does an id name the same post on every server?", "Follow one request from its route to the other boards."],
+    statement: "Every running server receives every post, edit and deletion.",
+    hints: [
+        "Does an ID identify the same post on every server?",
+        "Trace one request from its handler to the other servers.",
+    ],
 };
 const ONE_ORDER: Rule = Rule {
     name: "one-order",
     source: MACHINES,
-    statement: "All servers apply posts in the same order, so each board is always a beginning of the final one.",
-    hints: ["Which server decides the place of a post?", "Look at when a server shows a post of its own client."],
+    statement: "All servers apply posts in the same order, so each board is always a prefix of the final board.",
+    hints: [
+        "Which server determines the position of a post?",
+        "Look at when a server first shows a post from its own client.",
+    ],
 };
 const SURVIVES: Rule = Rule {
     name: "survives",
     source: MACHINES,
-    statement: "After the crash of one server, the others keep their posts and take new ones.",
-    hints: ["Which task had only the crashed server?", "Look at what follows a failed call to the leader."],
+    statement: "After one server crashes, the others keep their posts and accept new ones.",
+    hints: ["Which role did only the crashed server have?", "Look at what happens after a call to the leader fails."],
 };
 const AVAILABLE: Rule = Rule {
     name: "available",
     source: DATA_TYPES,
-    statement: "A server takes and shows a post without waiting for another server.",
-    hints: ["What does a server need to give a post its id?", "Look for calls that run before the post is stored."],
+    statement: "A server accepts and shows a post without waiting for another server.",
+    hints: ["What does a server need to assign an ID to a post?", "Look for calls that run before the post is stored."],
 };
 const CONVERGES: Rule = Rule {
     name: "converges",
     source: DATA_TYPES,
-    statement: "Each update reaches all servers in the end, and servers with the same updates show the same board.",
-    hints: ["Does your board depend on the order of arrival?", "Look at how ties are broken, and at failed sends."],
+    statement: "Every update eventually reaches all servers, and servers with the same updates show the same board.",
+    hints: [
+        "Does your board depend on the order in which updates arrive?",
+        "Look at how ties are broken, and at failed sends.",
+    ],
 };
 const IDEMPOTENT: Rule = Rule {
     name: "idempotent",
     source: DATA_TYPES,
-    statement: "An update that arrives a second time changes nothing.",
-    hints: ["Can a server tell a deleted post from a new one?", "Look at what remains of a post after its deletion."],
+    statement: "Receiving an update a second time has no effect.",
+    hints: [
+        "Can a server distinguish a deleted post from a new one?",
+        "Look at what remains of a post after its deletion.",
+    ],
 };

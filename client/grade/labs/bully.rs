@@ -1,4 +1,4 @@
-//! The lab on the Bully election: the running server with the highest number must lead.
+//! The Bully election lab: the running server with the highest ID must become the leader.
 
 use serde::Deserialize;
 
@@ -23,13 +23,13 @@ pub(super) struct Bully {
 
 impl Scripts for Bully {
     const CASES: &'static [Case<Script<Self>>] = &[
-        case("highest", 20.0, "The highest server leads", Self::begin),
-        case("leader-down", 20.0, "The leader crashes: the next one leads", Self::leader_down),
-        case("leader-returns", 15.0, "The old leader returns and takes over", Self::leader_returns),
-        case("follower-returns", 10.0, "A follower returns and finds the leader", Self::follower_returns),
+        case("highest", 20.0, "The highest server becomes the leader", Self::begin),
+        case("leader-down", 20.0, "The leader crashes: the next highest takes over", Self::leader_down),
+        case("leader-returns", 15.0, "The old leader restarts and takes over", Self::leader_returns),
+        case("follower-returns", 10.0, "A follower restarts and discovers the leader", Self::follower_returns),
         case("last-one", 10.0, "All others crash: the lowest server leads", Self::last_one),
-        case("winner-down", 15.0, "The winner crashes before it announces", Self::winner_down),
-        case("messages", 10.0, "Elections go up, announcements come down", Self::messages),
+        case("winner-down", 15.0, "The winner crashes before its announcement", Self::winner_down),
+        case("messages", 10.0, "Elections go to higher servers, announcements to lower", Self::messages),
     ];
 }
 
@@ -69,13 +69,13 @@ impl Bully {
     fn winner_down(&self, run: &mut Run) -> Outcome {
         self.begin(run)?;
         let (winner, coordinator) = (run.count() - 1, self.coordinator.clone());
-        run.set_policy(&format!("Lose the announcements of server {winner}."), move |message| {
+        run.set_policy(&format!("Drop the announcements from server {winner}."), move |message| {
             if message.from == winner && coordinator.matches(message) { Action::Drop } else { Action::Deliver }
         })?;
         run.messages.clear();
         run.kill(run.count())?;
         self.trigger(run, 1)?;
-        run.step(&format!("Wait until server {winner} has answered an election."));
+        run.step(&format!("Wait until server {winner} has responded to an election message."));
         run.wait(run.patience, |run| self.election.sent(run).any(|message| message.to == winner))?;
         run.settle()?;
         run.kill(winner)?;
@@ -94,7 +94,7 @@ impl Bully {
         run.eventually(|run| {
             require(election.sent(run).next().is_some(), &UPWARD, format!("No server sent {election}."))?;
             let is_announced = coordinator.sent(run).any(|message| message.from == winner);
-            require(is_announced, &UPWARD, format!("Server {winner} leads, and has sent no {coordinator}."))
+            require(is_announced, &UPWARD, format!("Server {winner} is the leader, but has not sent {coordinator}."))
         })
     }
 
@@ -105,7 +105,7 @@ impl Bully {
 
     fn trigger(&self, run: &mut Run, node: usize) -> Outcome {
         let Some(elect) = &self.elect else { return Ok(()) };
-        run.step(&format!("Ask server {node} to begin an election."));
+        run.step(&format!("Start an election on server {node}."));
         run.send(node, elect.request(0)?).map(drop)
     }
 
@@ -113,15 +113,15 @@ impl Bully {
         let running = run.running();
         let highest = running.last().copied().unwrap_or(1);
         let id = run.cluster.servers.expand(highest, self.id.as_deref().unwrap_or("{id}"))?;
-        run.step(&format!("Wait until all follow server {highest}."));
+        run.step(&format!("Wait until all servers follow server {highest}."));
         run.eventually(|run| {
             run.settle()?;
             running.iter().try_for_each(|&node| {
                 let answer = run.request(node, self.leader.request(0)?)?;
                 let leader = self.leader.read(answer.as_ref());
-                leader.iter().for_each(|leader| run.mark(node, &format!("names {leader} as leader")));
+                leader.iter().for_each(|leader| run.mark(node, &format!("reports leader {leader}")));
                 let evidence = format!(
-                    "The highest running server is {id}. Asked for the leader after {:?}, server {node} {}.",
+                    "The highest running server is {id}, but when queried for the leader after {:?}, server {node} {}.",
                     run.patience,
                     describe(answer.as_ref())
                 );
@@ -137,29 +137,41 @@ const HIGHEST: Rule = Rule {
     name: "highest",
     source: PAPER,
     statement: "After an election, all running servers follow the highest of them.",
-    hints: ["When may a server call itself the leader?", "Look at how ids are compared, and who hears the result."],
+    hints: [
+        "When may a server declare itself the leader?",
+        "Look at how IDs are compared, and at which servers receive the result.",
+    ],
 };
 const REPLACES: Rule = Rule {
     name: "replaces",
     source: PAPER,
-    statement: "A server that misses its leader begins an election, and wins if no higher server answers.",
-    hints: ["How does a server notice that the leader is gone?", "Look at what a failed call does to its thread."],
+    statement: "A server that detects a leader failure starts an election, and wins if no higher server responds.",
+    hints: [
+        "How does a server detect that the leader has failed?",
+        "Look at how a failed call affects the calling thread.",
+    ],
 };
 const RECOVERS: Rule = Rule {
     name: "recovers",
     source: PAPER,
-    statement: "A server that returns begins an election, so that it learns of the leader or replaces it.",
-    hints: ["What do the others know of a server that has just started?", "Look at what a server sends at its start."],
+    statement: "A restarted server starts an election, so that it either discovers the leader or replaces it.",
+    hints: [
+        "What do the other servers know about a server that has just started?",
+        "Look at what a server sends at startup.",
+    ],
 };
 const RESTARTS: Rule = Rule {
     name: "restarts",
     source: PAPER,
-    statement: "If a higher server answers and no announcement follows, the election begins again.",
-    hints: ["Does an answer guarantee that its sender will lead?", "Look at what ends the wait for an announcement."],
+    statement: "If a higher server responds but no announcement follows, the election restarts.",
+    hints: [
+        "Does a response guarantee that its sender will become the leader?",
+        "Look at what ends the wait for an announcement.",
+    ],
 };
 const UPWARD: Rule = Rule {
     name: "upward",
     source: PAPER,
-    statement: "A candidate asks the higher servers only, and the winner tells the lower ones.",
-    hints: ["Which servers can stop a candidate?", "Look at the receivers of each kind of message."],
+    statement: "A candidate sends election messages only to higher servers, and the winner notifies the lower ones.",
+    hints: ["Which servers can prevent a candidate from winning?", "Look at the receivers of each kind of message."],
 };

@@ -1,4 +1,4 @@
-//! The XML-RPC calls that the file of a scripted lab names.
+//! The XML-RPC calls that a scripted lab's file specifies.
 
 use std::fmt;
 
@@ -28,7 +28,7 @@ impl Query {
         let params = params.build(&[("value", Value::Int(value))].into());
         params
             .and_then(|params| encode(&self.path, method, &params))
-            .ok_or_else(|| Stop::Setup(format!("cannot call {method}: its arguments must be constants or value")))
+            .ok_or_else(|| Stop::Setup(format!("cannot call {method}: each argument must be a constant or 'value'")))
     }
 
     /// The `value` of a positive answer as text; empty if the pattern has none.
@@ -74,8 +74,8 @@ impl fmt::Display for MessageFilter {
 /// What a server did with a request, to follow "server 2".
 pub(super) fn describe(response: Option<&Response>) -> String {
     match response.map(|response| (decode(response), response.status)) {
-        Some((Some(reply), _)) => format!("answers {}", show_reply(Some(&reply))),
-        Some((None, status)) => format!("answers with HTTP status {status}"),
-        None => "gives no answer".to_owned(),
+        Some((Some(reply), _)) => format!("returned {}", show_reply(Some(&reply))),
+        Some((None, status)) => format!("returned HTTP status {status}"),
+        None => "did not respond".to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! The labs. Paxos is graded by schedules that order every message; the others run on timers and use [`script`]s.
+//! The labs. Paxos is graded with schedules that order every message; the others depend on timers and use [`script`]s.
 
 mod board;
 mod bully;

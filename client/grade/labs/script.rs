@@ -1,8 +1,8 @@
-//! Scripted labs, for protocols that run on timers, so that a case cannot order every message.
+//! Scripted labs, for timer-driven protocols in which a case cannot order every message.
 //!
-//! A case is a short script on a fresh cluster. It sets which messages to hold or drop, kills and starts servers, and
-//! then waits until clients see what the protocol promises. Messages move only while it waits. Its steps are the
-//! schedule in the report.
+//! A case is a short script run on a fresh cluster. It selects messages to hold or drop, kills and starts servers, and
+//! then waits until clients observe what the protocol guarantees. Messages are delivered only while it waits. The report
+//! lists its steps as the schedule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -276,7 +276,7 @@ impl Run {
 
     /// Delivers the held messages, the newest first, and all that follow.
     pub(super) fn heal(&mut self) -> Outcome {
-        self.set_policy("Deliver all messages again.", |_| Action::Deliver)?;
+        self.set_policy("Resume delivering all messages.", |_| Action::Deliver)?;
         for transit in mem::take(&mut self.held).into_iter().rev() {
             if let Some(request_id) = self.apply(Transit { action: Action::Deliver, ..transit })? {
                 self.wait(PAUSE, |run| !run.delivering.contains_key(&request_id))?;
@@ -400,7 +400,7 @@ fn label(request: &Request) -> String {
 /// The label of a response that is worth an arrow.
 fn response_label(response: &Response) -> Option<String> {
     let reply = decode(response).filter(|reply| !matches!(reply, Ok(Value::Nil)))?;
-    Some(format!("answer {}", show_reply(Some(&reply))))
+    Some(format!("reply {}", show_reply(Some(&reply))))
 }
 
 fn truncate(label: &str) -> String {

@@ -1,7 +1,7 @@
-//! The lab on two-phase commit: server 1 coordinates transfers from the account on server 2 to the one on server 3.
+//! The two-phase commit lab: server 1 coordinates transfers from the account on server 2 to the one on server 3.
 //!
-//! The evidence is the balances, and whether the coordinator has sent a commit. A coordinator may abort for any
-//! timeout, so a case that needs a commit tries again after an abort.
+//! Verdicts depend on the balances and on whether the coordinator sent a commit. A coordinator may abort on any timeout,
+//! so a case that needs a commit retries after an abort.
 
 use serde::Deserialize;
 
@@ -27,17 +27,17 @@ pub(super) struct TwoPhaseCommit {
 
 impl Scripts for TwoPhaseCommit {
     const CASES: &'static [Case<Script<Self>>] = &[
-        case("commit", 20.0, "All vote yes: the money moves", Self::commits),
-        case("abort", 15.0, "One votes no: nothing moves", Self::aborts),
+        case("commit", 20.0, "All vote yes: the transfer commits", Self::commits),
+        case("abort", 15.0, "One votes no: the transfer aborts", Self::aborts),
         case("participant-down", 10.0, "A participant is down: abort in time", Self::participant_down),
         case("vote-lost", 10.0, "A vote is lost: abort in time", Self::vote_lost),
-        case("decision-lost", 10.0, "A commit is lost, and learned later", Self::decision_lost),
+        case("decision-lost", 10.0, "A commit is lost and learned later", Self::decision_lost),
         case("decision-doubled", 5.0, "A commit arrives twice", Self::decision_doubled),
-        case("in-doubt", 5.0, "A participant in doubt waits", Self::in_doubt),
+        case("in-doubt", 5.0, "An in-doubt participant blocks", Self::in_doubt),
         case("participant-restart", 10.0, "A participant restarts after its vote", Self::participant_restart),
         case("coordinator-early", 5.0, "The coordinator restarts before it decides", Self::coordinator_early),
-        case("coordinator-late", 5.0, "The coordinator restarts between commits", Self::coordinator_late),
-        case("overdraft", 5.0, "Two transfers want the same money", Self::overdraft),
+        case("coordinator-late", 5.0, "The coordinator restarts between commit messages", Self::coordinator_late),
+        case("overdraft", 5.0, "Concurrent transfers cannot overdraw", Self::overdraft),
     ];
 }
 
@@ -53,7 +53,7 @@ impl TwoPhaseCommit {
 
     fn aborts(&self, run: &mut Run) -> Outcome {
         let before = self.begin(run)?;
-        self.expect_abort(run, (before[0] as i64).saturating_add(1), "server 2 lacks the money")?;
+        self.expect_abort(run, (before[0] as i64).saturating_add(1), "server 2 has insufficient funds")?;
         self.expect_no_trace(run, before)
     }
 
@@ -68,12 +68,12 @@ impl TwoPhaseCommit {
     fn vote_lost(&self, run: &mut Run) -> Outcome {
         let before = self.begin(run)?;
         let prepare = self.prepare.clone();
-        run.set_policy("Lose the votes of server 3.", move |message| match (message.from, message.to) {
+        run.set_policy("Drop the votes from server 3.", move |message| match (message.from, message.to) {
             (PAYEE, _) => Action::Drop,
             (_, PAYEE) if prepare.matches(message) => Action::DropResponse,
             _ => Action::Deliver,
         })?;
-        self.expect_abort(run, 2, "the vote of server 3 was lost")?;
+        self.expect_abort(run, 2, "the vote from server 3 was lost")?;
         run.heal()?;
         self.expect_no_trace(run, before)
     }
@@ -124,10 +124,9 @@ impl TwoPhaseCommit {
     fn overdraft(&self, run: &mut Run) -> Outcome {
         let before = self.begin(run)?;
         let (amount, commit) = (before[0] as i64 / 2 + 1, self.commit.clone());
-        run.set_policy(
-            "Hold commits.",
-            move |message| if commit.matches(message) { Action::Hold } else { Action::Deliver },
-        )?;
+        run.set_policy("Hold all commit messages.", move |message| {
+            if commit.matches(message) { Action::Hold } else { Action::Deliver }
+        })?;
         self.transfer_until(run, &self.commit, amount)?;
         run.step("Wait for the first commit.");
         let second = self.transfer(run, amount)?;
@@ -142,7 +141,7 @@ impl TwoPhaseCommit {
     fn with_payee_in_doubt(&self, run: &mut Run, rule: &'static Rule, meanwhile: fn(&mut Run) -> Outcome) -> Outcome {
         let before = self.begin(run)?;
         let (commit, mut is_decided) = (self.commit.clone(), false);
-        run.set_policy("From the first commit on, lose all messages to and from server 3.", move |message| {
+        run.set_policy("From the first commit on, drop all messages to and from server 3.", move |message| {
             is_decided |= commit.matches(message);
             if is_decided && [message.from, message.to].contains(&PAYEE) { Action::Drop } else { Action::Deliver }
         })?;
@@ -176,7 +175,11 @@ impl TwoPhaseCommit {
     fn begin(&self, run: &mut Run) -> Outcome<Balances> {
         run.start_all()?;
         let before = run.eventually(|run| self.balances(run, &COMMITS))?;
-        require(before[0] >= 10.0, &COMMITS, format!("Server 2 starts with {}; the cases need 10.", before[0]))?;
+        require(
+            before[0] >= 10.0,
+            &COMMITS,
+            format!("Server 2 starts with a balance of {}; the cases need at least 10.", before[0]),
+        )?;
         Ok(before)
     }
 
@@ -184,15 +187,15 @@ impl TwoPhaseCommit {
         let mut balance = |node| {
             let answer = run.request(node, self.balance.request(0)?)?;
             let number = self.balance.read(answer.as_ref()).and_then(|text| text.parse().ok());
-            let evidence = format!("Asked for its balance, server {node} {}.", describe(answer.as_ref()));
+            let evidence = format!("Cannot read the balance: server {node} {}.", describe(answer.as_ref()));
             number.ok_or(Abort::Violated(rule, evidence))
         };
         Ok([balance(PAYER)?, balance(PAYEE)?])
     }
 
     fn transfer(&self, run: &mut Run, amount: i64) -> Outcome<RequestId> {
-        run.step(&format!("Ask server 1 to transfer {amount}."));
-        run.mark(COORDINATOR, &format!("is asked to transfer {amount}"));
+        run.step(&format!("Request a transfer of {amount} from the coordinator, server 1."));
+        run.mark(COORDINATOR, &format!("request: transfer {amount}"));
         run.send(COORDINATOR, self.transfer.request(amount)?)
     }
 
@@ -200,7 +203,7 @@ impl TwoPhaseCommit {
         run.eventually(|run| {
             let request_id = self.transfer(run, 1)?;
             let answer = run.response(request_id)?;
-            let evidence = format!("A transfer of 1 does not commit: server 1 {}.", describe(answer.as_ref()));
+            let evidence = format!("A transfer of 1 did not commit: server 1 {}.", describe(answer.as_ref()));
             require(self.transfer.read(answer.as_ref()).is_some(), rule, evidence)
         })
     }
@@ -216,7 +219,7 @@ impl TwoPhaseCommit {
             {
                 run.wait(run.patience, is_sent)?;
             }
-            require(is_sent(run), &COMMITS, format!("Server 1 sends no {method}."))
+            require(is_sent(run), &COMMITS, format!("Server 1 did not send {method}."))
         })
     }
 
@@ -225,7 +228,7 @@ impl TwoPhaseCommit {
         let answer = run.response(request_id)?;
         let is_committed = self.transfer.read(answer.as_ref()).is_some() || self.commit.sent(run).next().is_some();
         require(!is_committed, &UNANIMOUS, format!("Server 1 committed the transfer, although {reason}."))?;
-        require(answer.is_some(), &TERMINATES, format!("Server 1 gave no answer within {:?}.", run.patience))
+        require(answer.is_some(), &TERMINATES, format!("Server 1 did not respond within {:?}.", run.patience))
     }
 
     /// Shows that an aborted transfer has moved nothing and holds no lock: the next one commits, and only it counts.
@@ -239,11 +242,11 @@ impl TwoPhaseCommit {
         run.step("Read the balances.");
         run.eventually(|run| {
             let [two, three] = self.balances(run, rule)?;
-            run.mark(PAYER, &format!("has {two}"));
-            run.mark(PAYEE, &format!("has {three}"));
+            run.mark(PAYER, &format!("balance {two}"));
+            run.mark(PAYEE, &format!("balance {three}"));
             let evidence = format!(
-                "One transfer of {moved} is committed, so servers 2 and 3 should have {payer} and {payee}. They have \
-                 {two} and {three}."
+                "One transfer of {moved} committed, so servers 2 and 3 should have balances of {payer} and {payee}, \
+                 but they have {two} and {three}."
             );
             require((two - payer).abs() + (three - payee).abs() < 0.001, rule, evidence)
         })
@@ -256,47 +259,63 @@ const ATOMIC: Rule = Rule {
     name: "atomic",
     source: BOOK,
     statement: "All participants reach the same decision, and only a commit changes an account.",
-    hints: ["At which message does a balance change?", "Follow one transfer through both participants to its end."],
+    hints: ["Which message changes a balance?", "Trace one transfer through both participants from start to finish."],
 };
 const UNANIMOUS: Rule = Rule {
     name: "unanimous",
     source: BOOK,
-    statement: "The coordinator commits only if it has a yes from every participant.",
-    hints: ["What does a missing vote count as?", "Look at how the coordinator combines votes and failed calls."],
+    statement: "The coordinator commits only if every participant has voted yes.",
+    hints: [
+        "How should the coordinator treat a missing vote?",
+        "Look at how the coordinator combines votes and failed calls.",
+    ],
 };
 const COMMITS: Rule = Rule {
     name: "commits",
     source: BOOK,
     statement: "If nothing fails and all vote yes, the transaction commits.",
-    hints: ["Does a transfer work when you call it by hand?", "Compare your calls and answers with the lab file."],
+    hints: [
+        "Does a transfer work when you call it manually?",
+        "Compare your requests and responses with the lab file.",
+    ],
 };
 const TERMINATES: Rule = Rule {
     name: "terminates",
     source: BOOK,
-    statement: "A missing vote ends in an abort, and once failures are repaired every participant learns the decision.",
-    hints: ["Which server acts when a message never arrives?", "Find each place that waits, and what ends the wait."],
+    statement: "A missing vote leads to an abort, and once failures are repaired every participant learns the \
+                decision.",
+    hints: ["Which server acts when a message never arrives?", "Find every wait in your code, and check what ends it."],
 };
 const BLOCKS: Rule = Rule {
     name: "blocks",
     source: BOOK,
     statement: "A participant that has voted yes waits for the decision, however long that takes.",
-    hints: ["What may the other participant have done meanwhile?", "Look at timeouts and at retries that give up."],
+    hints: [
+        "What may the other participant have done in the meantime?",
+        "Look at timeouts and at retries that give up.",
+    ],
 };
 const DURABLE: Rule = Rule {
     name: "durable",
     source: BOOK,
-    statement: "A yes vote and a decision to commit stay valid after a crash.",
+    statement: "A yes vote and a commit decision survive a crash.",
     hints: ["What did the server promise before it crashed?", "Compare what it has sent with what is on its disk."],
 };
 const ONCE: Rule = Rule {
     name: "once",
     source: BOOK,
-    statement: "A decision may arrive several times, and takes effect once.",
-    hints: ["How does a participant know that a transaction is over?", "Look at what remains after a commit."],
+    statement: "A decision may arrive several times, but takes effect exactly once.",
+    hints: [
+        "How does a participant know that a transaction has finished?",
+        "Look at the state that remains after a commit.",
+    ],
 };
 const ISOLATED: Rule = Rule {
     name: "isolated",
     source: BOOK,
     statement: "A yes vote guarantees that the participant can still commit, whatever other transactions do.",
-    hints: ["Whose money is it between the vote and the commit?", "Look at what a participant checks before it votes."],
+    hints: [
+        "Which transaction may use the money between the vote and the commit?",
+        "Look at what a participant checks before it votes.",
+    ],
 };

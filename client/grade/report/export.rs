@@ -1,4 +1,4 @@
-//! The report for programs: JSON, Gradescope, JUnit XML and CSV.
+//! Machine-readable reports: JSON, Gradescope, JUnit XML and CSV.
 
 use serde_json::{Value, json};
 

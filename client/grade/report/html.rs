@@ -18,7 +18,7 @@ impl Report<'_> {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
-                title { (printable(single.map_or("The class", |graded| &graded.name))) ": lab report" }
+                title { (printable(single.map_or("Class", |graded| &graded.name))) ": lab report" }
                 style { (PreEscaped(include_str!("style.css"))) (PreEscaped(svg::stylesheet())) }
                 main {
                     @if single.is_none() { (self.overview()) }
@@ -31,7 +31,7 @@ impl Report<'_> {
 
     fn overview(&self) -> Markup {
         html! {
-            h1 { "The class" }
+            h1 { "Class" }
             p { (self.summary()) }
             table {
                 tr { th { "Submission" } th { "Points" } th { "Cases" } th { "Remark" } }

@@ -1,6 +1,6 @@
-//! The report of one submission or of a class, in all its formats.
+//! The report on one submission or a whole class, in all formats.
 //!
-//! Names and evidence come from the groups, so every format escapes them.
+//! Names and evidence come from submissions and are untrusted, so every format escapes them.
 
 mod export;
 mod html;
@@ -41,10 +41,10 @@ pub(super) fn check_paths(args: &GradeArgs) -> Result<(), String> {
     for (path, _) in files(args) {
         let dir = path.parent().unwrap_or(path);
         if path.is_dir() || !(Path::new(".").join(dir).is_dir() || args.reports.as_deref() == Some(dir)) {
-            return Err(format!("cannot write {}: name a file in a directory that exists", path.display()));
+            return Err(format!("cannot write {}: expected a file in an existing directory", path.display()));
         }
         if path.extension().is_some_and(|extension| extension == "toml") {
-            return Err(format!("{} looks like a lab file; give the report a file of its own", path.display()));
+            return Err(format!("{} looks like a lab file; choose another file for the report", path.display()));
         }
     }
     Ok(())
@@ -84,7 +84,7 @@ impl Report<'_> {
         let rule =
             self.rule(failure).map(|rule| ("Rule", format!("{}: {}\n({})", rule.name, rule.statement, rule.source)));
         let hints = self.hints(failure).into_iter().map(|hint| ("Hint", hint.to_owned()));
-        let seed = failure.seed.map(|seed| ("Seed", format!("Play it again with --seed {seed} --schedules 1")));
+        let seed = failure.seed.map(|seed| ("Seed", format!("Reproduce with --seed {seed} --schedules 1")));
         [("Seen", failure.evidence.clone())].into_iter().chain(rule).chain(hints).chain(seed).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! The report in a terminal. The table comes last, so that it stays on the screen.
+//! The terminal report. The table comes last, so that it stays on the screen.
 
 use anstyle::{AnsiColor, Style};
 use synod_lab::diagram::terminal::{self, WIDTH};
@@ -51,7 +51,10 @@ impl Report<'_> {
         let seconds = graded.duration.as_secs_f64();
         lines.push(format!("{} ({}; {seconds:.1} s)", paint(Style::new().bold(), total), counts(graded)));
         if let Some((next, _)) = failures.get(IN_FULL) {
-            lines.push(format!("{IN_FULL} failures are explained above. For more: --case {}, or --html FILE", next.id));
+            lines.push(format!(
+                "The first {IN_FULL} failures are explained above. For more, use --case {} or --html FILE",
+                next.id
+            ));
         }
         lines
     }
@@ -81,7 +84,7 @@ impl Report<'_> {
     pub(super) fn summary(&self) -> String {
         let mean = self.class.iter().map(Grade::score).sum::<f64>() / self.class.len() as f64;
         let full = self.class.iter().filter(|graded| remark(graded).is_empty()).count();
-        format!("{} graded, {full} passed every case; the mean is {mean:.1} points.", self.class.len())
+        format!("{} graded, {full} passed every case; the mean score is {mean:.1} points.", self.class.len())
     }
 }
 

@@ -1,12 +1,12 @@
-//! The servers of a group as processes: started, killed and restarted.
+//! Starts, kills and restarts a submission's server processes.
 //!
-//! A [`Submission`] is a built copy of the group's directory, and [`Servers`] is one cluster of it. Each server has its
-//! own copy as working directory, and runs below a [`supervisor`] that enforces the limits and leaves no process behind.
-//! Servers with fixed addresses run in [`namespaces`]. Servers are numbered from 1.
+//! A [`Submission`] is a built copy of the submitted directory, and [`Servers`] is one cluster started from it. Each
+//! server has its own copy as its working directory, and runs under a [`supervisor`] that enforces the resource limits
+//! and cleans up all its processes. Servers with fixed addresses run in [`namespaces`]. Servers are numbered from 1.
 //!
 //! # Caveats
 //!
-//! The limits stop mistakes, not attacks: a server runs with the rights of the user who grades.
+//! The limits guard against mistakes, not attacks: a server runs with the privileges of the user running the grader.
 
 mod namespaces;
 mod placeholders;
@@ -41,7 +41,7 @@ const DATA: &str = "synod-data";
 pub(crate) enum Stop {
     #[error("interrupted")]
     Interrupted,
-    #[error("the submission has used up its time; total_seconds in [servers] sets the limit")]
+    #[error("the submission exceeded its time limit (total_seconds in [servers])")]
     TimeLimit,
     /// The group's fault: a server does not start, ends by itself, or exceeds a limit.
     #[error("{0}")]
@@ -188,7 +188,7 @@ impl Servers {
         let limit = self.submission.settings().start_seconds;
         match self.members.iter().position(|member| member.process.is_some() && !member.listens) {
             Some(at) if waited.as_secs() >= limit => {
-                Err(self.fail(at + 1, &format!("does not listen at its address after {limit} s")))
+                Err(self.fail(at + 1, &format!("did not listen on its address within {limit} s")))
             }
             starting => Ok(starting.is_none()),
         }
@@ -249,7 +249,7 @@ impl Servers {
                 fs::remove_dir_all(&dir).map_err(Stop::cannot("empty a server's directory"))?;
             }
             self.submission.copy_to(&dir)?;
-            fs::create_dir_all(dir.join(DATA)).map_err(Stop::cannot("make a server's directory"))?;
+            fs::create_dir_all(dir.join(DATA)).map_err(Stop::cannot("create a server's directory"))?;
         }
         Ok(())
     }

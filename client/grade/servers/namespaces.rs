@@ -1,7 +1,7 @@
 //! Servers with fixed addresses, each in a network namespace of its own.
 //!
-//! Inside the namespace of server 1, its supervisor listens at the addresses of the other servers. So it knows both
-//! ends of every call. Unix sockets carry the connections across the border, because they belong to the file system:
+//! Inside the namespace of server 1, its supervisor listens on the addresses of the other servers, so it knows both
+//! ends of every call. Unix sockets carry the connections between namespaces, because they belong to the file system:
 //!
 //! ```text
 //! server 1 → address of 2 → socket "1-2" │ → proxy 1→2 → port of 2 │ → socket "2-2" → server 2

@@ -61,7 +61,9 @@ fn expand(text: &str, value: impl Fn(&str) -> Option<String>) -> Result<String, 
     for piece in pieces {
         match piece.split_once('}').filter(|(name, _)| is_name(name) && !expanded.ends_with('$')) {
             Some((name, rest)) => {
-                let unknown = || Stop::Setup(format!("{{{name}}} is unknown or names no server; use {KNOWN}"));
+                let unknown = || {
+                    Stop::Setup(format!("unknown placeholder or server number in {{{name}}}; expected one of {KNOWN}"))
+                };
                 expanded.extend([&value(name).ok_or_else(unknown)?, rest]);
             }
             None => expanded.extend(["{", piece]),

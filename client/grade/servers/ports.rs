@@ -1,4 +1,4 @@
-//! Ports that stay free while their server is down.
+//! Port reservations that last while a server is down.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
@@ -26,7 +26,7 @@ impl Reservation {
         let mut locked = PORTS.cycle().skip(first).take(PORTS.len()).filter_map(|port| Self::of(port).ok());
         // Listening as a test would be wrong: a process that another thread starts just then inherits the socket.
         let free = locked.find(|port| TcpStream::connect(port.address()).is_err());
-        free.ok_or_else(|| Stop::Setup(format!("no port from {} to {} is free", PORTS.start, PORTS.end)))
+        free.ok_or_else(|| Stop::Setup(format!("no free port between {} and {}", PORTS.start, PORTS.end)))
     }
 
     pub(super) fn address(&self) -> SocketAddr {

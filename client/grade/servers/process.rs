@@ -58,7 +58,7 @@ impl Process {
         match self.notifications.lock().recv_timeout(wait) {
             Ok(notification) => Some(notification),
             Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => Some(Notification::failure("has ended".to_owned())),
+            Err(RecvTimeoutError::Disconnected) => Some(Notification::failure("exited".to_owned())),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Process trees, read from Linux's procfs. Without `/proc` a process seems to have no threads and no children.
+//! Process trees, read from Linux's procfs. Without `/proc`, a process appears to have no threads or children.
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The table `[servers]` of a lab file.
+//! The `[servers]` table of a lab file.
 
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 
@@ -32,7 +32,7 @@ pub(crate) struct Settings {
 }
 
 #[derive(Debug, Clone, Deserialize)]
-#[serde(untagged, expecting = "start is a command, or a list with one command for each server")]
+#[serde(untagged, expecting = "start must be a command, or a list with one command per server")]
 pub(super) enum Start {
     Same(String),
     Each(Vec<String>),
@@ -49,7 +49,7 @@ impl TryFrom<String> for Address {
     fn try_from(text: String) -> Result<Self, String> {
         // Most servers that listen on "localhost" listen on its IPv4 address only.
         let found = text.to_socket_addrs().ok().and_then(|all| all.min_by_key(SocketAddr::is_ipv6));
-        found.map(Self).ok_or_else(|| format!("'{text}' is no address; write host:port, as in 127.0.0.1:8001"))
+        found.map(Self).ok_or_else(|| format!("invalid address '{text}'; expected host:port, such as 127.0.0.1:8001"))
     }
 }
 
@@ -120,18 +120,20 @@ impl Settings {
             return Err(format!("a lab has 3 to {MAX_COUNT} servers, not {count}"));
         }
         if self.listed().is_some_and(|listed| listed != count) || ![0, count].contains(&self.addresses.len()) {
-            return Err(format!("the lists start and addresses need one entry for each of the {count} servers"));
+            return Err(format!("start and addresses must list one entry for each of the {count} servers"));
         }
         if self.addresses.is_empty() && !self.mentions(&["{port", "{listen"]) {
-            return Err("give a start command with {port} or {listen} in it, or the servers' addresses".to_owned());
+            return Err("expected a start command that contains {port} or {listen}, or a list of addresses".to_owned());
         }
         if self.proxies.is_empty() {
             return Ok(());
         }
         let mut links = (1..=count).flat_map(|from| (1..=count).map(move |to| (from, to)));
         match links.find(|(from, to)| from != to && self.proxy_address(*from, *to).port() == 0) {
-            Some((from, to)) => Err(format!("proxies needs host:port in row {from}, column {to}")),
-            None if self.start.is_some() => Err("proxies is for running servers; use {peers} in start".to_owned()),
+            Some((from, to)) => Err(format!("proxies: expected host:port in row {from}, column {to}")),
+            None if self.start.is_some() => {
+                Err("proxies applies only to servers that are already running; use {peers} in start".to_owned())
+            }
             None => Ok(()),
         }
     }

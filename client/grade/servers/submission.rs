@@ -1,4 +1,4 @@
-//! A group's directory, copied and built. The grader never writes to the original.
+//! Copies and builds a submitted directory. The grader never writes to the original.
 
 use std::fs::{self, File, TryLockError};
 use std::net::TcpStream;
@@ -40,7 +40,7 @@ impl Submission {
     pub(crate) fn prepare(settings: &Settings, source: &Path, interrupted: Arc<AtomicBool>) -> Result<Self, Stop> {
         settings.validate().map_err(|why| Stop::Setup(format!("[servers]: {why}")))?;
         let source = Path::new(".").join(source).canonicalize().map_err(Stop::cannot("find the submission"))?;
-        let root = TempDir::with_prefix("synod-grade-").map_err(Stop::cannot("make a temporary directory"))?;
+        let root = TempDir::with_prefix("synod-grade-").map_err(Stop::cannot("create a temporary directory"))?;
         let addresses: Vec<_> = settings.addresses.iter().map(|address| address.0).collect();
         let namespaces = (settings.start.is_some() && !addresses.is_empty()).then(|| namespaces::probe(&addresses));
         let shares_ports = matches!(namespaces, Some(Err(_)));
@@ -48,9 +48,11 @@ impl Submission {
         let listens = |address| TcpStream::connect_timeout(address, Duration::from_secs(5)).is_ok();
         for address in &addresses {
             if shares_ports && listens(address) {
-                return Err(Stop::Setup(format!("another program listens at {address}; stop it first")));
+                return Err(Stop::Setup(format!("another program is listening on {address}; stop it first")));
             } else if settings.start.is_none() && !listens(address) {
-                return Err(Stop::Setup(format!("no server listens at {address}; start it, or give a start command")));
+                return Err(Stop::Setup(format!(
+                    "no server is listening on {address}; start it, or specify a start command"
+                )));
             }
         }
         let (settings, began) = (settings.clone(), Instant::now());
@@ -71,7 +73,7 @@ impl Submission {
         // A build writes to the shared directories, so it gets real copies.
         let links = self.settings().build.is_none();
         self.copy(self.source(), &self.built(), links, &mut limits.disk_mb.saturating_mul(MB))
-            .map_err(Stop::cannot("copy the directory of the lab file"))?;
+            .map_err(Stop::cannot("copy the lab file's directory"))?;
         let Some(command) = self.settings().build.clone() else { return Ok(()) };
         let process = Process::spawn(&Job { command, listen: None, limits, network: None }, &self.built())?;
         loop {
@@ -108,9 +110,11 @@ impl Submission {
             return None;
         }
         Some(match &self.0.namespaces {
-            Some(Err(why)) => format!("the servers have fixed addresses, and network namespaces do not work ({why})"),
+            Some(Err(why)) => {
+                format!("the servers have fixed addresses, and network namespaces are unavailable ({why})")
+            }
             _ if settings.start.is_some() => "the servers call each other directly; pass them {peers}".to_owned(),
-            _ => "the running servers call each other directly; give proxies or a start command".to_owned(),
+            _ => "the running servers call each other directly; specify proxies or a start command".to_owned(),
         })
     }
 
@@ -123,8 +127,9 @@ impl Submission {
     pub(crate) fn why_not_count(&self, count: usize) -> Option<String> {
         let settings = self.settings();
         let scales = settings.listed().is_none() && settings.mentions(&["{peers}", "{others}", "{peerports}"]);
-        (count != settings.count() && !scales)
-            .then(|| format!("it needs {count} servers, and the lab file describes exactly {}", settings.count()))
+        (count != settings.count() && !scales).then(|| {
+            format!("this case needs {count} servers, but the lab file specifies exactly {}", settings.count())
+        })
     }
 
     /// Whether the servers use fixed ports of this machine, so that only one cluster can exist at a time.
@@ -145,7 +150,7 @@ impl Submission {
     }
 
     pub(super) fn new_dir(&self) -> Result<TempDir, Stop> {
-        TempDir::with_prefix_in("run-", &self.0.root).map_err(Stop::cannot("make a temporary directory"))
+        TempDir::with_prefix_in("run-", &self.0.root).map_err(Stop::cannot("create a temporary directory"))
     }
 
     /// Makes the working directory of a server.
@@ -188,7 +193,7 @@ impl Submission {
 /// Waits until no other submission of this user runs on the machine's own ports. A class mostly uses the same ones.
 fn lock_fixed_ports(interrupted: &AtomicBool) -> Result<File, Stop> {
     let path = env::temp_dir().join(format!("synod-grade-{}.lock", rustix::process::getuid().as_raw()));
-    let file = File::options().create(true).append(true).open(path).map_err(Stop::cannot("make a lock file"))?;
+    let file = File::options().create(true).append(true).open(path).map_err(Stop::cannot("create a lock file"))?;
     loop {
         match file.try_lock() {
             Ok(()) => return Ok(file),

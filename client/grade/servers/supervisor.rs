@@ -1,8 +1,8 @@
 //! `synod grade supervise`: the parent process of one server or build.
 //!
-//! The supervisor runs a command, watches its limits, and kills all its processes when stdin closes. The system closes
-//! that pipe however the grader ends, even by SIGKILL. On Linux the supervisor also adopts orphans, so it finds daemons
-//! that have left their process group. It writes [`Notification`] to stdout; the command's output goes to stderr.
+//! The supervisor runs a command, enforces its limits, and kills all its processes when stdin closes. The kernel closes
+//! that pipe however the grader exits, even on SIGKILL. On Linux the supervisor is also a subreaper, so it finds daemons
+//! that have left their process group. It writes each [`Notification`] to stdout; the command's output goes to stderr.
 
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -69,8 +69,8 @@ impl Notification {
 
     fn of_exit(status: WaitStatus) -> Self {
         match status.exit_status() {
-            Some(code) => Self::Ended { how: format!("ended with exit code {code}"), is_success: code == 0 },
-            None => Self::failure(format!("ended by signal {}", status.terminating_signal().unwrap_or_default())),
+            Some(code) => Self::Ended { how: format!("exited with code {code}"), is_success: code == 0 },
+            None => Self::failure(format!("was killed by signal {}", status.terminating_signal().unwrap_or_default())),
         }
     }
 
@@ -137,7 +137,7 @@ fn watch(job: &Job, shell: Pid, stop: &AtomicBool) -> Notification {
                 Ok(None) => break,
                 // Without a subreaper, a server in the background is no child, but it stays in the process group.
                 Err(_) if test_kill_process_group(shell).is_ok() => break,
-                Err(_) => return Notification::failure("has ended".to_owned()),
+                Err(_) => return Notification::failure("exited".to_owned()),
             }
         }
         if awaited.take_if(|address| TcpStream::connect_timeout(address, INTERVAL).is_ok()).is_some() {
@@ -174,11 +174,11 @@ impl Limits {
     fn exceeded(&self) -> Option<String> {
         let processes = procfs::descendants(process::id());
         if processes.len() > self.processes {
-            Some(format!("ran more than {} processes (the limit processes)", self.processes))
+            Some(format!("ran more than {} processes (limit: processes)", self.processes))
         } else if processes.into_iter().map(procfs::resident).sum::<u64>() / MB >= self.memory_mb {
-            Some(format!("used more than {} MB of memory (the limit memory_mb)", self.memory_mb))
+            Some(format!("used more than {} MB of memory (limit: memory_mb)", self.memory_mb))
         } else if size(Path::new(".")) / MB >= self.disk_mb {
-            Some(format!("wrote more than {} MB of files (the limit disk_mb)", self.disk_mb))
+            Some(format!("wrote more than {} MB of files (limit: disk_mb)", self.disk_mb))
         } else {
             None
         }

@@ -1,9 +1,9 @@
-//! The HTTP of the proxies: whole requests and responses, with their headers and bodies as the servers wrote them.
+//! HTTP for the proxies: complete requests and responses, with headers and bodies preserved as the servers wrote them.
 //!
-//! `httparse` parses heads and chunk sizes. The rest is not left to an HTTP library, because students' servers often
-//! parse HTTP by hand and the proxies must be transparent to them. Header names keep their case, and a message leaves in
-//! one write; `ureq` lowercases names and writes the body separately. A proxy must also close a connection without a
-//! response and stop listening for a while, which `tiny_http` cannot do.
+//! `httparse` parses headers and chunk sizes. The rest does not use an HTTP library, because students' servers often
+//! parse HTTP by hand and the proxies must be transparent to them. Header names keep their case, and a message is sent
+//! in one write; `ureq` lowercases names and writes the body separately. A proxy must also be able to close a connection
+//! without responding and to stop listening temporarily, which `tiny_http` cannot do.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -132,7 +132,7 @@ fn read_body(reader: &mut impl BufRead, headers: &Headers, unstated_bytes: u64) 
             let mut line = Vec::new();
             reader.read_until(b'\n', &mut line)?;
             let Ok(httparse::Status::Complete((_, bytes))) = httparse::parse_chunk_size(&line) else {
-                return Err(io::Error::other("a chunk of the body has no size"));
+                return Err(io::Error::other("invalid chunk size in the body"));
             };
             append(&mut reader, bytes, &mut body)?;
             // An empty line follows each chunk; after the last one, trailers may come before it.

@@ -1,4 +1,4 @@
-//! The wire: HTTP, the proxies between the servers, and XML-RPC. Nothing here depends on the protocol that is graded.
+//! HTTP, XML-RPC and the proxies between the servers. Nothing here depends on the protocol being graded.
 
 pub(crate) mod http;
 pub(crate) mod pattern;
@@ -35,6 +35,6 @@ pub(crate) fn show_reply(reply: Option<&Reply>) -> String {
     match reply {
         Some(Ok(value)) => show(value),
         Some(Err(fault)) => format!("the fault {}", show(&fault.string.as_str().into())),
-        None => "nothing that is XML-RPC".to_owned(),
+        None => "no valid XML-RPC response".to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! Patterns: how a lab file describes XML-RPC values, to recognise them and to build them.
+//! Patterns: the lab file's syntax for matching and building XML-RPC values.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -175,7 +175,7 @@ struct Parser<'a>(&'a str);
 impl<'a> Parser<'a> {
     fn whole<T>(text: &'a str, read: impl Fn(&mut Self) -> Result<T, String>) -> Result<T, String> {
         if text.len() > MAX_BYTES {
-            return Err(format!("a pattern may have {MAX_BYTES} bytes at most"));
+            return Err(format!("a pattern must be at most {MAX_BYTES} bytes long"));
         }
         let mut parser = Self(text.trim());
         let found = read(&mut parser).map_err(|why| format!("in \"{text}\": {why}"))?;
@@ -221,7 +221,7 @@ impl<'a> Parser<'a> {
     }
 
     fn until(&mut self, end: char) -> Result<&'a str, String> {
-        let (inner, rest) = self.0.split_once(end).ok_or_else(|| format!("the closing {end} is missing"))?;
+        let (inner, rest) = self.0.split_once(end).ok_or_else(|| format!("missing closing {end}"))?;
         self.0 = rest;
         Ok(inner)
     }
@@ -255,7 +255,7 @@ fn meaning(word: &str) -> Result<Pattern, String> {
     known.or_else(|| [literal::<bool>, literal::<i64>, literal::<f64>].iter().find_map(|read| read(word))).ok_or_else(
         || {
             format!(
-                "{word} is no known name; write _ for any value, '{word}' for this text, or one of {}",
+                "unknown name '{word}'; use _ for any value, quotes for a string literal, or one of {}",
                 NAMES.join(", ")
             )
         },

@@ -1,4 +1,4 @@
-//! A proxy on a directed link between two servers. It knows HTTP, and nothing of the protocol that is graded.
+//! A proxy on a directed link between two servers. It handles HTTP, independently of the protocol being graded.
 //!
 //! Each request becomes a [`Call`], and its owner decides what happens:
 //!

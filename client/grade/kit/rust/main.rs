@@ -1,6 +1,6 @@
-//! The network and the disk of one server. This file is complete; your work is in paxos.rs.
+//! Networking and storage for one server. This file is complete; your work is in paxos.rs.
 
-#![allow(dead_code, reason = "some helpers wait for your code")]
+#![allow(dead_code, reason = "some helpers are unused until you add your code")]
 
 mod paxos;
 mod value;

@@ -1,7 +1,7 @@
-//! The cases of the Paxos lab. A case is a list of schedules; the same rules judge all of them.
+//! The cases of the Paxos lab. A case is a list of schedules, all checked against the same rules.
 //!
-//! Server 1 is proposer A, and the last server is proposer B. The two mostly call the servers between them, so that the
-//! races also work with servers that answer no call while they propose.
+//! Server 1 is proposer A, and the last server is proposer B. They mostly call the servers numbered between them, so
+//! that the races also work with single-threaded servers, which cannot respond while proposing.
 
 use super::config::Paxos;
 use super::dialect::{self, WORDS};
@@ -56,29 +56,29 @@ impl Case<Plan> {
 
 /// All cases, in the order of the report. Their points add up to 100.
 pub(crate) const CASES: [Case<Plan>; 23] = [
-    case("file", 10.0, "The agreed value is on all servers", file),
+    case("file", 10.0, "All servers learn the chosen value", file),
     case("single", 10.0, "A single proposer", single).requires(Requirement::Success),
-    case("kinds", 2.0, "A value of each kind", kinds),
-    case("a-wins", 10.0, "A wins: its value is chosen before B begins", a_wins),
-    case("b-wins-seen", 10.0, "B wins, and has seen A's value", b_wins_seen),
-    case("b-wins-unseen", 10.0, "B wins, and has not seen A's value", b_wins_unseen),
-    case("highest", 4.0, "The promises report two values", highest),
-    case("preempted", 4.0, "Pre-empted twice, then decides", preempted).requires(Requirement::Retries),
-    case("livelock", 10.0, "A livelock ends when it is released", livelock).requires(Requirement::Retries),
+    case("kinds", 2.0, "A value of each type", kinds),
+    case("a-wins", 10.0, "A wins: its value is chosen before B starts", a_wins),
+    case("b-wins-seen", 10.0, "B wins after seeing A's value", b_wins_seen),
+    case("b-wins-unseen", 10.0, "B wins without seeing A's value", b_wins_unseen),
+    case("highest", 4.0, "The promises report two different values", highest),
+    case("preempted", 4.0, "A proposer succeeds after two pre-emptions", preempted).requires(Requirement::Retries),
+    case("livelock", 10.0, "Duelling proposers escape a livelock", livelock).requires(Requirement::Retries),
     case("one-down", 3.0, "One server is down", one_down),
     case("two-down", 2.0, "Two of five servers are down", two_down).with_five_servers(),
-    case("majority-down", 2.0, "A majority is down: the client is refused in time", majority_down),
+    case("majority-down", 2.0, "A majority is down: propose fails in time", majority_down),
     case("promise-kept", 2.0, "A promise survives a restart", promise_kept),
     case("acceptance-kept", 2.0, "An acceptance survives a restart", acceptance_kept),
-    case("old-messages", 3.0, "Late, doubled and reordered calls of an old ballot", old_messages),
-    case("answer-lost", 2.0, "A call is executed, and its answer is lost", answer_lost),
-    Case { id: "random", points: 4.0, title: "Never two values, in random schedules", plan: Plan::RANDOM },
+    case("old-messages", 3.0, "Delayed, duplicated and reordered old messages", old_messages),
+    case("answer-lost", 2.0, "A request is executed, but its response is lost", answer_lost),
+    Case { id: "random", points: 4.0, title: "Agreement holds under random schedules", plan: Plan::RANDOM },
     case("commit-missed", 2.0, "A missed commit is learned later", commit_missed),
-    case("counts-once", 2.0, "A proposer counts itself once", counts_once),
+    case("counts-once", 2.0, "A proposer counts its own vote once", counts_once),
     case("unique-ballots", 2.0, "Ballots are unique", unique_ballots).requires(Requirement::UniqueBallots),
     case("five-clients", 2.0, "Five concurrent clients", five_clients),
-    case("instances", 1.0, "Two instances have two values", instances),
-    case("reset", 1.0, "A reset gives a clean slate", reset),
+    case("instances", 1.0, "Two instances choose independently", instances),
+    case("reset", 1.0, "A reset clears all state", reset),
 ];
 
 #[derive(Clone)]
@@ -314,7 +314,7 @@ pub(super) fn instances(lab: &Paxos) -> Schedules {
 }
 
 pub(super) fn reset(lab: &Paxos) -> Schedules {
-    lab.dialect.reset.as_ref().ok_or("the lab file names no reset method")?;
+    lab.dialect.reset.as_ref().ok_or("the lab file specifies no reset method")?;
     let script = decided(lab).then([Reset]);
     Ok(vec![script.clone().then([Read]).propose(2).end(), script.then([Restart(A), Read]).propose(A).end()])
 }

@@ -1,8 +1,8 @@
-//! The safety rules of Paxos, checked against what the proxies and the clients have seen of one instance.
+//! Checks the safety rules of Paxos against what the proxies and clients observed in one instance.
 //!
-//! A proposer may call its own acceptor directly, which no proxy sees. The checker therefore assumes whatever is best for
-//! the server about that one vote. It reports a violation only if no such assumption explains the evidence, so timing
-//! can hide a defect but cannot invent one.
+//! A proposer may call its own acceptor directly, bypassing the proxies. The checker therefore makes the most favourable
+//! assumption about that one vote. It reports a violation only if no such assumption explains the evidence, so timing
+//! can cause a false negative but never a false positive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -93,7 +93,10 @@ impl Checker {
             return;
         }
         if is_spent {
-            self.report(rules::BALLOTS, format!("Server {node} used ballot {ballot} before and after its restart."));
+            self.report(
+                rules::BALLOTS,
+                format!("Server {node} used ballot {ballot} both before and after its restart."),
+            );
         } else if let Some((other, _)) = self.attempts.keys().find(|(other, used)| *other != node && used == ballot) {
             self.report(rules::BALLOTS, format!("Servers {other} and {node} both used ballot {ballot}."));
         }
@@ -117,7 +120,7 @@ impl Checker {
             return;
         }
         if !self.proposed.contains(value) {
-            self.report(self.validity, format!("{sent}, but no client has proposed that value here."));
+            self.report(self.validity, format!("{sent}, but no client had proposed that value in this instance."));
         } else if let Some(earlier) = earlier {
             // Two threads may send them in either order; the evidence stays the same.
             let (one, other) = (value.min(&earlier), value.max(&earlier));
@@ -177,7 +180,8 @@ impl Checker {
             let told =
                 reported.map_or_else(|| "nothing".to_owned(), |(ballot, value)| format!("{value} in ballot {ballot}"));
             let evidence = format!(
-                "Server {node} had accepted {value} in ballot {highest}{when}, but its promise of {ballot} reported {told}."
+                "Server {node} had accepted {value} in ballot {highest}{when}, but its promise for {ballot} reported \
+                 {told}."
             );
             self.report(rule, evidence);
         }
@@ -215,9 +219,9 @@ impl Checker {
 
     /// A server reports that a value is chosen, perhaps without naming it. `did` says how: "committed".
     pub(super) fn decides(&mut self, node: usize, did: &str, value: Option<&str>) {
-        let said = format!("Server {node} {did} {}", value.unwrap_or("a decision"));
+        let said = format!("Server {node} {did} {}", value.unwrap_or("a value"));
         if value.is_some_and(|value| !self.proposed.contains(value)) {
-            self.report(self.validity, format!("{said}, but no client has proposed that value here."));
+            self.report(self.validity, format!("{said}, but no client had proposed that value in this instance."));
         } else if self.sees_all && !self.may_be_chosen(value) {
             self.report(rules::CHOSEN, format!("{said}, but no majority had accepted it."));
         } else if let Some(value) = value {

@@ -48,10 +48,10 @@ impl Paxos {
             return Err(format!("a Paxos lab has 3 or 5 servers, not {count}"));
         }
         if keys.pair.is_some_and(|member| !(1..=count).contains(&member) || keys.dialect.as_deref() != Some("synod")) {
-            return Err(format!("pair must be a server from 1 to {count}, and needs dialect = \"synod\""));
+            return Err(format!("pair must be a server number from 1 to {count}, and requires dialect = \"synod\""));
         }
         if keys.patience_ms.is_some_and(|ms| ms < 100) {
-            return Err("patience_ms must be 100 at least; it counts milliseconds".to_owned());
+            return Err("patience_ms must be at least 100 (milliseconds)".to_owned());
         }
         Ok(Self {
             count,

@@ -6,8 +6,8 @@
 //!                                       └──▶ recorder: the diagram
 //! ```
 //!
-//! A case only arranges a situation; it does not prescribe the outcome. Each verdict comes from a rule that holds in
-//! every schedule. So a server whose timers change the order of events is still judged fairly.
+//! A case only sets up a scenario; it does not prescribe the outcome. Each verdict comes from a rule that holds in
+//! every schedule, so a server whose timers change the order of events is still graded fairly.
 
 mod cases;
 mod checker;
@@ -153,7 +153,7 @@ impl<'a> Session<'a> {
         };
         let passed = self.screen(&schedules, plan.requirement);
         let mut verdict =
-            if passed > 0 { Verdict::Passed } else { Verdict::Skipped("there is no schedule".to_owned()) };
+            if passed > 0 { Verdict::Passed } else { Verdict::Skipped("there are no schedules to run".to_owned()) };
         for (seed, steps) in schedules.into_iter().skip(passed) {
             if let Some(why) = self.skip_reason(&steps) {
                 if !matches!(verdict, Verdict::Passed) {
@@ -188,7 +188,9 @@ impl<'a> Session<'a> {
         });
         match verdict {
             Ok(Some(verdict)) => Ok(verdict),
-            Ok(None) | Err(Stop::Server(_)) => Ok(Verdict::Skipped("five of these servers do not decide".to_owned())),
+            Ok(None) | Err(Stop::Server(_)) => {
+                Ok(Verdict::Skipped("a cluster of five of these servers does not choose a value".to_owned()))
+            }
             Err(stop) => Err(stop),
         }
     }
@@ -246,7 +248,7 @@ impl<'a> Session<'a> {
         let (no_links, no_restarts) = (self.submission.why_no_links(), self.submission.why_no_restarts());
         if no_restarts.is_some() && self.isolation == Isolation::NewProcesses && self.state != State::New {
             return Some(
-                "servers that the grader does not start need instances or a reset method that works".to_owned(),
+                "servers that the grader does not start must support instances or a working reset method".to_owned(),
             );
         }
         steps.iter().find_map(|step| match step {

@@ -1,7 +1,7 @@
-//! One run of a schedule: it plays the steps, feeds the checker, and checks that the servers make progress.
+//! One run of a schedule: executes the steps, feeds the safety checker, and checks liveness.
 //!
 //! After each step every server is *quiescent*: it has responded to its client, or the grader holds its next call. So
-//! only one server works at a time, and the length of its random backoff does not change the order of events.
+//! only one server is active at a time, and the length of its random backoff does not affect the order of events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -126,7 +126,7 @@ impl Driver for Run<'_> {
         match event {
             Event::Intercepted(Intercepted::Message(message)) => self.on_message(message),
             Event::Intercepted(Intercepted::Malformed(node, phase, why)) => {
-                let evidence = format!("Server {node} sent {phase:?} in a form that is not XML-RPC: {why}.");
+                let evidence = format!("Server {node} sent {phase:?} as invalid XML-RPC: {why}.");
                 self.checker.report(rules::DIALECT, evidence);
             }
             Event::Completed(request_id) => self.on_response(request_id),
@@ -226,7 +226,7 @@ impl<'a> Run<'a> {
 
     fn await_quiescence(&mut self, node: usize) -> Result<(), Abort> {
         let is_quiescent = |run: &Self| run.next(node).is_some() || !run.is_proposing(node);
-        self.expect(node, "neither called a running server nor answered its client", is_quiescent)
+        self.expect(node, "neither called a running server nor responded to its client", is_quiescent)
     }
 
     /// Routes the calls of the server's oldest broadcast as they come.
@@ -294,7 +294,7 @@ impl<'a> Run<'a> {
                         self.wait(self.lab.patience / MAX_BROADCASTS as u32, |_| false)?;
                     }
                     let answer = self.clients.get(&node).and_then(|client| client.answer.as_deref());
-                    last_answer = format!(" It answered its client {}.", answer.unwrap_or_default());
+                    last_answer = format!(" It returned {} to its client.", answer.unwrap_or_default());
                     self.call_propose(node, value.clone())?;
                 }
             }
@@ -305,13 +305,13 @@ impl<'a> Run<'a> {
         }
         let (rule, what) = match &self.refused[..] {
             [first, .., last] if first == last && self.refused.len() > 2 * helpers => {
-                (rules::BALLOTS, format!("used ballot {first} again and again, although it was refused"))
+                (rules::BALLOTS, format!("kept reusing ballot {first} after it was rejected"))
             }
             _ if self.checker.had_majority(node) => (
                 rules::MAJORITY,
-                format!("did not get to a decision, although {helpers} of the other servers promised"),
+                format!("failed to get a value chosen, although {helpers} of the other servers promised"),
             ),
-            _ => (rules::PROGRESS, "did not get to a decision, although it could reach a majority".to_owned()),
+            _ => (rules::PROGRESS, "failed to get a value chosen, although a majority was reachable".to_owned()),
         };
         Err(Abort::Violated(Violation { rule, evidence: format!("Server {node} {what}.{last_answer}") }))
     }
@@ -360,7 +360,7 @@ impl<'a> Run<'a> {
     fn release(&mut self) -> Result<(), Abort> {
         self.stop_holding();
         while let Some(node) = self.waiting() {
-            self.expect(node, "did not answer its client", |run| !run.is_proposing(node))?;
+            self.expect(node, "did not respond to its client", |run| !run.is_proposing(node))?;
         }
         Ok(())
     }
@@ -379,8 +379,10 @@ impl<'a> Run<'a> {
                 return Ok(());
             }
         }
-        let evidence =
-            format!("All calls passed, but each client was refused {MAX_CLIENT_CALLS} times, and no value was chosen.");
+        let evidence = format!(
+            "All calls were delivered, but each client's proposal failed {MAX_CLIENT_CALLS} times and no value was \
+             chosen."
+        );
         Err(Abort::Violated(Violation { rule: rules::PROGRESS, evidence }))
     }
 
@@ -406,12 +408,12 @@ impl<'a> Run<'a> {
     /// Checks the server's agreed value. The inner error says what the server has instead.
     fn read(&mut self, node: usize) -> Result<Result<(), String>, Abort> {
         if !self.cluster.network.is_up(node) || self.is_proposing(node) {
-            return Ok(Err("cannot be asked".to_owned()));
+            return Ok(Err("could not be queried".to_owned()));
         }
         let found = match &self.lab.dialect.read {
             Read::Method(method) => {
                 let names = self.call(node, &method.call)?.and_then(|reply| method.granted(&reply, &Bindings::new()));
-                names.and_then(|mut names| names.remove("value")).ok_or_else(|| "showed none".to_owned())
+                names.and_then(|mut names| names.remove("value")).ok_or_else(|| "reported no value".to_owned())
             }
             Read::File(file) => {
                 let (servers, instance) = (&self.cluster.servers, self.instance);
@@ -422,16 +424,16 @@ impl<'a> Run<'a> {
                     && File::open(path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)).is_ok()
                 {
                     file.find(&String::from_utf8_lossy(&bytes), instance)
-                        .ok_or_else(|| format!("had no line with it in {}", file.file))
+                        .ok_or_else(|| format!("had no matching line in {}", file.file))
                 } else {
                     Err(format!("had no file {}", file.file))
                 }
             }
         };
-        let known = found.and_then(|value| self.recognise(&value).ok_or_else(|| format!("showed {}", show(&value))));
+        let known = found.and_then(|value| self.recognise(&value).ok_or_else(|| format!("reported {}", show(&value))));
         Ok(known.map(|value| {
             self.record(node, Kind::Tell, "Decided", Some(&value));
-            self.checker.decides(node, "showed as agreed", Some(&value));
+            self.checker.decides(node, "reported as chosen", Some(&value));
         }))
     }
 
@@ -448,7 +450,7 @@ impl<'a> Run<'a> {
             run.held.iter().position(|(observed, _)| observed.from == node).filter(|_| run.cluster.now() < end)
         };
         loop {
-            let failure = format!("did not answer a call of {}", call.method);
+            let failure = format!("did not respond to {}", call.method);
             self.expect(node, &failure, |run| run.cluster.is_completed(request_id) || own(run).is_some())?;
             match own(self) {
                 Some(at) => self.dispatch(at, Delivery::Delivered)?,
@@ -555,13 +557,13 @@ impl<'a> Run<'a> {
         let reply = response.as_ref().and_then(decode);
         let granted = reply.as_ref().and_then(|reply| self.lab.dialect.propose.granted(reply, &Bindings::new()));
         let value = granted.as_ref().and_then(|names| self.recognise(names.get("value")?));
-        let outcome = if granted.is_some() { "success" } else { "no success" };
+        let outcome = if granted.is_some() { "success" } else { "failure" };
         self.record(node, Kind::Tell, "Answered", Some(value.as_deref().unwrap_or(outcome)));
         if let Some(response) = response.filter(|_| reply.is_none() && self.is_unprepared()) {
             let (path, status) = (&self.lab.dialect.path, response.status);
             let evidence = format!(
-                "Server {node} answered its client with HTTP status {status} and no XML-RPC. The client called the \
-                 path {path}; `path` in the lab file sets it."
+                "Server {node} responded to its client with HTTP status {status} and no XML-RPC body. The client used \
+                 the path {path}; set `path` in the lab file to change it."
             );
             self.checker.report(rules::DIALECT, evidence);
         }
@@ -569,7 +571,7 @@ impl<'a> Run<'a> {
             self.on_client_response(node, &show_reply(reply.as_ref()), granted.is_some());
         }
         if granted.is_some() {
-            self.checker.decides(node, "answered its client with", value.as_deref());
+            self.checker.decides(node, "responded to its client with", value.as_deref());
         }
     }
 
@@ -584,17 +586,17 @@ impl<'a> Run<'a> {
         if must_prepare && self.is_unprepared() {
             let method = &self.lab.dialect.prepare.call.method;
             let evidence =
-                format!("Server {node} answered its client {answer} without calling {method} on another server.");
+                format!("Server {node} returned {answer} to its client without calling {method} on another server.");
             return self.checker.report(rules::PREPARE, evidence);
         }
         match self.requirement.filter(|_| !has_succeeded) {
             Some(Requirement::Success) => {
-                let evidence = format!("Server {node} was the only proposer, but answered its client {answer}.");
+                let evidence = format!("Server {node} was the only proposer, but returned {answer} to its client.");
                 self.checker.report(rules::PROGRESS, evidence);
             }
             Some(Requirement::Retries) if gave_up_early && !self.checker.may_be_chosen(None) => {
                 let evidence = format!(
-                    "Server {node} gave up after attempt {attempts}, before any value was chosen: it answered {answer}."
+                    "Server {node} gave up after attempt {attempts}, before any value was chosen: it returned {answer}."
                 );
                 self.checker.report(rules::RETRY, evidence);
             }
@@ -625,7 +627,7 @@ impl<'a> Run<'a> {
         let Some(names) = names.filter(|_| ballot.is_some() || phase == Phase::Commit) else {
             let params = show(&params);
             let evidence =
-                format!("Server {from} sent {phase:?} with the arguments {params}, which do not fit the lab file.");
+                format!("Server {from} sent {phase:?} with the arguments {params}, which do not match the lab file.");
             self.checker.report(rules::DIALECT, evidence);
             return self.cluster.network.forward(call);
         };
@@ -691,7 +693,7 @@ impl<'a> Run<'a> {
         }
         self.expect(
             observed.to,
-            &format!("did not answer the {:?} of server {}", observed.broadcast.0, observed.from),
+            &format!("did not respond to the {:?} from server {}", observed.broadcast.0, observed.from),
             is_answered,
         )?;
         self.latency += began.elapsed();
@@ -705,7 +707,7 @@ impl<'a> Run<'a> {
                 if is_received { self.recorder.receive(sent) } else { self.recorder.lose(sent) }
             } else if response.status == 200 {
                 // Any other status is a failed call, which Paxos tolerates.
-                let evidence = format!("Server {} answered {phase:?} in a form that is not XML-RPC.", observed.to);
+                let evidence = format!("Server {} responded to {phase:?} with invalid XML-RPC.", observed.to);
                 self.checker.report(rules::DIALECT, evidence);
             }
         }
@@ -725,8 +727,10 @@ impl<'a> Run<'a> {
         let facts = self.facts(Some(ballot), None);
         if !method.describes(reply, &observed.names) {
             let (node, reply) = (observed.to, show_reply(Some(reply)));
-            let evidence =
-                format!("Server {node} answered {phase:?} with {reply}, which is neither yes nor no by the lab file.");
+            let evidence = format!(
+                "Server {node} responded to {phase:?} with {reply}, which matches neither `yes` nor `no` in the lab \
+                 file."
+            );
             self.checker.report(rules::DIALECT, evidence);
             return ("Answer", facts);
         }

@@ -1,9 +1,9 @@
-//! Schedules: what the grader does to the servers, step by step.
+//! Schedules: sequences of client requests, message deliveries and faults.
 //!
-//! A step deals with a *broadcast*, not with one message: all calls of one phase and ballot from one server. So it means
-//! the same for a proposer that calls its peers one by one and for one that calls them in parallel. A step that does not
-//! apply, such as delivering an Accept that was never sent, does nothing. So every part of a schedule is a schedule
-//! that a correct server passes, which shrinking relies on.
+//! A step acts on a *broadcast*, not a single message: all calls of one phase and ballot from one server. It therefore
+//! has the same meaning whether a proposer calls its peers sequentially or in parallel. A step that does not apply, such
+//! as delivering an Accept that was never sent, is a no-op. So a correct server passes every subsequence of a schedule,
+//! which shrinking relies on.
 
 use std::fmt;
 
@@ -161,17 +161,19 @@ impl fmt::Display for Step {
             Self::Send(Some(phase), route) => write!(f, "Server {} sends {phase:?}: {route}.", route.from),
             Self::Send(None, route) => write!(f, "Server {} sends its next calls: {route}.", route.from),
             Self::Prepare(route) => write!(f, "Server {} sends Prepare until it has a majority: {route}.", route.from),
-            Self::Finish(route) => write!(f, "Server {} goes on until it has a decision: {route}.", route.from),
-            Self::Late(node, phase) => write!(f, "The first {phase:?} of server {node} arrives late at the others."),
-            Self::Restart(node) => write!(f, "Server {node} crashes and starts again."),
-            Self::Down(node) => write!(f, "Server {node} goes down."),
-            Self::Release => f.write_str("All calls pass from now on, and the clients wait for their answers."),
-            Self::Read => f.write_str("The grader reads the agreed value of each server."),
-            Self::Learn => {
-                f.write_str("All calls pass from now on, and the grader waits for the value on each server.")
+            Self::Finish(route) => write!(f, "Server {} continues until a value is chosen: {route}.", route.from),
+            Self::Late(node, phase) => {
+                write!(f, "The first {phase:?} from server {node} arrives late at the other servers.")
             }
+            Self::Restart(node) => write!(f, "Server {node} crashes and restarts."),
+            Self::Down(node) => write!(f, "Server {node} goes down."),
+            Self::Release => f.write_str("All further calls are delivered, and the clients wait for their responses."),
+            Self::Read => f.write_str("The grader reads the learned value from each server."),
+            Self::Learn => f.write_str(
+                "All further calls are delivered, and the grader waits for every server to learn the value.",
+            ),
             Self::Reset => f.write_str("The grader resets every server."),
-            Self::NextInstance => f.write_str("The clients go on in a new instance."),
+            Self::NextInstance => f.write_str("The clients move on to a new instance."),
         }
     }
 }
@@ -181,7 +183,7 @@ impl fmt::Display for Route {
         let words = [
             (Delivery::Delivered, "delivered to", ""),
             (Delivery::Duplicated, "delivered twice to", ""),
-            (Delivery::ResponseLost, "delivered to", ", but the answer is lost"),
+            (Delivery::ResponseLost, "delivered to", ", but the response is lost"),
             (Delivery::Lost, "lost on the way to", ""),
         ];
         let parts = words.into_iter().filter_map(|(delivery, before, after)| {

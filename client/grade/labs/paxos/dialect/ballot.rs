@@ -1,4 +1,4 @@
-//! Ballots of any form, in their order.
+//! Parses and orders ballots in each supported format.
 
 use std::fmt;
 

@@ -1,5 +1,4 @@
-//! A dialect: how one group's servers spell the calls and answers of Paxos. The guide's chapter "grading" describes
-//! the keys.
+//! Dialects: how a submission encodes the requests and responses of Paxos. `synod help grading` describes the keys.
 
 pub(crate) mod ballot;
 
@@ -95,7 +94,7 @@ impl Dialect {
         let mut all = toml::Table::new();
         if let Some(name) = sample {
             let unknown =
-                || format!("there is no dialect \"{name}\"; use {}", SAMPLES.map(|(name, _)| name).join(", "));
+                || format!("unknown dialect \"{name}\"; expected one of {}", SAMPLES.map(|(name, _)| name).join(", "));
             let (_, text) = SAMPLES.iter().find(|(known, _)| *known == name).ok_or_else(unknown)?;
             all = toml::from_str(text).map_err(|error| error.to_string())?;
         }
@@ -131,11 +130,11 @@ impl Dialect {
         }
         if !matches!(self.kinds.first(), Some(ValueKind::String | ValueKind::Int)) {
             return Err(
-                "kinds must begin with \"string\" or \"int\": most cases propose values of that kind".to_owned()
+                "kinds must begin with \"string\" or \"int\": most cases propose values of the first type".to_owned()
             );
         }
         if !self.path.starts_with('/') || self.path.contains(char::is_whitespace) {
-            return Err("path must begin with / and contain no spaces, as in \"/RPC2\"".to_owned());
+            return Err("path must begin with / and contain no spaces, such as \"/RPC2\"".to_owned());
         }
         Ok(())
     }
@@ -207,7 +206,7 @@ impl TryFrom<toml::Table> for Read {
         }
         let file: File = keys.try_into().map_err(|error| error.to_string())?;
         match file.regex(0).map_err(|error| error.to_string())?.captures_len() {
-            1 => Err(r"line needs parentheses around the value, as in 'agreed: (\S+)'".to_owned()),
+            1 => Err(r"line needs parentheses around the value, such as 'agreed: (\S+)'".to_owned()),
             _ => Ok(Self::File(file)),
         }
     }
@@ -242,7 +241,7 @@ mod tests {
     fn a_wrong_key_is_explained() {
         for (keys, expected) in [
             ("comit = 'c(value)'", "unknown field `comit`"),
-            ("commit = 'c(v)'", "v is no known name"),
+            ("commit = 'c(v)'", "unknown name 'v'"),
             ("commit = 'c(value'", "expected ',' or ')' at the end"),
             ("accept = { call = 'a(round, value)', yes = 'true' }", "accept.call must contain the name ballot"),
             ("reset = 'wipe(_)'", "the grader calls wipe"),
