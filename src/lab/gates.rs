@@ -1,8 +1,8 @@
-//! Gates hold a node's outgoing messages, per kind of message and receiver, until a person releases them.
+//! Gates hold a node's outgoing messages, by message kind and receiver, until the user releases them.
 //!
 //! The sending node applies a gate before it queues a message for the receiver, and also between a proposer and its own
-//! acceptor. Answers travel in the response to a call, and pass no gate. A gate opens by itself after a time limit, so
-//! that a killed shell does not block the cluster.
+//! acceptor. Responses travel on the connection of their request and bypass the gates. A gate opens automatically after
+//! a timeout, so that a killed shell does not block the cluster.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,5 @@
-//! The lab: gates hold messages back to make races reproducible, links fail on demand, and the trace records all events
-//! for pictures and explanations.
+//! Teaching tools: gates hold messages to make races reproducible, links inject network faults, and traces record events
+//! for diagrams and explanations.
 
 mod compat;
 pub mod diagram;

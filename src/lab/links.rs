@@ -1,9 +1,9 @@
-//! Simulates network faults per receiver: a link can be cut, delay messages, or lose some at random.
+//! Injects network faults per receiver: a link can be cut, delay messages, or lose them at random.
 //!
-//! The sending node applies the faults, so they affect one direction. They affect all its messages to the receiver, of
-//! every kind, including the answers in its responses to the receiver's calls: a lost answer is left out, and a delayed
-//! one leaves at once with its delay, which the receiver waits for. A node's messages to itself are never affected.
-//! Every fault ends after a time limit, so that a forgotten cut does not last.
+//! The sending node applies the faults, so they affect one direction. They apply to all its messages to the receiver,
+//! including those carried in responses to the receiver's requests: a lost message is omitted from the response, and a
+//! delayed one is sent immediately with its delay attached, which the receiver applies. A node's messages to itself are
+//! never affected. Every fault expires after a timeout, so that no cut link is left behind by accident.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -316,8 +316,8 @@ mod tests {
         for _ in 1..MAX_DELAYED {
             assert!(links.postpone(late(5), MAX_DELAY));
         }
-        assert!(!links.postpone(late(5), MAX_DELAY), "one too many is lost");
+        assert!(!links.postpone(late(5), MAX_DELAY), "a message beyond the limit is lost");
         links.forget();
-        assert!(links.postpone(late(5), Duration::ZERO), "a restart forgets them");
+        assert!(links.postpone(late(5), Duration::ZERO), "a restart discards delayed messages");
     }
 }

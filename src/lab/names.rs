@@ -1,4 +1,4 @@
-//! What pictures and sentences call the nodes: their ports, or the names of a lecture's slides.
+//! Node names in diagrams and explanations: port numbers, or custom names that match a lecture's slides.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,18 +19,14 @@ impl Names {
     pub fn parse(nodes: &[u32], list: &str) -> Result<Self, String> {
         let names: Vec<&str> = list.split(',').map(str::trim).collect();
         if names.len() != nodes.len() {
-            return Err(format!(
-                "{0} nodes need {0} names with commas between them, not {1}",
-                nodes.len(),
-                names.len()
-            ));
+            return Err(format!("expected {} comma-separated names, one per node, got {}", nodes.len(), names.len()));
         }
         if names.iter().any(|name| !(1..=MAX_CHARS).contains(&name.chars().count()) || name.contains(char::is_control))
         {
-            return Err(format!("a name has 1 to {MAX_CHARS} printable characters"));
+            return Err(format!("a name must have 1 to {MAX_CHARS} printable characters"));
         }
         if names.iter().collect::<BTreeSet<_>>().len() < names.len() {
-            return Err("each node needs a name of its own".to_owned());
+            return Err("node names must be unique".to_owned());
         }
         Ok(Self(nodes.iter().copied().zip(names.into_iter().map(str::to_owned)).collect()))
     }

@@ -1,8 +1,8 @@
-//! The connection of a lab's node to the process that started it: a shell, or `synod up`.
+//! The connection from a lab node to its parent process: a shell, or `synod up`.
 //!
-//! Only that parent can kill and start the nodes, and other shells and pages reach only the nodes. So a node passes their
-//! requests on. The two ends share a socket without a name, which no other process can open. A request and its answer are
-//! one line of JSON each.
+//! Only the parent can kill and start nodes, while other shells and web pages can reach only the nodes. So a node
+//! forwards their requests to the parent. The two ends share an unnamed socket, which no other process can open. Each
+//! request and response is one line of JSON.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;

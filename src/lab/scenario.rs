@@ -58,7 +58,7 @@ impl Protocol {
         }
     }
 
-    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde hands over a reference")]
+    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
     #[doc(hidden)]
     pub fn is_default(&self) -> bool {
         *self == Self::default()
@@ -85,7 +85,7 @@ impl FromStr for Protocol {
         Self::ALL
             .into_iter()
             .find(|protocol| protocol.name() == text || (*protocol, text) == (Self::Overlay, "dht"))
-            .ok_or_else(|| format!("'{text}' is no protocol that can be simulated; there is {}", names.join(", ")))
+            .ok_or_else(|| format!("unknown protocol '{text}'; expected one of {}", names.join(", ")))
     }
 }
 
@@ -293,14 +293,15 @@ impl FromStr for Filter {
             }
             let fault = Fault::ALL.into_iter().find(|fault| fault.name() == name).ok_or_else(|| {
                 let names: Vec<&str> = Fault::ALL.into_iter().map(Fault::name).collect();
-                format!("'{name}' is no fault; there are all, none, {}", names.join(", "))
+                format!("unknown fault '{name}'; expected one of all, none, {}", names.join(", "))
             })?;
             let window = window.map_or(Some(Self::ANY), |window| {
                 let (from, to) = window.split_once("..")?;
                 Some((from.parse().ok()?, if to.is_empty() { u32::MAX } else { to.parse().ok()? }))
             });
-            let window =
-                window.ok_or_else(|| format!("'{word}' should look like {name}=2..3: the third strike only"))?;
+            let window = window.ok_or_else(|| {
+                format!("invalid range in '{word}'; for example, {name}=2..3 enables only the third occurrence")
+            })?;
             filter = filter.with(fault, window);
         }
         Ok(filter)

@@ -1,5 +1,5 @@
-//! Draws a picture as one self-contained HTML file. The reader steps through it, or plays it, and sees each step's
-//! sentence and the acceptors' state beside the diagram.
+//! Renders a diagram as one self-contained HTML file. The reader steps through it or plays it, and sees each step's
+//! explanation and the acceptors' state beside the diagram.
 
 use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
 
@@ -56,7 +56,7 @@ fn page(trace: &Trace, picture: &Picture, title: &str, class: Option<&str>, colo
                         input id="at" type="range" min="1" value="1" aria-label="Step";
                     } "\n"
                     div class="keys" {
-                        kbd { "←" } " " kbd { "→" } " step, " kbd { "space" } " plays, "
+                        kbd { "←" } " " kbd { "→" } " step, " kbd { "space" } " play, "
                         kbd { "Home" } " " kbd { "End" }
                     }
                 } "\n"
@@ -103,7 +103,7 @@ fn table(picture: &Picture, step: &Step, before: Option<&Step>) -> Markup {
         table {
             thead;
             tr;
-            @for column in ["node", "promised", "accepted ballot", "accepted value", "decided"] { th; (column) }
+            @for column in ["node", "promised", "accepted ballot", "accepted value", "learned"] { th; (column) }
             tbody;
             @for (lane, cells) in step.nodes.iter().enumerate() {
                 @let earlier = before.map(|before| texts(&before.nodes[lane])).unwrap_or_default();

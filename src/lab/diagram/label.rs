@@ -1,4 +1,4 @@
-//! Turns an event into its label, its tone and its vote for a picture.
+//! Maps an event to its label, tone and vote in a diagram.
 
 use super::{Mark, Tone};
 use crate::names::Names;
@@ -41,32 +41,30 @@ pub(super) fn describe<'a>(event: &'a Event, names: &Names) -> Description<'a> {
         (Kind::Save | Kind::Note, "Accept") => {
             Description { vote: vote("accepted"), mark: Some(Mark::Other), ..message(event, names, &ballot, &value) }
         }
-        (Kind::Tell, "Proposing") => marked(format!("begins ballot {ballot}"), Tone::Prepare, Mark::Begins),
-        (Kind::Tell, "Decided") => marked(format!("knows: {value} is chosen"), Tone::Commit, Mark::Knows),
+        (Kind::Tell, "Proposing") => marked(format!("starts ballot {ballot}"), Tone::Prepare, Mark::Begins),
+        (Kind::Tell, "Decided") => marked(format!("learns {value} is chosen"), Tone::Commit, Mark::Knows),
         (Kind::Tell, "Answered") => {
             let outcome = facts.note.as_deref().and_then(|note| note.split_once(": ")).map_or("", |(_, word)| word);
             let what = if value.is_empty() { outcome.to_owned() } else { value };
             Description {
                 is_single_decree: true,
-                ..marked(format!("answers its client: {what}"), Tone::Plain, Mark::Answers)
+                ..marked(format!("responds to client: {what}"), Tone::Plain, Mark::Answers)
             }
         }
         (Kind::Tell, "Coordinates") => marked(format!("leads, epoch {ballot}"), Tone::Election, Mark::Knows),
         (Kind::Tell, "Follows") => marked(format!("follows {ballot}"), Tone::Election, Mark::Other),
         (Kind::Tell, "Looks") => marked("has no leader".to_owned(), Tone::Election, Mark::Other),
-        (Kind::Tell, "Stands") => marked("stands for election".to_owned(), Tone::Election, Mark::Begins),
-        (Kind::Call, "propose") => marked(format!("is asked for {value}"), Tone::Plain, Mark::Asked),
-        (Kind::Call, "request") => marked(
-            format!("is asked to {}", short(facts.note.as_deref().unwrap_or_default())),
-            Tone::Plain,
-            Mark::Asked,
-        ),
+        (Kind::Tell, "Stands") => marked("starts an election".to_owned(), Tone::Election, Mark::Begins),
+        (Kind::Call, "propose") => marked(format!("client proposes {value}"), Tone::Plain, Mark::Asked),
+        (Kind::Call, "request") => {
+            marked(format!("request: {}", short(facts.note.as_deref().unwrap_or_default())), Tone::Plain, Mark::Asked)
+        }
         (Kind::Start, _) => lifecycle("starts".to_owned(), Mark::Starts),
         (Kind::Crash, _) => lifecycle("crashes".to_owned(), Mark::Crashes),
-        (Kind::Quarantine, _) => lifecycle("finds its disk damaged".to_owned(), Mark::Crashes),
-        (Kind::Pause, _) => lifecycle("stands still".to_owned(), Mark::Other),
-        (Kind::Resume, _) => lifecycle("goes on".to_owned(), Mark::Other),
-        (Kind::Tell, "Restarted") => lifecycle("begins anew".to_owned(), Mark::Other),
+        (Kind::Quarantine, _) => lifecycle("detects disk corruption".to_owned(), Mark::Crashes),
+        (Kind::Pause, _) => lifecycle("is paused".to_owned(), Mark::Other),
+        (Kind::Resume, _) => lifecycle("resumes".to_owned(), Mark::Other),
+        (Kind::Tell, "Restarted") => lifecycle("is reset".to_owned(), Mark::Other),
         (Kind::Cut | Kind::Mend | Kind::Phase | Kind::Violation, _) => lifecycle(short(&event.text), Mark::Other),
         (Kind::Send | Kind::Receive | Kind::Lose | Kind::Hold, _) => message(event, names, &ballot, &value),
         _ => described(String::new(), Tone::Plain),
@@ -110,7 +108,7 @@ fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Descr
     let (facts, name) = (&event.about, event.name.as_deref().unwrap_or_default());
     let last = facts.counter.unwrap_or_default();
     let (label, tone) = match name {
-        "bully.election" => (format!("Election, knows {last}"), Tone::Election),
+        "bully.election" => (format!("Election, log to {last}"), Tone::Election),
         "bully.answer" => {
             let named = |word: &str| word.parse().map_or_else(|_| word.to_owned(), |node| names.node(node));
             let words: Vec<String> = facts.note.iter().flat_map(|note| note.split(' ')).map(named).collect();
@@ -119,33 +117,33 @@ fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Descr
         "bully.coordinator" => (format!("Coordinator {epoch}"), Tone::Election),
         "bully.resign" => (format!("Resign {epoch}"), Tone::Election),
         "log.prepare" => (format!("Prepare epoch {epoch}"), Tone::Prepare),
-        "log.promise" => (format!("Promise epoch {epoch}, has {last}"), Tone::Promise),
+        "log.promise" => (format!("Promise epoch {epoch}, to {last}"), Tone::Promise),
         "log.reject" => (format!("Reject epoch {epoch}"), Tone::Reject),
         "log.accept" => match facts.entries {
-            Some(0) | None => (format!("nothing new after {last}"), Tone::Plain),
+            Some(0) | None => (format!("no entries after {last}"), Tone::Plain),
             Some(1) => (format!("Accept entry {last}"), Tone::Accept),
             Some(entries) => (format!("Accept entries {}–{last}", last.saturating_sub(entries - 1)), Tone::Accept),
         },
-        "log.accepted" => (format!("Accepted to {last}"), Tone::Accepted),
+        "log.accepted" => (format!("Accepted up to {last}"), Tone::Accepted),
         "log.forward" => ("forwards a write".to_owned(), Tone::Plain),
-        "log.answer" => ("result of the write".to_owned(), Tone::Plain),
-        "log.read" => ("wants to answer a read".to_owned(), Tone::Plain),
+        "log.answer" => ("write result".to_owned(), Tone::Plain),
+        "log.read" => ("requests read index".to_owned(), Tone::Plain),
         "log.renew" => ("renews sessions".to_owned(), Tone::Plain),
-        "log.confirm" => (format!("is {epoch} still the epoch?"), Tone::Prepare),
+        "log.confirm" => (format!("confirm epoch {epoch}?"), Tone::Prepare),
         "log.confirmed" => (format!("confirms epoch {epoch}"), Tone::Promise),
-        "log.readable" => ("answers: when to read".to_owned(), Tone::Plain),
-        "log.fetch" => (format!("asks for entries after {last}"), Tone::Prepare),
-        "log.fetched" => (format!("sends its log up to {last}"), Tone::Promise),
-        "log.change" => ("forwards a change of members".to_owned(), Tone::Plain),
-        "log.unchanged" => ("refuses the change of members".to_owned(), Tone::Reject),
-        "log.transfer" => ("asks the leader to hand over".to_owned(), Tone::Election),
-        "log.lead" => ("hands over".to_owned(), Tone::Election),
-        "Elsewhere" => ("has been restarted since".to_owned(), Tone::Plain),
+        "log.readable" => ("read index".to_owned(), Tone::Plain),
+        "log.fetch" => (format!("fetch entries after {last}"), Tone::Prepare),
+        "log.fetched" => (format!("entries up to {last}"), Tone::Promise),
+        "log.change" => ("forwards a membership change".to_owned(), Tone::Plain),
+        "log.unchanged" => ("rejects the membership change".to_owned(), Tone::Reject),
+        "log.transfer" => ("requests leadership transfer".to_owned(), Tone::Election),
+        "log.lead" => ("transfers leadership".to_owned(), Tone::Election),
+        "Elsewhere" => ("stale generation".to_owned(), Tone::Plain),
         "eventual.spread" => (short(facts.note.as_deref().unwrap_or_default()), Tone::Accept),
-        "eventual.ask" => ("asks for all it lacks".to_owned(), Tone::Prepare),
+        "eventual.ask" => ("requests missing updates".to_owned(), Tone::Prepare),
         "eventual.tell" if facts.entries == Some(1) => ("sends 1 operation".to_owned(), Tone::Promise),
         "eventual.tell" => (format!("sends {} operations", facts.entries.unwrap_or_default()), Tone::Promise),
-        "register.query" => (format!("asks for {}", short(facts.note.as_deref().unwrap_or_default())), Tone::Prepare),
+        "register.query" => (format!("query {}", short(facts.note.as_deref().unwrap_or_default())), Tone::Prepare),
         "register.held" => (format!("holds {value} {}", facts.note.as_deref().unwrap_or_default()), Tone::Promise),
         "register.store" => (format!("store {value} {}", facts.note.as_deref().unwrap_or_default()), Tone::Accept),
         "register.stored" => (facts.note.clone().unwrap_or_default(), Tone::Accepted),

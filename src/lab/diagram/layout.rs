@@ -1,6 +1,6 @@
 //! Arranges the events of a trace in rows.
 //!
-//! Each event of a node belongs to one row: to the row that draws it, or else to the row of the node's last drawn
+//! Each event of a node belongs to one row: the row that draws it, or else the row of the node's last drawn
 //! event. So a promise belongs to the row in which its Prepare arrives. Read row by row, each node's events keep their
 //! order, which lets [`crate::steps`] replay them.
 

@@ -1,4 +1,4 @@
-//! The symbols that a picture uses, with their meanings.
+//! The legend: the symbols used in a diagram, with their meanings.
 
 use super::{Delivery, Mark, Picture, Row, Tone};
 
@@ -18,7 +18,7 @@ pub(super) enum Symbol {
 pub(super) fn of(picture: &Picture) -> Vec<(Symbol, &'static str)> {
     let elects = picture.rows.iter().any(|row| row.tone == Tone::Election);
     let all = [
-        (Symbol::Mark(Mark::Asked), "client asks"),
+        (Symbol::Mark(Mark::Asked), "client request"),
         (Symbol::Mark(Mark::Begins), if elects { "new election or ballot" } else { "new ballot" }),
         (Symbol::Message(Delivery::Arrives), "message"),
         (Symbol::Message(Delivery::Held), "held back"),
@@ -26,9 +26,9 @@ pub(super) fn of(picture: &Picture) -> Vec<(Symbol, &'static str)> {
         (Symbol::Message(Delivery::Open), "arrival not recorded"),
         (Symbol::Own, "own vote"),
         (Symbol::Majority, "majority"),
-        (Symbol::Spare, "spare vote"),
+        (Symbol::Spare, "extra vote"),
         (Symbol::Mark(Mark::Knows), if elects { "leads or learns" } else { "learns the value" }),
-        (Symbol::Mark(Mark::Answers), "answers client"),
+        (Symbol::Mark(Mark::Answers), "client response"),
         (Symbol::Mark(Mark::Crashes), "crash"),
         (Symbol::Mark(Mark::Starts), "start"),
         (Symbol::Mark(Mark::Other), "other event"),

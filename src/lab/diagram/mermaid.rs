@@ -1,4 +1,4 @@
-//! A sequence diagram for Mermaid, which many editors and wikis draw.
+//! Exports a sequence diagram in Mermaid syntax, which many editors and wikis render.
 
 use std::fmt::Write as _;
 

@@ -1,12 +1,12 @@
-//! Draws traces as text: pure functions from events to pictures.
+//! Renders traces as space-time diagrams, using pure functions of the events.
 //!
-//! A space-time diagram has a lane for each node, time runs down, and a message is an arrow from its sender's lane to
-//! its receiver's. A row for every message would make the picture long and hide which messages belong together. So
-//! messages from one node to several, and answers from several nodes to one, share a row, unless an event in between
-//! forbids it. The rows preserve causal order. No times are drawn, so the same events give the same picture.
+//! A space-time diagram has a lane for each node, time runs downwards, and a message is an arrow from the sender's lane
+//! to the receiver's. One row per message would make the diagram long and hide which messages belong together. So a
+//! broadcast shares one row, as do the responses to it, unless an intervening event prevents that. The rows preserve
+//! causal order. No timestamps are drawn, so the same events always produce the same diagram.
 //!
-//! [`Picture`] holds this arrangement, and [`terminal`], [`svg`] and [`html`] draw it; [`mermaid`] and [`shiviz`] write
-//! the input formats of the programs with these names.
+//! [`Picture`] holds this layout, and [`terminal`], [`svg`] and [`html`] render it; [`mermaid`] and [`shiviz`] export
+//! the input formats of those tools.
 
 pub mod html;
 mod label;

@@ -1,8 +1,8 @@
-//! A picture in a terminal: as wide as it is, drawn with box characters.
+//! Renders a diagram with box-drawing characters, fitted to the terminal width.
 //!
 //! ```text
 //!   8000    8001    8002
-//!    ◎       │       │    begins ballot 1.8000
+//!    ◎       │       │    starts ballot 1.8000
 //!    ●──────▶┼──────▶│    Prepare 1.8000
 //!    ◉◀──────●───────○    Promise 1.8000 ✓ 2 of 3
 //! ```
@@ -33,7 +33,7 @@ pub fn draw(picture: &Picture, width: usize) -> String {
     push(&mut out, (0..lanes).map(|at| centred(picture.name(at))).collect());
     let blank = vec![' '; lanes * lane];
     if picture.cut {
-        grid.lines(&mut out, &blank, &blank, "…  (what came before is left out)");
+        grid.lines(&mut out, &blank, &blank, "…  (earlier rows omitted)");
     }
     for row in &picture.rows {
         grid.row(&mut out, picture, row);

@@ -1,4 +1,4 @@
-//! Explains an entry of the eventual board: the operations on it, which of them were concurrent, and which stamp won.
+//! Explains an entry of the eventual board: its operations, which of them were concurrent, and which one won.
 
 use synod_protocol::clock::Relation;
 
@@ -45,11 +45,11 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let its = of_entry(entry);
     let winner = its.iter().copied().reduce(|best, next| if next.beats(&best) { next } else { best })?;
     let mut paragraphs =
-        vec![format!("{} done to entry {entry} of the eventual board:", plural(its.len(), "thing was", "things were"))];
-    paragraphs.extend(its.iter().map(|op| format!("  {} by a client at {}.", op.what, op.stamp.1)));
+        vec![format!("Entry {entry} of the eventual board had {}:", plural(its.len(), "operation", "operations"))];
+    paragraphs.extend(its.iter().map(|op| format!("  {} (submitted to {}).", op.what, op.stamp.1)));
     paragraphs.extend(its.iter().filter(|op| op.stamp != winner.stamp).map(|op| verdict(&winner, op)));
     paragraphs.push(format!(
-        "So {} stands on every node that has heard of it, in whatever order that heard of the rest.",
+        "So {} wins on every node that has received it, regardless of the order in which the operations arrive.",
         winner.shown
     ));
     Some(paragraphs)
@@ -68,17 +68,20 @@ fn client_operation(event: &Event) -> Option<(&str, Operation<'_>)> {
 fn verdict(winner: &Operation<'_>, other: &Operation<'_>) -> String {
     let (one, two) = (winner.shown, other.shown);
     if !winner.is_concurrent(other) {
-        return format!("{one} was made by who knew of {two}: it is later in every node's eyes.");
+        return format!("{two} happened before {one}, so every node orders {one} last.");
     }
     let why = if winner.deletes && !other.deletes {
-        format!("{one} beats {two} because a delete beats every text, whatever their stamps: what is gone stays away.")
+        format!("{one} wins over {two} because a delete wins over any edit, regardless of timestamps.")
     } else if winner.stamp.0 == other.stamp.0 {
-        format!("{one} beats {two}: the clocks are the same, {}, and then the higher node decides.", winner.stamp.0)
+        format!(
+            "{one} wins over {two}: both Lamport clocks are {}, so the higher node ID breaks the tie.",
+            winner.stamp.0
+        )
     } else {
         format!(
-            "{one} beats {two}: of two of a kind the higher clock decides, {} against {}.",
+            "{one} wins over {two} because it has the higher Lamport clock, {} against {}.",
             winner.stamp.0, other.stamp.0
         )
     };
-    format!("Neither {one} nor {two} was made by who knew of the other; each node would have to choose alike. {why}")
+    format!("{one} and {two} are concurrent, so every node must resolve the conflict in the same way. {why}")
 }

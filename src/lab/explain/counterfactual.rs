@@ -1,8 +1,8 @@
-//! Finds how a value that lost could have won, and proves it by running [`Paxos`] itself.
+//! Finds an order of events in which a losing value is chosen, and verifies it by running [`Paxos`] itself.
 //!
-//! The simulated run branches off the recorded one: each node starts with the state that it had at that moment. The
-//! loser proposes, and only the messages within one majority arrive. Then all messages arrive, and every node proposes
-//! the value that really won. The proof holds if all nodes still decide the loser's value.
+//! The simulated run branches off the recorded one: each node starts from its state at that point. The losing proposer
+//! runs, and only messages within one majority are delivered. Then all messages are delivered, and every node proposes
+//! the value that was actually chosen. The counterfactual holds if all nodes still learn the losing value.
 
 use std::collections::{BTreeMap, VecDeque};
 

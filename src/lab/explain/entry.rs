@@ -1,4 +1,4 @@
-//! Explains the last entry of the replicated log: which node took it, which node leads, and which majority accepted it.
+//! Explains the last entry of the replicated log: which node received the write, the leader, and the accepting majority.
 
 use std::collections::BTreeSet;
 
@@ -53,26 +53,25 @@ pub(super) fn describe_epoch(trace: &Trace, epoch: Option<Number>) -> Option<Vec
     let forwarded =
         events[start..end].iter().rfind(|event| event.is(Kind::Receive, "log.forward") && event.node == Some(leader));
     let forwarded =
-        forwarded.and_then(|event| event.peer).map(|node| format!(" {node} had forwarded a call to {leader}."));
+        forwarded.and_then(|event| event.peer).map(|node| format!(" {node} had forwarded a request to {leader}."));
     let (count, all) = (voters.len(), trace.header.nodes.len());
     // The trace also has nodes that are no members, so fewer than half of all may be enough.
     let verdict = if 2 * count > all && (is_real || is_announced) {
-        format!("That is {count} of {all}, a majority: the entry is chosen for good.")
+        format!("That is {count} of {all}, a majority: the entry is committed.")
     } else if is_announced {
-        format!("{leader} has announced that the entry is chosen.")
+        format!("{leader} has announced that the entry is committed.")
     } else {
-        format!("{leader} has not announced yet that the entry is chosen.")
+        format!("{leader} has not yet announced that the entry is committed.")
     };
     Some(vec![
         format!(
-            "The last write: in epoch {epoch} it became entry {counter}.{} {leader} sent the entry to {} while it wrote \
-             it to its own disk, and {} accepted it. {verdict}",
+            "The last write: in epoch {epoch} it became entry {counter}.{} {leader} sent the entry to {} while \
+             writing it to its own disk, and {} accepted it. {verdict}",
             forwarded.unwrap_or_default(),
             list(&sent),
             list(&Vec::from_iter(voters))
         ),
-        "No ballot was asked for: the epoch was promised when the leader was elected, and is good for every entry until \
-         there is a higher one."
+        "No Prepare was needed: the promises from the leader's election cover every entry until a higher epoch begins."
             .to_owned(),
     ])
 }

@@ -1,4 +1,4 @@
-//! Explains a change of leader: which nodes lost the old one, why the new one won, and what its epoch had to repair.
+//! Explains a leader change: which nodes lost contact with the old leader, why the new one won, and the log repair.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,7 @@ pub fn is_missing(trace: &Trace) -> bool {
 pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let events = &trace.events;
     if is_missing(trace) {
-        let waits = "No new leader is elected yet. That takes a majority of the members.".to_owned();
+        let waits = "No new leader has been elected yet. An election requires a majority of the members.".to_owned();
         return Some(vec![missed(&events[lost_at(trace)?..]), waits]);
     }
     let elections = elections(trace);
@@ -110,12 +110,12 @@ fn missed(events: &[Event]) -> String {
         }
     }
     for (old, nodes) in missed {
-        lines.push(format!("{} no longer heard {old}", list(&nodes.into_iter().collect::<Vec<_>>())));
+        lines.push(format!("{} lost contact with {old}", list(&nodes.into_iter().collect::<Vec<_>>())));
     }
     if lines.is_empty() {
-        return "No node is seen to miss a leader before this election.".to_owned();
+        return "The trace shows no loss of a leader before this election.".to_owned();
     }
-    format!("How it began: {}.", lines.join("; "))
+    format!("Cause of the election: {}.", lines.join("; "))
 }
 
 fn won(events: &[Event], leader: u32) -> String {
@@ -133,19 +133,23 @@ fn won(events: &[Event], leader: u32) -> String {
     }
     let stood = list(&Vec::from_iter(ranks.keys().copied()));
     let Some(best) = ranks.remove(&leader) else {
-        return format!("{leader} won; how it stood for election was not recorded.");
+        return format!("{leader} won; its candidacy was not recorded.");
     };
     let reason = |(comparison, nodes): (RankComparison, Vec<u32>)| match comparison {
-        RankComparison::OlderEpoch => format!("its log was of a later epoch than that of {}", list(&nodes)),
+        RankComparison::OlderEpoch => format!("its log had a later epoch than that of {}", list(&nodes)),
         RankComparison::Shorter => {
-            format!("its log went on to entry {}, further than that of {}", best.1, list(&nodes))
+            format!("its log extended to entry {}, further than that of {}", best.1, list(&nodes))
         }
-        RankComparison::LowerId => format!("{} knew as much, and the highest id breaks the tie", list(&nodes)),
-        RankComparison::Higher => format!("{} had a higher rank, but {leader} got its epoch first", list(&nodes)),
+        RankComparison::LowerId => {
+            format!("the log of {} was equally up to date, and the highest ID breaks the tie", list(&nodes))
+        }
+        RankComparison::Higher => {
+            format!("{} had a higher rank, but {leader} established its epoch first", list(&nodes))
+        }
     };
     let others = grouped(ranks.values().map(|&rank| (RankComparison::of(rank, best), rank.2)));
     let why: Vec<String> = others.into_iter().map(reason).collect();
-    let why = if why.is_empty() { "no other node stood".to_owned() } else { why.join("; ") };
+    let why = if why.is_empty() { "there was no other candidate".to_owned() } else { why.join("; ") };
     format!("{stood} stood for election. {leader} won: {why}.")
 }
 
@@ -180,8 +184,8 @@ fn promised(events: &[Event], leader: u32, epoch: &str, nodes: usize) -> String 
     // The trace also has nodes that are no members; "2 of 7" would look like a minority.
     let share = if 2 * voters.len() > nodes { format!(", {} of {nodes}", voters.len()) } else { String::new() };
     format!(
-        "To win is not enough: {leader} asked for epoch {epoch}, and {} promised it{share}. Since then nothing of an \
-         earlier epoch is accepted by them, whichever other node believes itself leader.",
+        "Winning is not enough: {leader} sent Prepare for epoch {epoch}, and {} promised it{share}. From then on they \
+         reject all earlier epochs, even if another node still acts as leader.",
         list(&Vec::from_iter(voters))
     )
 }
@@ -193,7 +197,7 @@ fn repaired(events: &[Event], leader: u32, epoch: &str) -> Option<String> {
         let (Some(node), Some(name)) = (event.node, event.name.as_deref()) else { continue };
         match (event.kind, name) {
             (Kind::Send, "log.fetch") => {
-                lines.push(format!("{node} fetched from {} what it lacked", event.peer.unwrap_or_default()));
+                lines.push(format!("{node} fetched missing entries from {}", event.peer.unwrap_or_default()));
             }
             (Kind::Save, "log.sync" | "log.install") if node != leader => {
                 let entries = usize::try_from(event.about.entries.unwrap_or(0)).unwrap_or(usize::MAX);
@@ -206,11 +210,11 @@ fn repaired(events: &[Event], leader: u32, epoch: &str) -> Option<String> {
     lines.dedup();
     for ((entries, last), nodes) in grouped(given.into_iter()) {
         lines.push(format!(
-            "{} got {} of the leader's log, up to entry {last}",
+            "{} received {} of the leader's log, up to entry {last}",
             list(&nodes),
             plural(entries, "entry", "entries")
         ));
     }
-    let rule = "Each epoch adds one empty entry at its beginning.";
-    (!lines.is_empty()).then(|| format!("What the new epoch had to repair: {}. {rule}", lines.join("; ")))
+    let rule = "Each epoch begins with one no-op entry.";
+    (!lines.is_empty()).then(|| format!("Log repair in the new epoch: {}. {rule}", lines.join("; ")))
 }

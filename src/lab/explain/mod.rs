@@ -1,10 +1,11 @@
-//! Explains a trace in plain words: pure functions from events to text.
+//! Explains a trace in prose, using pure functions from events to text.
 //!
-//! [`story`] finds who promised and accepted what, [`single`] explains one decision, [`leader`] a change of leader,
-//! [`entry`] a write to the log, [`board`] the operations on an entry of the eventual board, and [`questions`] answers
-//! common questions of learners with their own last run. [`counterfactual`] finds how another value could have won.
+//! [`story`] reconstructs the promises and acceptances. [`single`] explains one Paxos instance, [`leader`] a leader
+//! change, [`entry`] a write to the replicated log, and [`board`] the operations on an entry of the eventual board.
+//! [`questions`] illustrates common student questions with the last run. [`counterfactual`] finds how another value
+//! could have been chosen.
 //!
-//! A sentence claims only what the trace shows; `tests/pictures/claims.rs` and `elections.rs` check that on
+//! Each sentence claims only what the trace shows; `tests/pictures/claims.rs` and `elections.rs` check this on
 //! random runs.
 
 pub mod board;

@@ -1,4 +1,4 @@
-//! Five common questions of learners, answered with the reader's own last run.
+//! Five common student questions, answered with examples from the reader's last run.
 
 use std::collections::BTreeSet;
 
@@ -49,7 +49,7 @@ pub fn answer(question: Question, story: Option<&Story>) -> Vec<String> {
             Question::Majority => majority(story),
             Question::Livelock => livelock(story),
         },
-        None => vec!["Nothing was decided or tried since this shell began; try 'B_wins', and ask again.".to_owned()],
+        None => vec!["No value has been proposed since this shell started; run 'B_wins' and try again.".to_owned()],
     };
     std::iter::once(meaning(question).to_owned()).chain(own).collect()
 }
@@ -57,28 +57,30 @@ pub fn answer(question: Question, story: Option<&Story>) -> Vec<String> {
 const fn meaning(question: Question) -> &'static str {
     match question {
         Question::Roles => {
-            "A proposer takes a client's value through ballots. An acceptor promises and accepts, and keeps both on disk. \
-             A learner finds out what was chosen. Every node is all three; which part it plays depends on the message."
+            "A proposer runs ballots to get a client's value chosen. An acceptor makes promises and accepts \
+             proposals, and stores both on disk. A learner finds out which value was chosen. Every node plays all \
+             three roles, depending on the message."
         }
         Question::Adopt => {
-            "A proposer whose promises tell of an accepted value must propose that one, and of several the one with the \
-             highest ballot. It cannot know whether the value is chosen: if it is, every majority has a node that says \
-             so, and this may be the one. To propose another could choose two."
+            "If any promise reports an accepted value, the proposer must adopt the reported value with the highest \
+             ballot. It cannot know whether that value is chosen: if it is, every majority contains an acceptor that \
+             reports it, and this may be the only such report. Proposing another value could get two values chosen."
         }
         Question::Ballots => {
-            "A ballot is a proposer's attempt, numbered by round and node so that no two are equal: 3.8000 is round 3 of \
-             8000. Higher ones go first: an acceptor that promised one refuses all that are lower. They say who may \
-             speak, not whose value is better."
+            "A ballot is one attempt by a proposer, numbered by round and node so that it is unique: 3.8000 is round \
+             3 of node 8000. Higher ballots take precedence: an acceptor that has promised a ballot rejects all lower \
+             ones. Ballots order the attempts; they do not rank the values."
         }
         Question::Majority => {
-            "Any two majorities share a node. So of two ballots, both promised and accepted by majorities, the later one \
-             asks at least one node that accepted in the earlier one, and hears of it. With half or less that would not \
-             be sure, and two values could be chosen."
+            "Any two majorities share a node. So if a majority accepts a value in one ballot and a majority promises \
+             a higher ballot, at least one acceptor is in both and reports an accepted value. Quorums of half the \
+             nodes or fewer need not intersect, so two values could be chosen."
         }
         Question::Livelock => {
-            "Two proposers can keep each other from ending: each one's Prepare comes before the other's Accepts, which \
-             are then refused. No wrong value is ever chosen by that, only none. Random pauses end it sooner or later, \
-             and no deterministic rule can for sure (Fischer, Lynch and Paterson, 1985); so real systems elect a leader."
+            "Two proposers can pre-empt each other indefinitely: each one's Prepare arrives before the other's \
+             Accepts, which are then rejected. This violates liveness, not safety: no value is chosen. Randomised \
+             backoff ends it eventually, but no deterministic algorithm can guarantee termination in an asynchronous \
+             system (Fischer, Lynch and Paterson, 1985), so real systems elect a leader."
         }
     }
 }
@@ -88,8 +90,8 @@ fn roles(story: &Story) -> Vec<String> {
     let acceptors = story.nodes.iter().copied().filter(|&node| story.acceptor(node).promised.is_some()).collect();
     let vec = |set: BTreeSet<u32>| set.into_iter().collect::<Vec<_>>();
     vec![format!(
-        "In your last run {} proposed. As acceptors, {} promised or accepted something. As learners, {} \
-         learned what was chosen.",
+        "In your last run {} proposed. As acceptors, {} promised or accepted a ballot. As learners, {} learned the \
+         chosen value.",
         list(&vec(proposers)),
         list(&vec(acceptors)),
         list(&story.knows)
@@ -103,17 +105,18 @@ fn adopt(story: &Story) -> Vec<String> {
             .chain(otherwise(story))
             .collect(),
         None => vec![
-            "In your last run no proposer is seen to give up its own value. 'B_wins' shows one that does.".to_owned(),
+            "In your last run no proposer is recorded as adopting another value. 'B_wins' shows one that does."
+                .to_owned(),
         ],
     }
 }
 
 fn ballots(story: &Story) -> Vec<String> {
     let line = |ballot: &Ballot| {
-        let value = ballot.value.as_ref().map_or_else(|| "took no value".to_owned(), |value| quoted(value));
+        let value = ballot.value.as_ref().map_or_else(|| "proposed no value".to_owned(), |value| quoted(value));
         let end = match &story.chosen {
-            Some(chosen) if chosen.ballot == ballot.number => ", chosen in it",
-            _ if ballot.accepted.len() >= story.majority() => ", accepted by a majority too",
+            Some(chosen) if chosen.ballot == ballot.number => ", chosen in this ballot",
+            _ if ballot.accepted.len() >= story.majority() => ", also accepted by a majority",
             _ if ballot.accepted.is_empty() && ballot.interrupted.is_empty() => ", accepted by no node",
             _ => "",
         };
@@ -128,12 +131,12 @@ fn ballots(story: &Story) -> Vec<String> {
 fn majority(story: &Story) -> Vec<String> {
     let needed = story.majority();
     let mut paragraphs = vec![format!(
-        "Of your {} nodes {needed} are a majority, and {} may be down.",
+        "With {} nodes, a majority is {needed}, so {} may be down.",
         story.nodes.len(),
         story.nodes.len().saturating_sub(needed)
     )];
     let Some(chosen) = &story.chosen else {
-        paragraphs.push("In your last run no majority accepted the same ballot as far as was recorded.".to_owned());
+        paragraphs.push("In your last run the trace shows no ballot accepted by a majority.".to_owned());
         return paragraphs;
     };
     paragraphs.push(format!(
@@ -146,7 +149,7 @@ fn majority(story: &Story) -> Vec<String> {
         if story.ballot(*number).is_some_and(|lower| lower.accepted.len() >= needed) {
             let (lower, nodes, value) = (shown(*number), list(&nodes), quoted(value));
             paragraphs.push(format!(
-                "A majority accepted {lower} too: {nodes} stood in it, promised {}, and told of {value}.",
+                "A majority also accepted {lower}: of that majority, {nodes} promised {} and reported {value}.",
                 shown(chosen.ballot)
             ));
         }
@@ -158,7 +161,7 @@ fn majority(story: &Story) -> Vec<String> {
         let shared: Vec<u32> = reports.flat_map(|(_, nodes)| nodes).filter(|node| chosen.by.contains(node)).collect();
         (!shared.is_empty()).then(|| {
             format!(
-                "The higher ballot {} was promised by {}: {} stood in both majorities, and told of {}.",
+                "The higher ballot {} was promised by {}: {} belonged to both majorities and reported {}.",
                 shown(ballot.number),
                 list(&ballot.promisers()),
                 list(&shared),
@@ -176,11 +179,11 @@ fn livelock(story: &Story) -> Vec<String> {
     let lost: Vec<&Ballot> = story.ballots.iter().filter(lost).collect();
     let owners: BTreeSet<u32> = lost.iter().map(|ballot| ballot.proposer()).collect();
     if lost.len() < 2 || owners.len() < 2 {
-        return vec!["Your last run was no livelock: 'livelock 8000 8001 red blue' makes one.".to_owned()];
+        return vec!["Your last run was not a livelock: 'livelock 8000 8001 red blue' creates one.".to_owned()];
     }
     let numbers: Vec<String> = lost.iter().map(|ballot| shown(ballot.number)).collect();
     let mut paragraphs = vec![format!(
-        "In your last run {} ballots got their promises and no majority for their Accepts: {}.",
+        "In your last run {} ballots completed phase 1 but were not accepted by a majority: {}.",
         lost.len(),
         numbers.join(", ")
     )];

@@ -1,4 +1,4 @@
-//! Explains one decision: each ballot, why it took its value, which majority chose it, and what else was possible.
+//! Explains one Paxos instance: each ballot, the reason for its value, the choosing majority, and alternative outcomes.
 
 use super::counterfactual::{self, Branch};
 use super::story::{Ballot, Reason, Story, grouped, shown};
@@ -21,7 +21,7 @@ pub fn tell(story: &Story) -> Vec<String> {
         }
         if skipped > 0 {
             let more = plural(std::mem::take(&mut skipped), "more ballot follows", "more ballots follow");
-            parts.push(format!("{more}; 'explain ballots' lists all."));
+            parts.push(format!("{more}; 'explain ballots' lists them all."));
         }
         parts.push(tell_ballot(story, ballot));
     }
@@ -29,11 +29,15 @@ pub fn tell(story: &Story) -> Vec<String> {
     parts.extend(otherwise(story));
     if story.is_mixed {
         parts.push(
-            "The nodes were restarted one by one, so votes from before and after that may be mixed here.".to_owned(),
+            "The nodes were restarted one at a time, so votes from before and after the restart may be mixed here."
+                .to_owned(),
         );
     }
     if !story.damaged.is_empty() {
-        parts.push(format!("{} lost data on disk in this run, and may have forgotten votes.", list(&story.damaged)));
+        parts.push(format!(
+            "{} had corrupt persistent state in this run, and may have lost votes.",
+            list(&story.damaged)
+        ));
     }
     parts
 }
@@ -43,18 +47,18 @@ pub fn tell(story: &Story) -> Vec<String> {
 pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
     let (number, proposer) = (shown(ballot.number), ballot.proposer());
     let wish =
-        ballot.wish.as_ref().map(|wish| format!(" for a client that wanted {}", quoted(wish))).unwrap_or_default();
-    let mut parts = vec![format!("Ballot {number}: {proposer} began it{wish}.")];
+        ballot.wish.as_ref().map(|wish| format!(" for a client that proposed {}", quoted(wish))).unwrap_or_default();
+    let mut parts = vec![format!("Ballot {number}: {proposer} started it{wish}.")];
     if ballot.is_recorded() {
         let enough = if ballot.promises.len() < story.majority() { "no" } else { "a" };
-        parts.push(format!("It got promises from {}: {enough} majority.", list(&ballot.promisers())));
+        parts.push(format!("It received promises from {}: {enough} majority.", list(&ballot.promisers())));
         parts.push(if ballot.value.is_some() {
             describe_value(story, ballot, &Names::default())
         } else {
             "It sent no Accept.".to_owned()
         });
     } else {
-        parts = vec![format!("Ballot {number}: its beginning is not recorded, and votes may be missing too.")];
+        parts = vec![format!("Ballot {number}: its start is not recorded, and votes may also be missing.")];
     }
     parts.extend(ballot.value.as_ref().map(|value| describe_acceptances(story, ballot, value)));
     if !ballot.interrupted.is_empty() {
@@ -64,7 +68,7 @@ pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
         for (promised, nodes) in grouped(ballot.refused.iter().map(|(&node, &promised)| (promised, node))) {
             let whose =
                 if promised.1 == proposer { format!(", a later ballot of {proposer} itself") } else { String::new() };
-            parts.push(format!("{} refused, having promised {}{whose}.", list(&nodes), shown(promised)));
+            parts.push(format!("{} rejected it, having promised {}{whose}.", list(&nodes), shown(promised)));
         }
     }
     parts.join(" ")
@@ -92,7 +96,7 @@ pub(crate) fn describe_value(story: &Story, ballot: &Ballot, names: &Names) -> S
             };
             let wish = ballot.wish.as_ref().filter(|_| ballot.wish != ballot.value);
             let instead = wish.map(|wish| format!(" instead of {}", quoted(wish))).unwrap_or_default();
-            format!("A reported value may be chosen already, so {proposer} had to adopt {value}{highest}{instead}.")
+            format!("A reported value may already be chosen, so {proposer} had to adopt {value}{highest}{instead}.")
         }
         Reason::Unexplained if ballot.is_complete && !story.is_mixed && story.damaged.is_empty() => {
             format!("{proposer} proposed {value}, which the recorded promises do not justify.")
@@ -127,13 +131,13 @@ fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
             };
             let is_lawful = chosen.value == value && !late.iter().any(was_bound);
             let why = if is_lawful {
-                ", having promised no higher ballot yet: a second majority, for the same value"
+                ", having not yet promised a higher ballot: a second majority for the same value"
             } else {
                 ""
             };
             format!(
-                "At first {} accepted {}: no majority. Then ballot {} overtook this one, and only after that {} \
-                 accepted too{why}.",
+                "At first {} accepted {}: no majority. Then ballot {} overtook this one, and only afterwards {} also \
+                 accepted{why}.",
                 list(&early),
                 quoted(value),
                 shown(chosen.ballot),
@@ -141,7 +145,7 @@ fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
             )
         }
         Some(chosen) if count >= story.majority() && chosen.value == value => {
-            format!("{accepted}: this majority confirms the choice of {}.", shown(chosen.ballot))
+            format!("{accepted}: this majority confirms the value chosen in {}.", shown(chosen.ballot))
         }
         _ if count >= story.majority() => format!("{accepted}: a majority."),
         _ if count == 0 => format!("No node accepted {}.", quoted(value)),
@@ -152,27 +156,26 @@ fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
 fn describe_outcome(story: &Story) -> String {
     let Some(chosen) = &story.chosen else {
         let learned = grouped(story.knows.iter().filter_map(|&node| Some((story.acceptor(node).decided?, node))));
-        let learned = learned.iter().map(|(value, nodes)| format!(" Yet {} decided {}.", list(nodes), quoted(value)));
-        return "No ballot was accepted by a majority, as far as was recorded.".to_owned()
-            + &learned.collect::<String>();
+        let learned = learned.iter().map(|(value, nodes)| format!(" Yet {} learned {}.", list(nodes), quoted(value)));
+        return "The trace shows no ballot accepted by a majority.".to_owned() + &learned.collect::<String>();
     };
     let (value, number) = (quoted(&chosen.value), shown(chosen.ballot));
     if let Some(other) = story.conflict() {
         let second = quoted(other.value.as_deref().unwrap_or_default());
         return format!(
-            "Two values are chosen, which Paxos forbids: {value} in {number}, and {second} in {}.",
+            "Two values are chosen, which violates safety: {value} in {number}, and {second} in {}.",
             shown(other.number)
         );
     }
     let mut text = format!(
         "So {value} is the value of {}, chosen in {number} as soon as {} had accepted it. No later ballot can change \
-         it: every majority shares a node with that one.",
+         it, because every majority intersects that one.",
         quoted(&story.instance),
         list(&chosen.by)
     );
     if !story.overruled.is_empty() {
         text.push_str(&format!(
-            " {} answered {value} to a client that had asked for another value.",
+            " {} returned {value} to a client that had proposed another value.",
             list(&story.overruled)
         ));
     }
@@ -186,15 +189,15 @@ pub fn otherwise(story: &Story) -> Option<String> {
     let (wish, nodes, proposer) = (quoted(&found.value), list(&found.majority), found.proposer);
     let way = match found.branch {
         Branch::Begin(number) => format!(
-            "When {0} began, {nodes} had accepted nothing. It was enough that they promise and accept {0} before any \
-             other message reaches them.",
+            "When {0} started, {nodes} had accepted nothing. They only had to promise and accept {0} before receiving \
+             any other message.",
             shown(number)
         ),
         Branch::Before(node, number) => format!(
-            "{nodes} had accepted nothing until {node} accepted {}. It was enough that {proposer} begins by then, \
-             and that they promise and accept its ballot before any other message reaches them.",
+            "{nodes} had accepted nothing until {node} accepted {}. {proposer} only had to start by then, with those \
+             nodes promising and accepting its ballot before receiving any other message.",
             shown(number)
         ),
     };
-    Some(format!("Could {wish} have won? {way} A simulation of that order chooses {wish}."))
+    Some(format!("Could {wish} have been chosen? {way} A simulation of that order chooses {wish}."))
 }

@@ -1,4 +1,4 @@
-//! Reconstructs one single-decree decision from a trace: its ballots, their votes, and the majority that chose.
+//! Reconstructs one Paxos instance from a trace: its ballots, their votes, and the majority that chose the value.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
-//! Turns a trace into steps, one for each row of its picture: what happened and why, the state of every node after it,
-//! and at turning points a question for the reader.
+//! Turns a trace into steps, one per diagram row: what happened and why, the resulting state of every node, and at key
+//! points a quiz question.
 //!
-//! The rows' events are replayed into the same [`Story`] that `explain` tells, so both say the same.
+//! The rows' events are replayed into the same [`Story`] that `explain` uses, so the two are consistent.
 
 mod quiz;
 mod sentences;
@@ -17,11 +17,11 @@ use super::trace::{Event, Kind, Trace};
 
 /// The seven steps of Paxos, as a lecture numbers them from 1, and as [`synod_protocol::paxos`] does.
 pub const LECTURE: [&str; 7] = [
-    "Choose a new ballot",
-    "Send Prepare to all",
+    "Pick a new ballot",
+    "Send Prepare to all acceptors",
     "Promise, and report what was accepted",
     "With a majority, pick the value",
-    "Send Accept to all",
+    "Send Accept to all acceptors",
     "Accept, unless a higher ballot is promised",
     "With a majority, the value is chosen",
 ];

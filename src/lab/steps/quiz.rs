@@ -1,5 +1,5 @@
-//! Asks the reader to predict a turning point. The right answer is what the trace shows, and a question is asked only
-//! where the rules of Paxos lead to it.
+//! Quiz questions in which the reader predicts the next event. The correct answer comes from the trace, and a question
+//! appears only where the rules of Paxos determine that answer.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ impl Context<'_> {
         };
         let proposer = self.names.node(ballot.proposer());
         let text = format!(
-            "{proposer} was asked for {}, and has promises from {}. {reports} What will {proposer} propose?",
+            "{proposer} has a client request for {} and promises from {}. {reports} What will {proposer} propose?",
             quoted(ballot.wish.as_ref()?),
             self.names.list(&ballot.promisers())
         );
@@ -68,14 +68,14 @@ impl Context<'_> {
                 Topic::Refusal,
                 1,
                 format!(
-                    "{name} has promised to refuse all ballots below {}, whatever their value.",
+                    "{name} has promised to reject all ballots below {}, whatever their value.",
                     self.names.ballot(higher)
                 ),
             ),
             Reaction::BreaksPromise(_) => return None,
         };
         let text = format!("{name} has promised {promised}. Now {} arrives. What will {name} do?", self.message());
-        let choices = vec!["Accept it".to_owned(), "Refuse it".to_owned()];
+        let choices = vec!["Accept it".to_owned(), "Reject it".to_owned()];
         Some(((topic, ballot.proposer()), Question { text, choices, right, explanation }))
     }
 
@@ -83,9 +83,13 @@ impl Context<'_> {
         let node = self.event.node.filter(|_| is_overruled(self.event))?;
         let ballot = self.story.ballots.iter().rfind(|ballot| ballot.proposer() == node)?;
         let wish = ballot.wish.as_ref().filter(|_| ballot.wish != self.event.about.value)?;
-        let text = format!("A client asked {} for {}. Which answer will it get?", self.names.node(node), quoted(wish));
-        let (choices, right) = self.values("An error: it must try again")?;
-        let explanation = format!("{} is chosen, and every client gets the chosen value.", self.value());
+        let text = format!(
+            "A client called {} to propose {}. Which response will it receive?",
+            self.names.node(node),
+            quoted(wish)
+        );
+        let (choices, right) = self.values("An error: it must retry")?;
+        let explanation = format!("{} is chosen, and every client receives the chosen value.", self.value());
         Some(((Topic::Answer, node), Question { text, choices, right, explanation }))
     }
 

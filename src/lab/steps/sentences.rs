@@ -1,4 +1,4 @@
-//! Says what happens in a row, and why.
+//! Describes what happens in a diagram row, and why.
 
 use super::Context;
 use crate::diagram::{Delivery, Tone};
@@ -30,7 +30,7 @@ impl Context<'_> {
             self.ballot.filter(|_| self.shows_value).map(|ballot| describe_value(self.story, ballot, self.names));
         let chosen = self.story.chosen.as_ref().filter(|_| self.chooses).map(|chosen| {
             format!(
-                "A majority has accepted {} now, so {} is chosen.",
+                "A majority has now accepted {}, so {} is chosen.",
                 self.names.ballot(chosen.ballot),
                 quoted(&chosen.value)
             )
@@ -88,30 +88,30 @@ impl Context<'_> {
         let does = |verb| self.subject(&self.to, verb);
         let (what, why) = match (self.event.kind, self.name()) {
             _ if self.to.is_empty() => (format!("{}.", self.event.text.trim_end_matches('.')), ""),
-            (Kind::Call, _) => return (format!("A client asks {nodes} to propose {value}."), self.unaware()),
+            (Kind::Call, _) => return (format!("A client calls {nodes} to propose {value}."), self.unaware()),
             (Kind::Tell, "Proposing") => (
-                format!("{} ballot {number}.", does("begin")),
+                format!("{} ballot {number}.", does("start")),
                 "A proposer's own acceptor promises first: that is the first vote.",
             ),
             (Kind::Tell, "Decided") => (format!("{} that {value} is chosen.", does("learn")), ""),
             (Kind::Tell, "Answered") if self.event.about.value.is_some() => (
-                format!("{} the client: {value}.", does("answer")),
+                format!("{} {value} to the client.", does("return")),
                 if is_overruled(self.event) {
-                    "A client gets the chosen value, even if it asked for another."
+                    "A client receives the chosen value, even if it proposed another."
                 } else {
                     ""
                 },
             ),
-            (Kind::Tell, "Looks") => (format!("{} no leader.", does("hear")), ""),
-            (Kind::Tell, "Stands") => (format!("{} for election.", does("stand")), ""),
+            (Kind::Tell, "Looks") => (format!("{} of no leader.", does("know")), ""),
+            (Kind::Tell, "Stands") => (format!("{} an election.", does("start")), ""),
             (Kind::Tell, "Follows") => (format!("{} the leader of epoch {number}.", does("follow")), ""),
             (Kind::Tell, "Coordinates") => {
-                (format!("{} in epoch {number}.", does("lead")), "A majority has promised to refuse earlier epochs.")
+                (format!("{} in epoch {number}.", does("lead")), "A majority has promised to reject earlier epochs.")
             }
             (Kind::Save, "Accept") => (format!("{} {value} in {number}.", does("accept")), ""),
             (Kind::Start, _) => (format!("{}.", does("start")), ""),
             (Kind::Crash, _) if self.to.len() == 1 => {
-                (format!("{nodes} crashes."), "A node keeps only what is on its disk.")
+                (format!("{nodes} crashes."), "Only its persistent state survives.")
             }
             _ if self.to.len() == 1 => (format!("{nodes} {}.", self.row.label), ""),
             _ => (format!("Each of {nodes} {}.", self.row.label), ""),
@@ -126,9 +126,9 @@ impl Context<'_> {
         match state.accepted {
             _ if state.decided.is_some() => String::new(),
             Some((_, accepted)) if accepted == chosen.value => {
-                format!("{name} has accepted {value}, but has not heard that it is chosen.")
+                format!("{name} has accepted {value}, but has not learned that it is chosen.")
             }
-            _ => format!("{name} has not heard that {value} is chosen."),
+            _ => format!("{name} has not learned that {value} is chosen."),
         }
     }
 
@@ -160,12 +160,12 @@ impl Context<'_> {
                 let accepted =
                     facts.accepted.as_ref().map(|ballot| format!("{} in {}", self.value(), self.names.spelled(ballot)));
                 let accepted = accepted.unwrap_or_else(|| "nothing".to_owned());
-                format!("{to} hears that {from} promised {number}, and had accepted {accepted}.")
+                format!("{to} receives Promise from {from} for {number}, reporting {accepted}.")
             }
-            "Accepted" => format!("{to} hears that {from} accepted {number}."),
+            "Accepted" => format!("{to} receives Accepted from {from} for {number}."),
             "Reject" => {
                 let promised = self.names.spelled(facts.promised.as_deref().unwrap_or("a higher ballot"));
-                format!("{to} hears that {from} refused {number}, having promised {promised}.")
+                format!("{to} receives Reject from {from} for {number}, reporting a promise for {promised}.")
             }
             _ if self.from == self.to => format!("{} from {from} reaches its own acceptor.", self.message()),
             _ => format!("{} from {from} {}reaches {to}.", self.message(), if self.was_held { "finally " } else { "" }),
@@ -182,7 +182,9 @@ impl Context<'_> {
                 ));
             }
             None if self.name() == "Promise" && facts.accepted.is_some() => {
-                why.push("A proposer cannot tell from one promise whether the reported value is chosen.".to_owned());
+                why.push(
+                    "A proposer cannot determine from one promise whether the reported value is chosen.".to_owned(),
+                );
             }
             None => why.extend(rule(self.name(), facts).map(str::to_owned)),
         }
@@ -192,17 +194,17 @@ impl Context<'_> {
     fn reactions(&self) -> Vec<String> {
         let (verb, object) = match self.row.tone {
             Tone::Accept => ("accept", format!("{}, having promised no higher ballot", self.value())),
-            _ => ("promise", "to refuse lower ballots".to_owned()),
+            _ => ("promise", "to reject lower ballots".to_owned()),
         };
         let groups = grouped(self.to.iter().filter_map(|&node| Some((self.reaction(node)?, node))));
         let sentence = |(reaction, nodes): (Reaction, Vec<u32>)| match reaction {
             Reaction::Agrees if nodes.len() > 1 && nodes == self.to => format!("Each receiver {verb}s {object}."),
             Reaction::Agrees => format!("{} {object}.", self.subject(&nodes, verb)),
             Reaction::Refuses(higher) => {
-                format!("{} the ballot, having promised {}.", self.subject(&nodes, "refuse"), self.names.ballot(higher))
+                format!("{} the ballot, having promised {}.", self.subject(&nodes, "reject"), self.names.ballot(higher))
             }
             Reaction::BreaksPromise(higher) => {
-                format!("{} it, against the promise to {}.", self.subject(&nodes, verb), self.names.ballot(higher))
+                format!("{} it, violating the promise for {}.", self.subject(&nodes, verb), self.names.ballot(higher))
             }
         };
         groups.into_iter().map(sentence).collect()
@@ -229,23 +231,22 @@ impl Context<'_> {
 /// The rule of the protocol behind a message.
 fn rule(name: &str, facts: &Facts) -> Option<&'static str> {
     Some(match name {
-        "Promise" => "A proposer uses the promises of the first majority.",
-        "Accepted" => "A proposer needs the acceptances of a majority.",
-        "Reject" => "A proposer that is refused can only try a higher ballot.",
-        "Commit" => "Acceptors do not see each other's votes, so the proposer tells them the result.",
-        "bully.election" => "The node with the most recent log wins; the highest id breaks a tie.",
-        "bully.answer" if facts.ballot.is_some() => {
-            "A node that has not missed the leader yet names it to a candidate."
+        "Promise" => "A proposer uses the first majority of promises that it receives.",
+        "Accepted" => "A proposer needs acceptances from a majority.",
+        "Reject" => "A proposer whose ballot is rejected can only retry with a higher one.",
+        "Commit" => "Acceptors do not see each other's votes, so the proposer announces the chosen value.",
+        "bully.election" => "The node with the most up-to-date log wins; the highest ID breaks a tie.",
+        "bully.answer" if facts.ballot.is_some() => "A node that still has a leader reports it to the candidate.",
+        "bully.answer" => "A candidate wins unless a node of higher rank takes over.",
+        "log.prepare" => "The winner of an election may lead only after a majority has promised its epoch.",
+        "log.accept" if facts.entries == Some(0) => "Even without new entries, the leader announces its commit index.",
+        "log.accept" => "A leader needs no Prepare per entry: the promises for its epoch cover all entries.",
+        "log.accepted" => "An entry is committed once a majority has stored it on disk.",
+        "log.forward" => "Only the leader appends entries to the log.",
+        "log.confirm" => {
+            "A leader may have been replaced without noticing, so it confirms its epoch with a majority before each \
+             read."
         }
-        "bully.answer" => "A candidate wins if no node of higher rank takes over.",
-        "log.prepare" => "The winner of an election may lead only when a majority has promised its epoch.",
-        "log.accept" if facts.entries == Some(0) => {
-            "Also without new entries the leader tells how far the log is chosen."
-        }
-        "log.accept" => "A leader needs no Prepare for an entry: the promise of its epoch covers all of them.",
-        "log.accepted" => "An entry is chosen when a majority has it on disk.",
-        "log.forward" => "Only the leader adds entries to the log.",
-        "log.confirm" => "A leader may have been replaced unawares, so it asks a majority before each read.",
         _ => return None,
     })
 }

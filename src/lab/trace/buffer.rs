@@ -1,8 +1,8 @@
 //! Stores a node's events as bytes.
 //!
-//! As a structure, an event takes some 260 bytes and a heap-allocated clock; encoded, about 70 bytes, because most
-//! events use few of the fields. All events share one buffer, the oldest first, so storing one more neither allocates
-//! nor frees memory. Decoding happens only when someone reads the trace.
+//! As a struct, an event takes some 260 bytes and a heap-allocated clock; encoded, about 70 bytes, because most
+//! events use few of the fields. All events share one buffer, oldest first, so storing an event needs no
+//! allocation of its own. Events are decoded only when the trace is read.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -72,7 +72,7 @@ impl EventBuffer {
         self.ends.iter().skip(first).map(move |&end| {
             let event: Vec<u8> = bytes.by_ref().take(end - start).collect();
             start = end;
-            Entry::decode(&event).expect("what was encoded here is decoded here")
+            Entry::decode(&event).expect("an event encoded by this buffer must decode")
         })
     }
 }

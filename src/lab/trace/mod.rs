@@ -3,20 +3,20 @@
 //!
 //! ```text
 //! {"synod_trace":2,"nodes":[8000,8001,8002],"seed":42,"steps":310,"faults":"crash=0..1,loss=2..3"}
-//! {"step":0,"tick":0,"node":8000,"clock":[1,0,0],"kind":"start","text":"life 1"}
+//! {"step":0,"tick":0,"node":8000,"clock":[1,0,0],"kind":"start","text":"boot 1"}
 //! {"us":70412,"node":8000,"clock":[4,0,0],"kind":"send","message":"8000:4","peer":8001,"name":"Prepare",
 //!  "instance":"default","ballot":"1.8000","text":"Prepare(1.8000) in default"}
 //! ```
 //!
 //! The header, version 2, lists the nodes in the order of the vector clocks; for a simulation also the seed and the
-//! options that reproduce the run (`synod sim --seed 42 --steps 310 --nodes 3 --faults …`). Then follows one [`Event`]
-//! per line in causal order; absent fields are left out. A trace omits ticks without effect; a trace of real nodes also
+//! options that reproduce the run (`synod sim --seed 42 --steps 310 --nodes 3 --faults …`). One [`Event`] per line
+//! follows, in causal order; absent fields are omitted. A trace omits ticks without effect; a trace of real nodes also
 //! omits heartbeats and repeated messages ([`ring::Ring`]).
 //!
-//! Vector clocks: an event of a node raises the node's own entry; a message carries the clock of its `send`, and its
-//! `receive` takes the higher of each entry. So the first of two events may have caused the second exactly if none of
-//! its clock's entries is higher. What happens to a message in transit (`lose`, `double`, `hold`, `release`) is no
-//! event of a node; it has the clock of the send.
+//! Vector clocks: a node's event increments that node's entry; a message carries the clock of its `send`, and its
+//! `receive` takes the element-wise maximum. So one event happened before another if and only if no entry of its clock
+//! is higher. Events of a message in transit (`lose`, `double`, `hold`, `release`) do not belong to a node; they have
+//! the clock of the send.
 
 mod buffer;
 pub mod description;
@@ -300,7 +300,7 @@ impl Trace {
         let (_, first) = lines.next().ok_or("the trace is empty")?;
         let version: Version = serde_json::from_str(first).map_err(|error| wrong(0, &error))?;
         if version.synod_trace != VERSION {
-            return Err(format!("the trace has version {}, and this program reads {VERSION}", version.synod_trace));
+            return Err(format!("unsupported trace version {}; expected {VERSION}", version.synod_trace));
         }
         let header: Header = serde_json::from_str(first).map_err(|error| wrong(0, &error))?;
         let nodes = header.nodes.len();
@@ -308,7 +308,7 @@ impl Trace {
             let event: Event = serde_json::from_str(line).map_err(|error| wrong(at, &error))?;
             // The pictures and comparisons rely on this.
             if !event.clock.is_empty() && event.clock.len() != nodes {
-                return Err(wrong(at, &format!("a clock of {} entries for {nodes} nodes", event.clock.len())));
+                return Err(wrong(at, &format!("vector clock has {} entries for {nodes} nodes", event.clock.len())));
             }
             Ok(event)
         };

@@ -1,7 +1,7 @@
 //! Records a node's newest events.
 //!
-//! The driver records events, so this must take almost no time: the ring stores an event as a few bytes
-//! (`super::buffer`), and formats text only when someone reads it. It omits frequent events that would displace the
+//! The driver records events, so recording must be cheap: the ring stores an event as a few bytes
+//! (`super::buffer`), and formats text only when the trace is read. It omits frequent events that would displace the
 //! others: heartbeats, log messages that repeat the previous one between the same two nodes, overlay maintenance, and
 //! anti-entropy requests of the eventual board that found nothing new. An Accept is one event, however many entries it
 //! carries.
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!((page.lost, page.next, page.rows[0].seq), (0, 14, 13));
         let end = ring.next();
         assert_eq!((ring.since(end, 9).rows.len(), ring.since(end, 9).next), (0, end));
-        assert_eq!(ring.since(end + 1, 1).rows[0].seq, 10, "a number of another life");
+        assert_eq!(ring.since(end + 1, 1).rows[0].seq, 10, "a sequence number from before a restart");
         ring.clear();
         ring.record(Kind::Save, &clocks.tick(), || Description::text("y"));
         assert_eq!(ring.since(0, 9).rows[0].seq, end);

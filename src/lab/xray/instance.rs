@@ -1,4 +1,4 @@
-//! Whether an instance of Paxos is chosen, can still be decided, or cannot be decided now; and why.
+//! Determines whether a Paxos instance has a chosen value, can still choose one, or is currently blocked, and why.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +51,7 @@ fn known(cluster: &Cluster) -> Option<Verdict> {
     let learners: Vec<u32> =
         cluster.up.iter().filter(|(_, up)| up.acceptor.decided.is_some()).map(|(id, _)| *id).collect();
     let who = if learners.len() == cluster.founders.len() { "every acceptor".to_owned() } else { list(&learners) };
-    let why = format!("That is known to {who}. No later proposal can change it.");
+    let why = format!("It has been learned by {who}. No later proposal can change it.");
     Some(Verdict { outcome: Outcome::Known, what: format!("'{value}' is chosen."), why })
 }
 
@@ -61,10 +61,10 @@ fn chosen(cluster: &Cluster) -> Option<Verdict> {
     let value = shown(value);
     Some(Verdict {
         outcome: Outcome::Chosen,
-        what: format!("'{value}' is chosen, but no node that answers knows it yet."),
+        what: format!("'{value}' is chosen, but no reachable node has learned it yet."),
         why: format!(
-            "A majority accepted it in ballot {ballot}: {}. Every other majority shares a node with this one, so every \
-             later ballot must propose '{value}'.",
+            "A majority accepted it in ballot {ballot}: {}. Every other majority intersects this one, so every later \
+             ballot must propose '{value}'.",
             list(&nodes)
         ),
     })
@@ -86,7 +86,7 @@ fn undecided(cluster: &Cluster) -> Verdict {
     let holders = proposals.values().rev().take_while(|(value, _)| Some(*value) == highest);
     let may_be_chosen = holders.map(|(_, nodes)| nodes.len()).sum::<usize>() + unseen.len() >= majority(cluster);
     if may_be_chosen && !unseen.is_empty() {
-        why.push(format!("A value may be chosen already: what {} accepted cannot be seen.", list(&unseen)));
+        why.push(format!("A value may already be chosen: the acceptor state of {} is unknown.", list(&unseen)));
     }
     let next: BTreeSet<String> = reaches.iter().flat_map(|reach| next_values(cluster, reach)).collect();
     let next = Vec::from_iter(next);
@@ -96,12 +96,12 @@ fn undecided(cluster: &Cluster) -> Verdict {
             format!("A ballot needs {} acceptors, and no proposer reaches more than {most}.", majority(cluster))
         }
         [_] if proposals.is_empty() => "The next proposer is free to propose its own value.".to_owned(),
-        [only] => format!("The next proposer will propose {only}, whichever majority answers it."),
-        _ => format!("The next proposer will propose {}, depending on which majority answers it.", next.join(" or ")),
+        [only] => format!("The next proposer will propose {only}, whichever majority responds."),
+        _ => format!("The next proposer will propose {}, depending on which majority responds.", next.join(" or ")),
     });
     let (outcome, what) = match (next.is_empty(), may_be_chosen) {
-        (true, _) => (Outcome::Undecidable, "No value can be decided now."),
-        (false, true) => (Outcome::Open, "No value is seen to be chosen."),
+        (true, _) => (Outcome::Undecidable, "No value can be chosen now."),
+        (false, true) => (Outcome::Open, "No value is known to be chosen."),
         (false, false) => (Outcome::Open, "No value is chosen yet."),
     };
     Verdict { outcome, what: what.to_owned(), why: why.join(" ") }

@@ -1,15 +1,15 @@
-//! The quorum x-ray: which nodes could decide now, and which single crash would end that.
+//! The quorum x-ray: which nodes can currently reach a quorum, and which single crash would prevent that.
 //!
-//! It is a pure function of what an observer sees of all nodes, so it knows more than any of them: for example that a
-//! value is chosen before a node has learned it.
+//! It is a pure function of the observed state of all nodes, so it can show what no single node knows: for example, that
+//! a value is chosen before any node has learned it.
 //!
-//! No protocol here relays votes. So a node can decide if it exchanges messages with a quorum directly, itself included.
-//! Being on the larger side of a cut is not enough.
+//! No protocol here relays votes. So a node can make progress only if it exchanges messages directly with a quorum,
+//! itself included. Being on the larger side of a partition is not enough.
 //!
 //! # Caveats
 //!
-//! A link that delays, holds or loses only some messages counts as whole. The nodes do not answer at the same instant,
-//! so the result may be out of date while a ballot runs.
+//! A link that delays, holds or loses only some messages counts as intact. The nodes do not respond at the same instant,
+//! so the result may be out of date while a ballot is in progress.
 
 mod instance;
 
@@ -164,7 +164,7 @@ impl Cluster {
         let is_critical = |node: &u32| !able.is_empty() && able.iter().all(|reach| reach.depends_on(*node));
         let critical: Vec<u32> = side.iter().copied().filter(is_critical).collect();
         let verb = match protocol {
-            Protocol::Paxos => "decide",
+            Protocol::Paxos => "choose a value",
             Protocol::Log => "lead",
             Protocol::Registers => "read and write",
         };
@@ -175,10 +175,10 @@ impl Cluster {
         };
         let best = if able.is_empty() { &unable } else { &able }.iter().max_by_key(|reach| reach.voters.len());
         let votes = best.map_or_else(
-            || "none here has a vote".to_owned(),
+            || "there is no voter here".to_owned(),
             |best| {
                 format!(
-                    "{} of {} votes in reach, {} needed",
+                    "{} of {} voters reachable, {} needed",
                     best.voters.len(),
                     self.voters(protocol).len(),
                     best.needs
@@ -187,9 +187,9 @@ impl Cluster {
         );
         let risk = match critical.len() {
             0 if able.is_empty() => String::new(),
-            0 => " No single crash ends that.".to_owned(),
-            1 => format!(" A crash of {} ends that.", list(&critical)),
-            _ => format!(" A crash of any one of {} ends that.", list(&critical)),
+            0 => " Tolerates any single crash.".to_owned(),
+            1 => format!(" Does not tolerate a crash of {}.", list(&critical)),
+            _ => format!(" Does not tolerate a crash of any one of {}.", list(&critical)),
         };
         Finding { protocol, deciders, critical, text: format!("{who} can {verb}: {votes}.{risk}") }
     }
@@ -199,7 +199,7 @@ impl Xray {
     /// The heading of one of the sides.
     #[must_use]
     pub fn heading(&self, side: &Side) -> String {
-        format!("{} {}", if self.sides.len() > 1 { "The side of" } else { "Up:" }, list(&side.nodes))
+        format!("{} {}", if self.sides.len() > 1 { "Partition:" } else { "Up:" }, list(&side.nodes))
     }
 }
 

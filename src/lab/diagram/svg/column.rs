@@ -1,4 +1,4 @@
-//! Draws consecutive rows of a picture below the names of the lanes.
+//! Draws consecutive rows of a diagram below the lane names.
 
 use std::ops::Range;
 
@@ -86,7 +86,7 @@ impl<'a> Column<'a> {
     pub(super) fn draw(&self, rows: Range<usize>) -> String {
         let mut out = self.names();
         if self.picture.cut && rows.start == 0 {
-            out += &text("remark", (self.labels() + 8.0, NAMES - 10.0), "earlier rows are left out");
+            out += &text("remark", (self.labels() + 8.0, NAMES - 10.0), "earlier rows omitted");
         }
         (0..self.picture.nodes.len()).for_each(|lane| out += &self.lane(lane, rows.clone()));
         let mut top = NAMES;
@@ -165,7 +165,7 @@ impl<'a> Column<'a> {
     fn label(&self, row: &Row, middle: f64) -> String {
         let mut label = escaped(&row.label);
         label.extend(row.fate().map(|fate| format!(r#" <tspan class="remark" dx="3">{fate}</tspan>"#)));
-        let class = if row.is_key { "words strong" } else { "words" };
+        let class = if row.is_key { "words bold" } else { "words" };
         let Some(quorum) = &row.quorum else { return text(class, (self.labels(), middle + 5.0), &label) };
         let remark = format!("{} of {} {}: a majority", quorum.lanes.len(), self.picture.nodes.len(), quorum.what);
         text(class, (self.labels(), middle - 2.0), &label) + &text("remark", (self.labels(), middle + 14.0), &remark)

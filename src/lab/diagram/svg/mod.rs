@@ -1,6 +1,6 @@
-//! Draws a picture as SVG: as one long column for a handout or a page, or in several columns for a slide.
+//! Renders a diagram as SVG: one long column for a handout or web page, or several columns for a slide.
 //!
-//! Time runs down, the voters of a majority are shaded, and a legend explains the symbols.
+//! Time runs downwards, the voters of a majority are shaded, and a legend explains the symbols.
 
 mod column;
 mod style;

@@ -1,4 +1,4 @@
-//! The style sheet of a picture. It has no CSS variables, because the renderers of PNG and PDF do not know them.
+//! The diagram style sheet. It avoids CSS variables, which the PNG and PDF renderers do not support.
 
 use crate::diagram::Tone;
 
@@ -16,7 +16,7 @@ pub enum Theme {
 const SHAPES: [(&str, &str); 17] = [
     ("text", "font-family:'DejaVu Sans',Verdana,sans-serif;font-size:15px;fill:currentColor"),
     (".name", "font-size:16px;font-weight:bold;text-anchor:middle"),
-    (".strong", "font-weight:bold"),
+    (".bold", "font-weight:bold"),
     (".remark", "font-size:13px;fill:currentColor"),
     (".number", "font-size:11px;text-anchor:end"),
     (".lane", "stroke-width:1.5"),

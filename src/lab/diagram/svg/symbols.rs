@@ -1,4 +1,4 @@
-//! The symbols of a picture as SVG elements, in the colour of the enclosing group.
+//! Diagram symbols as SVG elements, in the colour of the enclosing group.
 
 use crate::diagram::legend::Symbol;
 use crate::diagram::{Delivery, Mark};
