@@ -1,4 +1,4 @@
-//! The answers of a history.
+//! The results of the operations in a history.
 
 use std::collections::BTreeMap;
 

@@ -1,14 +1,14 @@
-//! Checks what watches and lists of keys show, beside the writes.
+//! Checks watches and key lists against the writes.
 //!
-//! No order has to be searched for: clients are told the counter of the entry that a write became, its *revision*. So the
-//! order of the writes is known, but for those of unknown outcome. What watchers are told of these shows where they are.
+//! No search is needed: the response to a write carries its *revision*. So the order of the writes is known, except for
+//! those of unknown outcome. Watch events reveal the revisions of these.
 //!
 //! - Two writes have different revisions, and one that ended before the other began has the lower one.
-//! - A watcher is told of all changes between two revisions of the keys that it watches, in order, and of nothing else; so
-//!   it misses none and is told of none twice, whatever node it asks next.
-//! - A list has what the changes up to its revision lead to.
-//! - No answer shows a write that has not begun.
-//! - Nothing is called forgotten that is kept by the same answer.
+//! - A watcher receives all changes to its keys between two revisions, in order, and nothing else; so it misses none
+//!   and receives none twice, whichever node it calls next.
+//! - A list shows the state that results from the changes up to its revision.
+//! - No response shows a write that has not begun.
+//! - No response reports a revision as compacted that, by the same response, is still kept.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -121,7 +121,7 @@ impl<'a> Writes<'a> {
                 (Some(made), _) if made.is_empty() => {}
                 (Some(made), Some(revision)) => {
                     if let Some(other) = writes.by_revision.insert(revision, Written { by: operation, made }) {
-                        let instead = Some(format!("revision {revision} was another write"));
+                        let instead = Some(format!("revision {revision} belonged to another write"));
                         return Err(Contradiction { culprit: operation, with: Some(other.by), instead });
                     }
                 }
@@ -143,7 +143,8 @@ impl<'a> Writes<'a> {
         let mut last: Option<(u64, &Operation)> = None;
         for (revision, Written { by, .. }) in &self.by_revision {
             if let Some((lower, before)) = last.filter(|(_, before)| by.returned_before(before)) {
-                let instead = Some(format!("revision {revision} had passed, and {lower} is an earlier one"));
+                let instead =
+                    Some(format!("the store was already at revision {revision}, which is later than {lower}"));
                 return Err(Contradiction { culprit: before, with: Some(by), instead });
             }
             last = last.filter(|(_, before)| before.invoked > by.invoked).or(Some((*revision, by)));
@@ -192,12 +193,12 @@ impl<'a> Writes<'a> {
             (Op::Watch { since: at, .. } | Op::ListKeys { at: Some(at), .. }, Some(Answer::Forgotten { oldest }))
                 if oldest <= at =>
             {
-                return wrong(None, format!("revision {at} was kept"));
+                return wrong(None, format!("revision {at} was not compacted"));
             }
             _ => return Ok(()),
         };
         if next < since {
-            return wrong(None, format!("revision {since} had passed"));
+            return wrong(None, format!("the watch was already at revision {since}"));
         }
         for (revision, written) in self.by_revision.range((Bound::Excluded(since), Bound::Included(next))) {
             let count = changes.iter().take_while(|change| change.revision == *revision).count();
@@ -209,7 +210,7 @@ impl<'a> Writes<'a> {
             changes = rest;
         }
         match changes.first() {
-            Some(change) => wrong(None, format!("{} was no place for this change", change.revision)),
+            Some(change) => wrong(None, format!("this change did not belong at revision {}", change.revision)),
             None => Ok(()),
         }
     }
@@ -234,7 +235,7 @@ impl<'a> Writes<'a> {
             let mut later = self.by_revision.range((Bound::Excluded(revision), Bound::Unbounded));
             if is_newest && let Some((at, Written { by, .. })) = later.find(|(_, write)| write.by.returned_before(list))
             {
-                let instead = Some(format!("revision {at} was there"));
+                let instead = Some(format!("the store was already at revision {at}"));
                 return Err(Contradiction { culprit: list, with: Some(by), instead });
             }
             self.listed(&known, list, prefix, keys)?;
@@ -252,7 +253,7 @@ impl<'a> Writes<'a> {
     ) -> Checked<'a> {
         let rows: BTreeMap<&str, &Row> = keys.iter().map(|row| (row.key.as_str(), row)).collect();
         if !keys.is_sorted_by(|one, next| one.key < next.key) || !rows.keys().all(|key| key.starts_with(prefix)) {
-            let instead = Some("the list had each key once, in order".to_owned());
+            let instead = Some("the list had each matching key once, in order".to_owned());
             return Err(Contradiction { culprit: list, with: None, instead });
         }
         let ours = known.range::<str, _>((Bound::Included(prefix), Bound::Unbounded)).map(|(key, _)| *key);

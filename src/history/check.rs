@@ -87,7 +87,7 @@ impl Report {
 
 /// Why nothing was checked.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot start the checking threads: {0}")]
+#[error("cannot start the checker threads: {0}")]
 pub struct CheckError(#[from] rayon::ThreadPoolBuildError);
 
 /// Checks every object of a history in a thread pool of its own.

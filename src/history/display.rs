@@ -1,4 +1,4 @@
-//! Operations, answers and objects as reports show them.
+//! Formats operations, results and objects for reports.
 
 use std::fmt;
 
@@ -42,7 +42,7 @@ impl fmt::Display for Op {
             Self::RenewSession { session } => write!(f, "session.renew {session}"),
             Self::CloseSession { session } => write!(f, "session.close {session}"),
             Self::PutFor { session, key, value } => write!(f, "kv.put {key:?} {value:?} for session {session}"),
-            Self::EndSession { session } => write!(f, "the end of session {session}"),
+            Self::EndSession { session } => write!(f, "expiry of session {session}"),
             Self::Lists { read, append } => {
                 write!(f, "read {read:?}")?;
                 append.iter().try_for_each(|Element { list, element }| write!(f, ", append {element:?} to {list:?}"))
@@ -59,12 +59,12 @@ impl fmt::Display for Op {
                 holders.map_or(Ok(()), |count| write!(f, ", {count} holders"))
             }
             Self::Renew { name, owner, token, ttl_ms } => {
-                write!(f, "lock.renew {name:?} for {owner:?} by token {token}, {ttl_ms} ms")
+                write!(f, "lock.renew {name:?} for {owner:?} with token {token}, {ttl_ms} ms")
             }
-            Self::Release { name, owner, token } => write!(f, "lock.release {name:?} for {owner:?} by token {token}"),
+            Self::Release { name, owner, token } => write!(f, "lock.release {name:?} for {owner:?} with token {token}"),
             Self::Enqueue { name, value } => write!(f, "queue.put {name:?} {value:?}"),
             Self::Take { name, ttl_ms } => write!(f, "queue.take {name:?}, {ttl_ms} ms"),
-            Self::Acknowledge { name, token } => write!(f, "queue.ack {name:?} by token {token}"),
+            Self::Acknowledge { name, token } => write!(f, "queue.ack {name:?} with token {token}"),
             Self::Post { text } => write!(f, "board.strong.post {text:?}"),
             Self::Modify { id, text } => write!(f, "board.strong.modify {id:?} {text:?}"),
             Self::DeletePost { id } => write!(f, "board.strong.delete {id:?}"),
@@ -87,7 +87,7 @@ impl fmt::Display for Answer {
             Self::Absent => write!(f, "absent"),
             Self::Conflict { version: 0 } => write!(f, "conflict: it does not exist"),
             Self::Conflict { version } => write!(f, "conflict: it is at version {version}"),
-            Self::Exists => write!(f, "exists already"),
+            Self::Exists => write!(f, "already exists"),
             Self::Content { text } => write!(f, "content {text:?}"),
             Self::Granted { token } => write!(f, "granted with token {token}"),
             Self::Busy => write!(f, "busy"),
@@ -100,7 +100,7 @@ impl fmt::Display for Answer {
                 write!(f, "]")
             }
             Self::Transacted { succeeded, results } => {
-                write!(f, "{} [", if *succeeded { "it held:" } else { "it did not hold:" })?;
+                write!(f, "{} [", if *succeeded { "succeeded:" } else { "comparison failed:" })?;
                 separated(f, results, |f, result| result.fmt(f))?;
                 write!(f, "]")
             }
@@ -121,7 +121,7 @@ impl fmt::Display for Answer {
                 separated(f, keys, |f, row| row.fmt(f))?;
                 write!(f, "]")
             }
-            Self::Forgotten { oldest } => write!(f, "forgotten before {oldest}"),
+            Self::Forgotten { oldest } => write!(f, "compacted before {oldest}"),
         }
     }
 }
@@ -148,7 +148,7 @@ impl fmt::Display for Object {
             Kind::Board => write!(f, "the board"),
             Kind::Lists => write!(f, "the lists"),
             Kind::Register => write!(f, "register {:?}", self.name),
-            Kind::Changes => write!(f, "the changes of keys"),
+            Kind::Changes => write!(f, "the key history"),
         }
     }
 }

@@ -21,7 +21,7 @@ const MAX_LINE_BYTES: u64 = 16 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The file could not be read.
-    #[error("line {line}: cannot be read: {error}")]
+    #[error("cannot read line {line}: {error}")]
     Io {
         /// The line that was being read.
         line: usize,
@@ -33,7 +33,7 @@ pub enum ReadError {
     #[error("line 1: not a history: the first line must be {}", first_line())]
     NotAHistory,
     /// The file has another version.
-    #[error("line 1: this is a history of version {0}, and only version {VERSION} can be read")]
+    #[error("line 1: unsupported history version {0}; expected version {VERSION}")]
     Version(u64),
     /// A line is no event.
     #[error("line {line}: not an event: {error}")]

@@ -1,10 +1,11 @@
-//! Records what clients observe, and checks whether the answers are linearizable.
+//! Records what clients observe, and checks whether the results are linearizable.
 //!
-//! A [`Recorder`] notes on the clients' side when each operation began, when it ended, and its answer. The checker,
+//! A [`Recorder`] records on the client side when each operation began, when it ended, and its result. The checker,
 //! [`check()`], decides for each object (a key, a file, a lock ...) whether the history is *linearizable*: whether
 //! there is an order in which each operation takes effect at a moment between its beginning and its end, and every
-//! answer is the one that the object's sequential specification ([`models`]) gives. If there is none, the report shows
-//! a small set of operations that contradict each other, and what the last answer should have been.
+//! result is the one that the object's sequential specification ([`models`]) gives. If there is none, the report shows
+//! a counterexample: a small set of operations that contradict each other, and the states that the last one could have
+//! observed.
 //!
 //! Herlihy and Wing's "Linearizability" gives the definition and proves that each object can be checked separately
 //! (locality); Wing and Gong's "Testing and Verifying Concurrent Objects" describes the search; Lowe's "Testing for
@@ -14,13 +15,12 @@
 //!
 //! | event | what is known | what the checker does |
 //! |---|---|---|
-//! | `return` | the operation took effect between its two events, with this answer | orders it with this answer |
+//! | `return` | the operation took effect between its two events, with this result | orders it with this result |
 //! | `fail` | definite: it had no effect | drops it |
-//! | `unknown` | indefinite: no answer came, or an indefinite fault | lets it take effect at any later time, or never |
+//! | `unknown` | indefinite: no response, or an indefinite fault | lets it take effect at any later time, or never |
 //! | none | the recording ended first | the same as for `unknown` |
 //!
-//! A refusal that reveals the object's state, such as a failed compare-and-set, is a `return` with an answer of its
-//! own.
+//! A refusal that reveals the object's state, such as a failed compare-and-set, is a `return` with a result of its own.
 //!
 //! # The file
 //!
@@ -37,27 +37,28 @@
 //!
 //! A process runs one operation at a time: its next event after an `invoke` is that operation's end. After an `unknown`
 //! it may begin another operation, while the first one stays open. [`Op`] lists the operations with their members,
-//! [`Answer`] the answers.
+//! [`Answer`] the results.
 //!
 //! # Caveats
 //!
 //! - The checker assumes that objects are empty at first: a history from a cluster that already held data may look
 //!   invalid.
-//! - The search takes exponential time in the worst case, so it has a budget; beyond it a history is *undecided*.
-//!   Expensive are many concurrent writes to one object, and many writes of unknown outcome with different effects.
-//! - A call repeated after a broken connection is two calls to the cluster. Unless the service deduplicates them, the
+//! - The search takes exponential time in the worst case, so it has a budget; beyond it a history is *undecided*. Many
+//!   concurrent writes to one object are expensive, and so are many writes of unknown outcome with different effects.
+//! - A call retried after a broken connection is two calls to the cluster. Unless the service deduplicates them, the
 //!   history must show two operations.
 //! - A transaction (`kv.txn`) connects its keys, which are then checked together: that takes more steps. Its comparisons
 //!   are recorded by value, because the version that a call of unknown outcome wrote is not known. Its operations are puts,
 //!   gets and removals: a put that names a session has no model there.
-//! - A session connects the keys that end with it. When it ends no client observes, only that it has: then its time must be
-//!   over. Watches and lists of such keys are not checked.
-//! - Lists ([`Op::Lists`]) are checked for anomalies of order: what their reads show puts the operations into an order, and if
-//!   that leads in a circle, the report names it as Adya does (G0, G1c, G-single, G2). No search is needed, however many
-//!   clients there are.
-//! - Watches, and lists of keys, are checked by the revisions that clients were told ([`Event::Return`]), not by a search:
-//!   each change is told once, in order, to all who watch its key, whatever node they ask; and a list has what the changes
-//!   up to its revision lead to. A write of unknown outcome that no watcher was told of may explain a row of a list.
+//! - A session connects the keys that end with it. No client observes when it expires, only that it has; by then its
+//!   TTL must have passed. Watches and lists of such keys are not checked.
+//! - Lists ([`Op::Lists`]) are checked for ordering anomalies: their reads imply dependencies between the operations,
+//!   and if these form a cycle, the report names it as Adya does (G0, G1c, G-single, G2). No search is needed, however
+//!   many clients there are.
+//! - Watches and key lists are checked against the revisions that clients received ([`Event::Return`]), not by a
+//!   search: each change is delivered once, in order, to every watcher of its key, whichever node it calls; and a list
+//!   shows the state that results from the changes up to its revision. A write of unknown outcome that no watcher
+//!   observed may explain a row of a list.
 
 mod answer;
 mod changes;
@@ -124,13 +125,13 @@ pub struct History {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EventError {
     /// A process began an operation before its last one had ended.
-    #[error("process {0} begins an operation while another one of it is running")]
+    #[error("process {0} invokes an operation while another is pending")]
     Busy(u64),
     /// A process ended an operation that it had not begun.
-    #[error("process {0} ends an operation, but none of it is running")]
+    #[error("process {0} completes an operation, but has none pending")]
     Idle(u64),
     /// The clock went backwards.
-    #[error("the time falls from {before} to {after} ns")]
+    #[error("time goes backwards from {before} to {after} ns")]
     Backwards {
         /// The time of the previous event.
         before: u64,
@@ -138,7 +139,7 @@ pub enum EventError {
         after: u64,
     },
     /// An element is appended to a list a second time: then no read would tell which of the two it shows.
-    #[error("element {element:?} is appended to list {list:?} a second time; give each append an element of its own")]
+    #[error("element {element:?} is appended to list {list:?} twice; each append needs a unique element")]
     Again {
         /// The list.
         list: String,
@@ -146,7 +147,7 @@ pub enum EventError {
         element: String,
     },
     /// The answer belongs to another kind of operation.
-    #[error("{op} cannot be answered with '{answer}'")]
+    #[error("'{answer}' is not a valid result of {op}")]
     Misfit {
         /// The operation.
         op: String,

@@ -1,20 +1,20 @@
-//! Finds anomalies of order between operations that read lists and append to them, as Elle does.
+//! Finds ordering anomalies between operations that read lists and append to them, as Elle does.
 //!
 //! No two operations append the same element. So a read shows which appends came before it and in which order, and the
-//! longest read of a list shows the order of all that it has. Then some operations must have come before others:
+//! longest read of a list shows the order of all its elements. That gives dependencies between operations:
 //!
-//! | the first one | is called |
+//! | the earlier operation | dependency |
 //! |---|---|
-//! | has appended the element directly before the other's | ww |
-//! | has appended the last element that the other one read | wr |
-//! | has read a list before the other one appended to it | rw |
-//! | had its answer when the other one began | real time |
+//! | appended the element directly before the other's | ww |
+//! | appended the last element that the other one read | wr |
+//! | read a list before the other one appended to it | rw |
+//! | completed before the other one began | real time |
 //!
-//! Some order explains all answers if and only if this does not lead in a circle. That takes no search, unlike for other
-//! objects.
+//! Some order explains all results if and only if the dependency graph has no cycle. Unlike for other objects, that
+//! needs no search.
 //!
-//! Kingsbury and Alvaro describe the method in "Elle: Inferring Isolation Anomalies from Experimental Observations". The names
-//! of the circles are Adya's.
+//! Kingsbury and Alvaro describe the method in "Elle: Inferring Isolation Anomalies from Experimental Observations".
+//! The names of the cycles are Adya's.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -195,7 +195,7 @@ impl<'a> Lists<'a> {
             let next = operations[(place + 1) % operations.len()].process;
             because.tell(operations[place].process, next)
         });
-        let why = format!("these lead in a circle, {}: {}", name(circle), reasons.collect::<Vec<_>>().join("; "));
+        let why = format!("dependency cycle, {}: {}", name(circle), reasons.collect::<Vec<_>>().join("; "));
         operations.sort_by_key(|operation| operation.invoked);
         let answered = operations.iter().filter(|operation| operation.returned.is_some());
         // A circle has a read, or an answer in time: who writes only is known by what others read.
@@ -280,9 +280,9 @@ impl Dependency<'_> {
     fn tell(self, first: u64, next: u64) -> String {
         match self {
             Self::Appended(list) => format!("process {first} appended to {list:?} before process {next}"),
-            Self::WasRead(list) => format!("process {next} read in {list:?} what process {first} appended"),
+            Self::WasRead(list) => format!("process {next} read the append of process {first} to {list:?}"),
             Self::Read(list) => format!("process {first} read {list:?} before process {next} appended to it"),
-            Self::Ended => format!("process {first} had its answer before process {next} began"),
+            Self::Ended => format!("process {first} completed before process {next} began"),
         }
     }
 }

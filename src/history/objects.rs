@@ -1,8 +1,8 @@
-//! Which operations are about the same object, and are ordered together.
+//! Groups operations into objects, which are checked independently.
 //!
-//! Each key is an object of its own, until a transaction uses several: no order of a single key shows that a transaction
-//! took effect whole. So all keys that transactions connect, directly or through others, are one object. Keys that end with a
-//! session are one object with it, because they end at the same moment.
+//! Each key is an object of its own, until a transaction uses several: no order of a single key shows that a
+//! transaction took effect atomically. So all keys that transactions connect, directly or through others, are one
+//! object. Keys that end with a session are one object with it, because they end at the same moment.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

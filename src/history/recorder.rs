@@ -1,4 +1,4 @@
-//! Records operations on the clients' side.
+//! Records operations on the client side.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -138,7 +138,7 @@ impl<'a> Process<'a> {
 
 /// A running operation. If it is dropped without an end, its outcome is unknown.
 #[derive(Debug)]
-#[must_use = "an operation that is dropped has an unknown outcome"]
+#[must_use = "a dropped operation has an unknown outcome"]
 pub struct Pending<'p, 'a> {
     process: &'p Process<'a>,
     ended: bool,
@@ -175,7 +175,7 @@ impl Drop for Pending<'_, '_> {
     fn drop(&mut self) {
         if !self.ended {
             let process = self.process.number;
-            let reason = "the client never said".to_owned();
+            let reason = "the client recorded no outcome".to_owned();
             self.process.recorder.note(|time_ns| Event::Unknown { process, time_ns, reason });
         }
     }

@@ -2,20 +2,20 @@
 //!
 //! Wing and Gong's search moves between configurations; a configuration is the set of operations already ordered, and
 //! the resulting state. The next operation may be any that began before the earliest end among the remaining ones. The
-//! search succeeds when all answered operations are ordered; those of unknown outcome may remain. Lowe's addition is to
-//! remember visited configurations. Five more rules keep the search small without missing an order:
+//! search succeeds when all completed operations are ordered; those of unknown outcome may remain. Lowe's addition is
+//! to cache visited configurations. Five more rules keep the search small without missing an order:
 //!
-//! - *Reads first.* If a possible next operation has the right answer, and would change nothing now or later, it is
+//! - *Reads first.* If a possible next operation has the right result, and would change nothing now or later, it is
 //!   ordered here: in any order with a different continuation it can be moved to the front.
-//! - *Fewer is better.* Of two configurations with the same state and the same answered operations, the one that has
+//! - *Fewer is better.* Of two configurations with the same state and the same completed operations, the one that has
 //!   used fewer operations of unknown outcome allows everything that the other allows. So for each it is enough to
-//!   remember the minimal sets used.
+//!   cache the minimal sets used.
 //! - *One instead of two.* Directly after an operation of unknown outcome, the search does not try another one that
 //!   would overwrite its effect ([`Op::makes_two_one`]), because it also tries the order without the first.
 //! - *Append only.* While nothing can be removed, the content of a file or a board must be a prefix of what the next
 //!   read returns ([`Model::leads_to`]).
-//! - *Furthest first.* The queue is ordered by the number of answered operations, most first, and then by the number of
-//!   others, fewest first. This finds the order of a valid history quickly, and minimal sets before larger ones.
+//! - *Furthest first.* The queue is ordered by the number of completed operations, most first, and then by the number
+//!   of others, fewest first. This finds the order of a valid history quickly, and minimal sets before larger ones.
 //!
 //! A queue replaces recursion, so that a deep search needs no stack.
 

@@ -1,10 +1,10 @@
 //! Explains why a history is invalid with as few operations as possible.
 //!
-//! First it finds the shortest invalid prefix: the answer that ends it, the *culprit*, makes every order impossible.
+//! First it finds the shortest invalid prefix: the result that ends it, the *culprit*, makes every order impossible.
 //! Then it tries to ignore the outcome of every other operation: reads are dropped, and operations that may have
 //! changed the object may take effect at any time after they began, or never. If there is still no order, the operation
-//! is irrelevant to the contradiction. The remaining operations are the witness: they contradict each other, whatever
-//! the rest did.
+//! is irrelevant to the contradiction. The remaining operations are the counterexample ([`Witness`]): they contradict
+//! each other, whatever the rest did.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -204,16 +204,12 @@ impl<S: fmt::Display> fmt::Display for Marked<S> {
 impl fmt::Display for Witness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { object, of, operations, sources, culprit, .. } = self;
-        writeln!(
-            f,
-            "{object}: no order explains what was answered. Witness, {} of {of} operations:",
-            operations.len()
-        )?;
+        writeln!(f, "{object}: not linearizable. Counterexample, {} of {of} operations:", operations.len())?;
         for operation in operations {
             writeln!(f, "  {}", shortened(&operation.to_string()))?;
         }
         if !sources.is_empty() {
-            writeln!(f, "These wrote what was seen; when they ended makes no difference:")?;
+            writeln!(f, "Writes of the observed values (their completion times are irrelevant):")?;
         }
         for operation in sources {
             writeln!(f, "  {}", shortened(&operation.to_string()))?;
@@ -223,9 +219,9 @@ impl fmt::Display for Witness {
         }
         let answer = culprit.answer().map(ToString::to_string).unwrap_or_default();
         let answer = shortened(&answer);
-        write!(f, "Why: process {} cannot have got '{answer}' from {}.", culprit.process, culprit.op)?;
+        write!(f, "Why: process {} cannot have received '{answer}' from {}.", culprit.process, culprit.op)?;
         if self.is_unwritten {
-            write!(f, " No client had asked to write that before.")?;
+            write!(f, " No client had requested that write before.")?;
         }
         self.tell_possibilities(f)
     }
@@ -235,14 +231,14 @@ impl Witness {
     fn tell_possibilities(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut states: Vec<&str> = self.instead.iter().map(String::as_str).collect();
         if !self.is_all {
-            states.push("or something else");
+            states.push("or another state");
         }
         match &states[..] {
-            [] => write!(f, " Others saw that it took effect, at a time when it cannot have had this answer."),
-            ["or something else"] => Ok(()),
-            [only] => write!(f, " In whatever order the others took effect, at that time {}.", shortened(only)),
+            [] => write!(f, " Other operations observed its effect at a time when it cannot have had this result."),
+            ["or another state"] => Ok(()),
+            [only] => write!(f, " In every order of the other operations, at that time {}.", shortened(only)),
             [first, rest @ ..] => {
-                write!(f, " Depending on the order of the others, at that time {}", shortened(first))?;
+                write!(f, " Depending on the order of the other operations, at that time {}", shortened(first))?;
                 rest.iter().try_for_each(|state| write!(f, "; {}", shortened(state)))?;
                 write!(f, ".")
             }

@@ -1,21 +1,21 @@
-//! A simulated disk: it keeps synced records, and a random part of the rest. It can have torn writes, be damaged,
+//! A simulated disk: it keeps synced records, and a random part of the rest. It can have torn writes, be corrupted,
 //! return stale data, be rolled back, and be wiped.
 //!
-//! It simulates `synod::store::sqlite`, and notices exactly the damage that the store notices:
+//! It simulates `synod::store::sqlite`, and detects exactly the corruption that the store detects:
 //!
 //! - *Torn*: the write-ahead log ends in an incomplete record. It was not synced, so nothing relied on it, and recovery
 //!   removes it. (SQLite keeps a batch completely or not at all; this disk may keep part of it, which is harder.)
-//! - *Damaged or stale rows*: a row of a table is damaged, or was replaced by an older version. Its checksum or the
-//!   table's digest is wrong, so that part of the memory is forgotten. Damaged entries of the log become a gap, because
+//! - *Corrupt or stale rows*: a row of a table is corrupt, or was replaced by an older version. Its checksum or the
+//!   table's digest is wrong, so that part of the persistent state is lost. Corrupt log entries become a gap, because
 //!   the hashes before and after them are known.
-//! - *A stale file*: an older database beside a newer seal. Everything may be forgotten; the seal tells how far the log
-//!   went.
-//! - *Rolled back*: an older copy of the whole directory. **The store cannot notice this**; the other nodes do.
+//! - *A stale file*: an older database beside a newer seal. Any state may be lost; the seal records the length of the
+//!   log.
+//! - *Rolled back*: an older copy of the whole directory. **The store cannot detect this**; the other nodes do.
 //! - *Wiped*: all data are gone, as if the node had never run.
 //!
-//! The state of a snapshot has a file of its own, which only grows, and the record of the snapshot says where the state
-//! ends in it. A crash leaves any part of what was not synced there, down to the byte. The next start reads the state
-//! back from this file, as the store does.
+//! The state of a snapshot has a file of its own, which is append-only, and the snapshot record holds the offset at
+//! which the state ends. A crash leaves any prefix of the unsynced bytes. The next start reads the state back from this
+//! file, as the store does.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -77,7 +77,8 @@ impl States {
             self.bytes.truncate(usize::try_from(place.end).unwrap_or(usize::MAX));
             self.synced = self.synced.min(self.bytes.len());
             let end = state.write(last, *place, &mut self.bytes);
-            self.last = (state.clone(), end.unwrap_or_else(|error| unreachable!("a vector takes all: {error}")));
+            self.last =
+                (state.clone(), end.unwrap_or_else(|error| unreachable!("writing to a Vec cannot fail: {error}")));
         }
         self.last.1
     }
@@ -310,7 +311,8 @@ impl Disk {
     fn read_state(&mut self) {
         let Some(snapshot) = &mut self.durable.log.snapshot else { return self.states = States::default() };
         let state = Services::read(&self.states.bytes[..], self.named);
-        snapshot.state = state.unwrap_or_else(|error| panic!("the state of slot {} is gone: {error}", snapshot.slot));
+        snapshot.state =
+            state.unwrap_or_else(|error| panic!("cannot read the snapshot state at index {}: {error}", snapshot.slot));
         self.states.last = (snapshot.state.clone(), self.named);
     }
 

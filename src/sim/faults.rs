@@ -2,8 +2,8 @@
 //!
 //! This is swarm testing: each fault is disabled in half of the seeds, so some seeds have only message loss, some only
 //! crashes, and some everything at once. Each fault uses a random stream of its own, and one number drawn from it
-//! decides all details of a strike. So a run with a fault disabled, or with some of its strikes left out, is identical
-//! up to the first missing strike. This allows [`super::shrink`] to remove faults.
+//! decides all details of an injection. So a run with a fault disabled, or with some of its injections left out, is
+//! identical up to the first missing injection. This allows [`super::shrink`] to remove faults.
 
 use std::ops::RangeInclusive;
 
@@ -121,9 +121,11 @@ mod tests {
         }
         assert_eq!("all,unsaid".parse::<Filter>().unwrap().window(Fault::Unsaid), Filter::ANY);
         assert_eq!("none".parse(), Ok(Filter::NONE));
-        for (text, says) in
-            [("", "'' is no fault"), ("fire", "there are all, none, loss"), ("loss=2", "look like loss=2..3")]
-        {
+        for (text, says) in [
+            ("", "unknown fault ''"),
+            ("fire", "expected one of all, none, loss"),
+            ("loss=2", "for example, loss=2..3"),
+        ] {
             let error = text.parse::<Filter>().unwrap_err();
             assert!(error.contains(says), "{text}: {error}");
         }

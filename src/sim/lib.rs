@@ -7,27 +7,28 @@
 //!
 //! # A run
 //!
-//! 1. *Storm*: all faults of this seed are enabled, and clients make calls.
-//! 2. *Core*: a random majority (or more) of the undamaged nodes is healed, with the links among them; the other nodes
-//!    keep failing. The core must make progress within [`LIVENESS_TICKS`]. (If too few of its nodes may vote, all
-//!    undamaged nodes form the core: see [`Protocol::Log`].)
-//! 3. *Calm*: every undamaged node is healed. All must make progress, and learn everything that any of them knows.
+//! 1. *Fault phase*: all faults of this seed are enabled, and clients make calls.
+//! 2. *Core phase*: a random majority (or more) of the nodes, the *core*, is healed, with the links among them; the
+//!    other nodes keep failing. The core must make progress within [`LIVENESS_TICKS`]. (If one of its nodes has a
+//!    corrupt disk or is recovering, or the protocol needs every node, all nodes form the core.)
+//! 3. *Quiescent phase*: every node is healed. All must make progress, and learn everything that any of them has
+//!    learned.
 //!
 //! # The parts
 //!
 //! `world` processes the events; [`network`] simulates the links, [`disk`] the disks, and [`faults`] decides what fails
 //! and when; `check` contains the protocols under test, with their clients and invariants; [`shrink`], [`trace`] and
-//! [`report`] describe the results. The world runs whole nodes ([`synod_protocol::host::Host`]), so it knows nothing
-//! of any protocol. It gives them the same inputs as the driver: messages, calls, ticks, the transport's notice that a
-//! peer's process has ended, and the end of a batch.
+//! [`report`] describe the results. The world runs whole nodes ([`synod_protocol::host::Host`]), so it is independent
+//! of the protocols. It gives them the same inputs as the driver: messages, calls, ticks, the transport's notice that a
+//! peer's process has exited, and the end of a batch.
 //!
 //! In [`manual`] a person makes the decisions instead of a seed, and [`museum`] has such runs of nodes with mistakes.
 //!
 //! # To add an invariant
 //!
 //! Open the protocol's subject, for example `check/paxos.rs`. Choose the hook that sees the data you need: `emitted` (a
-//! step had an effect), `sent` (a message leaves, after the records it depends on were saved), `saved`, `stepped`,
-//! `recovered`, `told`. State the invariant in the words of the papers:
+//! step had an effect), `sent` (a message leaves, after the records it depends on are durable), `saved`, `stepped`,
+//! `recovered`, `answered`. State the invariant in the words of the papers:
 //!
 //! ```text
 //! NO_ZERO = "rounds begin at 1";                                                             // in `rules!`
@@ -36,30 +37,30 @@
 //!     ensure(ballot.round > 0, rule::NO_ZERO, || format!("{} prepares {ballot}", who.node))?;
 //! ```
 //!
-//! Then plant a defect in the protocol, and check that `synod sim` finds it: an invariant that has never failed proves
+//! Then inject a defect in the protocol, and check that `synod sim` finds it: an invariant that has never failed proves
 //! nothing.
 //!
 //! # To add a fault
 //!
-//! Add it to [`Fault`] with its name, its rate and its index; the compiler shows the other places. At its occasion, ask
-//! whether it strikes, and count it if it has an effect:
+//! Add it to [`Fault`] with its name, its rate and its index; the compiler shows what else to change. Where it can
+//! occur, call `strikes`, and count it if it has an effect:
 //!
 //! ```text
-//! if let Some(mut fortune) = self.strikes(Fault::Garble, Some(to)) {                        // in `World::send`
-//!     message = garbled(message, &mut fortune);
+//! if let Some(mut fault_rng) = self.strikes(Fault::Garble, Some(to)) {                      // in `World::send`
+//!     message = garbled(message, &mut fault_rng);
 //!     self.tally.count(Fault::Garble);
 //! }
 //! ```
 //!
-//! All random decisions about a strike must come from its `fortune`, so that the shrinker can remove strikes. The test
-//! `every_fault_happens` fails until the new fault occurs.
+//! All random decisions about an injection must come from its `fault_rng`, so that the shrinker can remove injections.
+//! The test `no_seed_violates_an_invariant_and_every_fault_happens` fails until the new fault occurs.
 //!
 //! # To add a protocol
 //!
 //! Write its subject in `check/`, add it to [`Protocol`], and create it in `World::new`. `Subject::strong` returns the
 //! options for the nodes' election, log and services, if the protocol uses them, and `Subject::registry` those for the
 //! protocols of the registry. Describe new messages and records in [`trace`]. For [`manual`], give the subject
-//! `call_for`; the compiler shows the other places.
+//! `call_for`; the compiler shows what else to change.
 
 mod check;
 mod compat;
@@ -90,7 +91,7 @@ pub const MAX_NODES: u32 = 15;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("seed {seed}, step {step}, tick {tick}: not so: {rule}. {what}")]
+#[error("seed {seed}, step {step}, tick {tick}: invariant violated: {rule}. {what}")]
 pub struct Violation {
     /// The seed that reproduces it.
     pub seed: u64,

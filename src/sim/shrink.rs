@@ -1,12 +1,13 @@
 //! Reduces a run that violates an invariant to a shorter and simpler one with the same violation.
 //!
-//! It runs each candidate, and keeps it if it violates the same rule and is no longer than the best one so far. So the
-//! result is never longer than the original, and each remaining fault is needed for the violation. Each fault has its
-//! own random stream (see [`super::faults`]), so a run without some strikes is identical up to the first of them.
+//! It runs each candidate, and keeps it if it violates the same invariant and is no longer than the best one so far. So
+//! the result is never longer than the original, and each remaining fault is needed for the violation. Each fault has
+//! its own random stream (see [`super::faults`]), so a run without some injections is identical up to the first of
+//! them.
 //!
-//! The steps are: end the storm at the violation; remove whole kinds of faults; of the remaining ones remove the last
-//! strikes and then the first; remove nodes; and repeat all this until nothing more can be removed or the limit on runs
-//! is reached.
+//! The steps are: end the fault phase at the violation; remove whole kinds of faults; of the remaining ones remove the
+//! last injections and then the first; remove nodes; and repeat all this until nothing more can be removed or the limit
+//! on runs is reached.
 
 use super::faults::{Fault, Filter};
 use super::{Options, Violation, run};

@@ -103,7 +103,7 @@ fn filters_and_protocols_are_read() {
     for protocol in Protocol::ALL {
         assert_eq!(protocol.to_string().parse(), Ok(protocol));
     }
-    assert!("raft".parse::<Protocol>().unwrap_err().contains("there is paxos, log, bully"));
+    assert!("raft".parse::<Protocol>().unwrap_err().contains("expected one of paxos, log, bully"));
 }
 
 /// A few seeds of each protocol. The slow tests run thousands, and check that every fault occurs in them.

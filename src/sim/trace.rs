@@ -124,7 +124,7 @@ impl About {
                     Done::Registered(done) => Some(done.about().1),
                     Done::Chosen(_) | Done::Readable(_) => None,
                 };
-                told.map(|told| format!("client {} is answered: {told}", request.0))
+                told.map(|told| format!("response to client {}: {told}", request.0))
             }
             _ => None,
         };

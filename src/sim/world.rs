@@ -207,7 +207,7 @@ impl World {
         let all = (count + spare.as_ref().map_or(0, |(spare, _)| *spare)).min(MAX_NODES);
         let ids: Vec<NodeId> = (0..all).filter_map(|at| NodeId::new(FIRST_ID + at)).collect();
         let members = Members::new(ids.iter().copied().take(count as usize))
-            .expect("there is at least one node, and none is the guest");
+            .expect("there is at least one node, and none has the guest ID");
         let chances = FaultRates::draw(&mut plan, options.faults);
         let (delay, eager) = (plan.random_range(1..=60), plan.random_bool(0.5));
         let loss = chances.rate(Fault::Loss);
@@ -421,7 +421,7 @@ impl World {
                 self.note(Some(at), Kind::Clock, || About::text(format!("jumps ahead by {ticks} ticks")));
             } else {
                 let stalled = fault_rng.within(1..=150);
-                self.note(Some(at), Kind::Clock, || About::text(format!("stands still for {stalled} ticks")));
+                self.note(Some(at), Kind::Clock, || About::text(format!("stalls for {stalled} ticks")));
                 (self.nodes[at].stalled, ticks) = (stalled, 0);
             }
         }

@@ -1,4 +1,4 @@
-//! The strong board.
+//! The replicated board.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -122,6 +122,6 @@ impl fmt::Display for Posts {
         }
         write!(f, "]")?;
         let gone: Vec<&String> = self.used.iter().filter(|id| self.index_of(id).is_none()).collect();
-        if gone.is_empty() { Ok(()) } else { write!(f, ", and gone are {gone:?}") }
+        if gone.is_empty() { Ok(()) } else { write!(f, ", with {gone:?} deleted") }
     }
 }

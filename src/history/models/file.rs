@@ -1,4 +1,4 @@
-//! A text file.
+//! A file of the file service.
 
 use std::fmt;
 use std::sync::Arc;

@@ -116,7 +116,7 @@ impl fmt::Display for Entry {
         match &self.value {
             Some(value) => write!(f, "it holds {value:?} at version {}", self.version),
             None if self.version == Monotonic::Is(0) => write!(f, "it does not exist"),
-            None => write!(f, "it does not exist any more"),
+            None => write!(f, "it no longer exists"),
         }
     }
 }

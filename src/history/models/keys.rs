@@ -1,4 +1,4 @@
-//! Keys that transactions connect, or the sessions with which they end.
+//! Keys that are connected by transactions or by a shared session.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -134,13 +134,13 @@ impl Entries {
 impl fmt::Display for Entries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.keys.is_empty() {
-            write!(f, "there is no key")?;
+            write!(f, "no key exists")?;
         }
         for (at, (key, entry)) in self.keys.iter().enumerate() {
             write!(f, "{}{key:?}: {entry}", if at > 0 { ", " } else { "" })?;
         }
         self.sessions.iter().try_for_each(|(session, SessionLifetime { until_ns, .. })| {
-            write!(f, ", and session {session} lives until {} ms at least", until_ns / 1_000_000)
+            write!(f, ", and session {session} lasts until at least {} ms", until_ns / 1_000_000)
         })
     }
 }

@@ -152,7 +152,7 @@ impl fmt::Display for LockState {
         }
         for (at, Grant { owner, token, lasts_until_ns, .. }) in self.grants.iter().enumerate() {
             let (and, until) = (if at > 0 { "; " } else { "" }, lasts_until_ns / 1_000_000);
-            write!(f, "{and}{owner:?} holds it by token {token}, until {until} ms at least")?;
+            write!(f, "{and}{owner:?} holds it with token {token}, until at least {until} ms")?;
         }
         Ok(())
     }

@@ -1,11 +1,11 @@
-//! Sequential specifications: the answers that each kind of object gives when operations run one at a time.
+//! Sequential specifications: the results that each kind of object gives when operations run one at a time.
 //!
 //! The search steps a model through the operations in one possible order. A step returns the object's next state, or
-//! `None` if the object could not have given this answer. An operation of unknown outcome has no answer; its step
+//! `None` if the object could not have given this result. An operation of unknown outcome has no result; its step
 //! returns the state if it takes effect, and the search also tries the order without it.
 //!
 //! A state holds only what is *known*. What an operation of unknown outcome left open (the version it wrote, the token
-//! it was granted) stays unknown until an answer reveals it. So every step has one result, and no state is guessed.
+//! it was granted) stays unknown until a result reveals it. So every step has one next state, and no state is guessed.
 
 mod board;
 mod decision;

@@ -97,7 +97,7 @@ impl fmt::Display for Items {
         for (at, Item { id, value, taken }) in self.items.iter().enumerate() {
             write!(f, "{}{:?}: {value:?}", if at > 0 { ", " } else { "" }, id.as_deref().unwrap_or("?"))?;
             if let Some(Taken { token, lasts_until_ns }) = taken {
-                write!(f, " taken by token {token}, until {} ms at least", lasts_until_ns / 1_000_000)?;
+                write!(f, " taken with token {token}, until at least {} ms", lasts_until_ns / 1_000_000)?;
             }
         }
         write!(f, "], and the last token is {}", self.token)

@@ -102,29 +102,26 @@ fn what_is_wrong_is_named_by_its_line() {
         (String::new(), "line 1: not a history"),
         ("nonsense".to_owned(), "line 1: not a history"),
         (format!("{get}\n"), "line 1: not a history"),
-        (r#"{"type":"history","version":2}"#.to_owned(), "line 1: this is a history of version 2"),
+        (r#"{"type":"history","version":2}"#.to_owned(), "line 1: unsupported history version 2"),
         (format!("{FIRST}{get}\n{{"), "line 3: not an event: EOF"),
         (format!("{FIRST}{get}\n[1]"), "line 3: not an event"),
         (format!("{FIRST}\u{0}"), "line 2: not an event"),
         (format!("{FIRST}{}", get.replace("kv.get", "kv.burn")), "unknown variant `kv.burn`"),
         (format!("{FIRST}{}", get.replace("\"key\"", "\"name\"")), "missing field `key`"),
         (format!("{FIRST}{}", get.replace("5", "-5")), "line 2: not an event"),
-        (format!("{FIRST}{get}\n{get}"), "line 3: process 1 begins an operation while another one"),
-        (
-            format!("{FIRST}{}\n{}", append(1), append(2)),
-            "line 3: element \"1\" is appended to list \"x\" a second time",
-        ),
+        (format!("{FIRST}{get}\n{get}"), "line 3: process 1 invokes an operation while another is pending"),
+        (format!("{FIRST}{}\n{}", append(1), append(2)), "line 3: element \"1\" is appended to list \"x\" twice"),
         (
             format!("{FIRST}{}", r#"{"type":"fail","process":2,"time_ns":0}"#),
-            "line 2: process 2 ends an operation, but",
+            "line 2: process 2 completes an operation, but",
         ),
         (
             format!("{FIRST}{get}\n{}", r#"{"type":"return","process":1,"time_ns":4,"answer":"absent"}"#),
-            "line 3: the time falls from 5 to 4 ns",
+            "line 3: time goes backwards from 5 to 4 ns",
         ),
         (
             format!("{FIRST}{get}\n{}", r#"{"type":"return","process":1,"time_ns":6,"answer":"granted","token":1}"#),
-            "line 3: kv.get \"a\" cannot be answered with 'granted with token 1'",
+            "line 3: 'granted with token 1' is not a valid result of kv.get \"a\"",
         ),
     ] {
         let error = History::read(Cursor::new(&text)).expect_err(&text).to_string();

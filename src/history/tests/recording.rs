@@ -73,5 +73,5 @@ fn an_answer_that_cannot_be_is_named() {
     let recorder = Recorder::new();
     recorder.process().invoke(get()).returned(Answer::Busy);
     let (position, error) = recorder.history().unwrap_err();
-    assert_eq!((position, error.to_string().as_str()), (1, "kv.get \"a\" cannot be answered with 'busy'"));
+    assert_eq!((position, error.to_string().as_str()), (1, "'busy' is not a valid result of kv.get \"a\""));
 }

@@ -1,11 +1,11 @@
-//! Defects put in on purpose: a suite that has never failed proves nothing.
+//! Mutants are deliberately injected defects: a suite that has never failed proves nothing.
 //!
-//! Where a protocol could go wrong it says `mutant!(NameOfTheDefect)`. That is the constant `false`, and nothing of the
-//! defect is compiled in, with three exceptions:
+//! Where a protocol could go wrong it checks `mutant!(NameOfTheDefect)`. That is the constant `false`, and nothing of
+//! the defect is compiled in, with three exceptions:
 //!
-//! | build | mutants | switched on |
+//! | build | mutants | enabled |
 //! |---|---|---|
-//! | this crate's tests, and the feature `testing` | all | by `with`, for one thread, so that seeds can run side by side |
+//! | this crate's tests, and the feature `testing` | all | by `with`, for one thread, so that seeds run in parallel |
 //! | with debug assertions | those of single-decree Paxos | by `SYNOD_MUTANT=Name`, for the process of a lab node |
 //! | every build | those of the museum | by `show`, for one thread, while it computes a step of a simulated cluster |
 //!
@@ -14,14 +14,14 @@
 //! The slow tests (`tests/slow`) look for every defect: with golden scripts, tables and models in this crate, and with
 //! seeds in the simulator's.
 //!
-//! Defects in the *order* of effects need no mark in a protocol: `tamper` drops the `Save` in question from a step's
+//! Defects in the *order* of effects need no marker in a protocol: `tamper` drops the `Save` in question from a step's
 //! effects, or moves it to their end.
 //!
 //! # To add a mutant
 //!
-//! Name it in `mutants/list.rs`, with what it does and who must find it, and write `mutant!(Name)` where it strikes (or
-//! add its record to `tamper`). If nothing finds it, it changes nothing that matters, or the suite misses something: find
-//! out which.
+//! Name it in `mutants/list.rs`, with a description and the tests that must kill it, and write `mutant!(Name)` where it
+//! takes effect (or add its record to `tamper`). If no test kills it, either it changes nothing that matters, or the
+//! suite misses something: find out which.
 
 /// Whether a defect is put in at present; a constant `false` if this build does not have it.
 #[doc(hidden)]
@@ -143,9 +143,9 @@ pub fn switch_on(name: &str) -> Result<(), String> {
     let found = Mutant::ALL.iter().find(|mutant| mutant.is_single_decree() && format!("{mutant:?}") == name);
     let mutant = found.ok_or_else(|| {
         let known: Vec<String> = single_decree().into_iter().map(|(name, _)| name).collect();
-        format!("'{name}' is no mutant of single-decree Paxos; there are {}", known.join(", "))
+        format!("unknown single-decree Paxos mutant '{name}'; expected one of {}", known.join(", "))
     })?;
-    OF_PROCESS.set(*mutant).map_err(|_| "this process has a mutant already".to_owned())
+    OF_PROCESS.set(*mutant).map_err(|_| "this process already has a mutant".to_owned())
 }
 
 /// From now on a panic of what runs with a defect makes no noise.

@@ -1,17 +1,17 @@
-//! Checks elections together with the log's Prepare and Promise behind them.
+//! Checks elections together with the log's Prepare and Promise phase that follows them.
 //!
 //! Clients sometimes force elections, and append entries so that nodes have logs of different length. Disks are
-//! damaged, rolled back and wiped: only a node that has lost its memory may ask again for an epoch, and only for one
-//! that no majority had promised. [`rule`] names the invariants.
+//! corrupted, rolled back and wiped: only a node that has lost state may campaign for the same epoch again, and only
+//! for one that no majority had promised. [`rule`] names the invariants.
 //!
 //! # Liveness
 //!
 //! A healed core must elect one coordinator in time ([`LATE_TICKS`] for messages still in transit, then
-//! [`SOON_TICKS`]), and keep it ten times as long, whatever the other nodes do: they may be deaf, mute, partitioned in
-//! any shape, suspended, and crash and restart. Two events may still change the coordinator. One that is outside the
-//! core may fail at any time. And a node may reveal that it had promised a higher epoch, which a coordinator must then
-//! exceed. With `preempt` all nodes must be healed, and the node with the highest rank must be the coordinator, before
-//! it has to last.
+//! [`SOON_TICKS`]), and keep it ten times as long, whatever the other nodes do: they may be unable to receive or to
+//! send, partitioned in any shape, suspended, and crash and restart. Two events may still change the coordinator. A
+//! coordinator outside the core may fail at any time. And a node may reveal that it had promised a higher epoch, which
+//! a coordinator must then exceed. With `preempt` the coordinator has to be stable only once all nodes are healed and
+//! the node with the highest rank is the coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,17 +39,17 @@ use crate::report::Tally;
 /// The names of the invariants.
 mod rule {
     rules! {
-        ONE_COORDINATOR = "an epoch has at most one coordinator, in one of its lives";
-        EPOCHS_GROW = "epochs grow, also across a restart";
-        SAVED_FIRST = "nothing is heard of an epoch before it is saved";
-        MAJORITY = "a majority has promised an epoch before it is used";
-        ELIGIBLE = "only who hears a majority in both directions stands, takes over, and wins";
-        LEADS = "who leads the log coordinates";
+        ONE_COORDINATOR = "an epoch has at most one coordinator, within one boot";
+        EPOCHS_GROW = "epochs increase, even across restarts";
+        SAVED_FIRST = "an epoch is durable before it is announced";
+        MAJORITY = "a majority promises an epoch before it is used";
+        ELIGIBLE = "only a node with two-way links to a majority campaigns, takes over or wins";
+        LEADS = "the log's leader is the coordinator";
     }
     // Liveness.
     pub(super) const FEW: &str = "an election costs at most c·n² messages";
-    pub(super) const SOON: &str = "when all are healed, one coordinates within a bound";
-    pub(super) const KEPT: &str = "a core keeps its coordinator";
+    pub(super) const SOON: &str = "a fully healed cluster elects a coordinator in bounded time";
+    pub(super) const KEPT: &str = "a healed core keeps its coordinator";
 }
 
 /// The longest that an election message may be in transit.
@@ -139,10 +139,12 @@ impl ElectionChecker {
         let key = (who.generation, epoch);
         let starts = *self.epochs.entry(key).or_default().asked.get_or_insert(who.starts);
         ensure(starts == who.starts, rule::EPOCHS_GROW, || {
-            format!("{} asks for {epoch}, as it did in its life {starts}", who.node)
+            format!("{} campaigns for {epoch}, which it already used in boot {starts}", who.node)
         })?;
         let before = self.seen(who.node).asked.replace(key);
-        ensure(before <= Some(key), rule::EPOCHS_GROW, || format!("{} asks for {epoch} after {before:?}", who.node))
+        ensure(before <= Some(key), rule::EPOCHS_GROW, || {
+            format!("{} campaigns for {epoch} after {before:?}", who.node)
+        })
     }
 
     /// A node learns of a coordinator.
@@ -151,7 +153,7 @@ impl ElectionChecker {
         let promised = &self.epochs.entry(key).or_default().promised;
         ensure(promised.len() >= majority, rule::MAJORITY, || {
             let (epoch, count) = (key.1, promised.len());
-            format!("{node} recognizes a leader of epoch {epoch}, which has {count} of the {majority} promises needed")
+            format!("{node} recognises a leader of epoch {epoch}, which has {count} of the {majority} promises needed")
         })
     }
 
@@ -160,7 +162,7 @@ impl ElectionChecker {
         let known = &mut self.epochs.entry((who.generation, epoch)).or_default().coordinator;
         let known = *known.get_or_insert((who.node, who.starts));
         ensure(known == (who.node, who.starts) && epoch.node == who.node, rule::ONE_COORDINATOR, || {
-            format!("{} coordinates in {epoch}, and {} did in its life {}", who.node, known.0, known.1)
+            format!("{} is coordinator of {epoch}, but so was {} in boot {}", who.node, known.0, known.1)
         })
     }
 
@@ -184,16 +186,16 @@ impl ElectionChecker {
         let all = healing.core.len() == self.members.len() && !self.options.bully.preempt;
         ensure(!all || healing.kept.is_some() || healing.ticks <= LATE_TICKS + SOON_TICKS, rule::SOON, || {
             let views: Vec<_> = self.nodes.iter().map(|(id, seen)| (id.number(), seen.coordinator)).collect();
-            format!("{} ticks after all were healed they see {views:?}", healing.ticks)
+            format!("{} ticks after healing, the coordinators by node are {views:?}", healing.ticks)
         })?;
         let n = self.members.len() as u64;
         ensure(!all || healing.messages <= C * n * n, rule::FEW, || {
-            format!("{} messages about elections among {n} nodes", healing.messages)
+            format!("{} election messages among {n} nodes", healing.messages)
         })?;
         let Some((epoch, since)) = healing.kept.filter(|_| healing.core.contains(&node)) else { return Ok(()) };
         let view = self.nodes.get(&node).and_then(|seen| seen.coordinator);
         ensure(view == Some(epoch), rule::KEPT, || {
-            format!("{epoch:?} was everybody's for {} ticks, and {node} sees {view:?}", healing.ticks - since)
+            format!("all nodes followed {epoch:?} for {} ticks, but {node} now follows {view:?}", healing.ticks - since)
         })
     }
 
@@ -276,8 +278,8 @@ impl Subject for ElectionChecker {
         match healing.kept {
             Some((_, since)) if healing.ticks - since >= KEPT_TICKS || is_over => Ok(()),
             None if may_change && agreed => Ok(()),
-            Some(((_, epoch), _)) => Err(format!("{epoch} has yet to last")),
-            None => Err(format!("the nodes see {views:?}")),
+            Some(((_, epoch), _)) => Err(format!("{epoch} has not lasted long enough")),
+            None => Err(format!("the nodes follow {views:?}")),
         }
     }
 
@@ -296,7 +298,7 @@ impl Subject for ElectionChecker {
             Message::Heartbeat(_) | Message::Resign(_) => false,
         };
         let eligible = || host.strong().is_some_and(|strong| strong.bully().status().eligible);
-        ensure(!acts || eligible(), rule::ELIGIBLE, || format!("{} says {message:?}", who.node))
+        ensure(!acts || eligible(), rule::ELIGIBLE, || format!("{} sends {message:?}", who.node))
     }
 
     fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
@@ -307,7 +309,7 @@ impl Subject for ElectionChecker {
         let leads = strong.log().leads();
         let coordinates = status.epoch.filter(|_| status.state == State::Coordinating);
         ensure(leads.is_none() || leads == coordinates, rule::LEADS, || {
-            format!("{} leads {leads:?} and coordinates {coordinates:?}", who.node)
+            format!("{} is leader of {leads:?} but coordinator of {coordinates:?}", who.node)
         })?;
         let key = status.epoch.map(|epoch| (who.generation, epoch));
         let seen = self.seen(who.node);
@@ -354,7 +356,7 @@ impl Subject for ElectionChecker {
         };
         let (kept, moved) = (disk.log.promised, disk.generation != who.generation);
         ensure(moved || kept >= Some(epoch), rule::SAVED_FIRST, || {
-            format!("{} tells of {epoch} with {kept:?} on disk", who.node)
+            format!("{} announces {epoch} with {kept:?} on disk", who.node)
         })
     }
 
@@ -367,7 +369,7 @@ impl Subject for ElectionChecker {
         let promised = promised.map(|epoch| (who.generation, epoch));
         let saved = self.seen(who.node).promised.filter(|(generation, _)| *generation == who.generation);
         ensure(promised >= saved, rule::EPOCHS_GROW, || {
-            format!("{} comes back with {promised:?} promised; saved was {saved:?}", who.node)
+            format!("{} restarts with promise {promised:?}, but had synced {saved:?}", who.node)
         })
     }
 

@@ -26,13 +26,13 @@ use crate::report::Tally;
 /// The names of the invariants.
 mod rule {
     rules! {
-        WRITTEN = "every value that appears was written by a client";
-        ONE_OPERATION = "a stamp names one operation";
-        ABOVE = "an operation is stamped above all that its server has seen";
-        SAVED_FIRST = "nothing is heard of an operation, or that it is covered, before it is saved";
-        KEPT = "what was synced of the board is there after a crash";
-        GONE = "what was deleted never comes back";
-        FALLS = "what a node covers never falls";
+        WRITTEN = "every visible value was written by a client";
+        ONE_OPERATION = "a stamp identifies one operation";
+        ABOVE = "an operation's stamp exceeds all stamps that its server has seen";
+        SAVED_FIRST = "operations and version vectors are durable before they are sent";
+        KEPT = "synced board state survives a crash";
+        GONE = "a deleted entry never reappears";
+        FALLS = "a node's version vector never decreases";
     }
 }
 
@@ -113,11 +113,11 @@ impl Boards {
         let first = known.entry(operation.stamp).or_insert_with(|| operation.clone());
         let again = self.used_again.contains(&(who.generation, operation.stamp));
         ensure(first == operation || again, rule::ONE_OPERATION, || {
-            format!("{} tells of {operation:?}, and {first:?} was told before", who.node)
+            format!("{} sends {operation:?}, but {first:?} has the same stamp", who.node)
         })?;
         let Some(text) = &operation.text else { return Ok(()) };
         let written = self.written.get(&who.generation).is_some_and(|written| written.contains(&**text));
-        ensure(written, rule::WRITTEN, || format!("{} tells of {operation:?}", who.node))
+        ensure(written, rule::WRITTEN, || format!("{} sends {operation:?}", who.node))
     }
 
     /// The receivers of an operation may rely on it, so it must be durable.
@@ -126,7 +126,7 @@ impl Boards {
         let covered = self.covered.get(&who.node).is_some_and(|before| before.covers_all(&have.versions));
         let is_so = covered || versions.covers_all(&have.versions);
         ensure(disk.generation != who.generation || is_so, rule::SAVED_FIRST, || {
-            format!("{} says that it covers {}, with {versions} and {forgotten} on disk", who.node, have.versions)
+            format!("{} reports version vector {}, with {versions} and {forgotten} on disk", who.node, have.versions)
         })
     }
 
@@ -204,7 +204,7 @@ impl Subject for Boards {
         let Some(first) = core.first() else { return Ok(()) };
         let generation = first.generation();
         if core.iter().any(|host| host.generation() != generation) {
-            return Err("the nodes live in several generations".to_owned());
+            return Err("the nodes are in different generations".to_owned());
         }
         let Some(board) = first.protocol::<Eventual>() else { return Ok(()) };
         let status = board.status();
@@ -213,14 +213,14 @@ impl Subject for Boards {
             if (other.digest, &other.versions) != (status.digest, &status.versions) {
                 let (one, two) = (&status.versions, &other.versions);
                 return Err(format!(
-                    "{} covers {one}, and {} {two}, or they show different boards",
+                    "{} (version vector {one}) and {} ({two}) have not converged",
                     first.id(),
                     host.id()
                 ));
             }
             let back = self.deleted.get(&(host.id(), generation)).into_iter().flatten();
             if let Some(id) = back.clone().find(|id| board.board().text(**id).is_some()) {
-                return Err(format!("{} had deleted {id}, which is on the boards", host.id()));
+                return Err(format!("{} deleted {id}, but it is still on the boards", host.id()));
             }
         }
         // An operation that a server of the core saved must be visible, unless a later one has replaced it.
@@ -231,7 +231,7 @@ impl Subject for Boards {
             let stands = entry.is_none_or(|entry| entry.text.is_none() || entry.stamp >= *stamp);
             let is_deleted = entry.is_none_or(|entry| entry.text.is_none());
             if !stands || (operation.text.is_none() && !is_deleted) {
-                return Err(format!("{operation:?} was taken, and {entry:?} stands"));
+                return Err(format!("{operation:?} was accepted, but the board has {entry:?}"));
             }
         }
         Ok(())
@@ -256,7 +256,7 @@ impl Subject for Boards {
         let highest = seen.filter(|(server, _)| *server != who.node).map(|(_, clock)| clock).max().unwrap_or(0);
         let stamp = spread.operation.stamp;
         ensure(stamp.clock >= highest && stamp.clock > spread.previous, rule::ABOVE, || {
-            format!("{} stamps {}, and has seen {highest}", who.node, spread.operation.stamp)
+            format!("{} stamps {}, but has seen {highest}", who.node, spread.operation.stamp)
         })
     }
 
@@ -308,7 +308,9 @@ impl Subject for Boards {
                     let falls = !record.versions.covers_all(&stored_state.versions);
                     let (before, after) = (stored_state.versions.clone(), record.versions.clone());
                     stored_state.apply(record);
-                    ensure(!falls, rule::FALLS, || format!("{node} covered {before}, and covers {after}"))?;
+                    ensure(!falls, rule::FALLS, || {
+                        format!("the version vector of {node} went from {before} to {after}")
+                    })?;
                 }
             }
         }
@@ -319,7 +321,7 @@ impl Subject for Boards {
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
         for id in self.deleted.get(&(who.node, who.generation)).into_iter().flatten() {
             ensure(board.board().text(*id).is_none(), rule::GONE, || {
-                format!("{} had deleted {id}, and shows it again", who.node)
+                format!("{} deleted {id}, but shows it again", who.node)
             })?;
         }
         Ok(())
@@ -330,7 +332,7 @@ impl Subject for Boards {
         let (generation, stored_state) = self.stored_state(who.node);
         let same = *generation != who.generation || board.board().memory() == stored_state;
         ensure(same, rule::KEPT, || {
-            format!("{} comes back with {:?}, and had saved {stored_state:?}", who.node, board.board().memory())
+            format!("{} restarts with {:?}, but had synced {stored_state:?}", who.node, board.board().memory())
         })?;
         self.stepped(who, host)
     }

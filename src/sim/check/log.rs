@@ -1,24 +1,24 @@
 //! Checks the replicated log, together with its elections and its services.
 //!
-//! [`ledger`] follows what every disk contains, and derives from it which entries are chosen; [`replay`] applies these
-//! on a reference that never fails; [`clients`] make calls and compare the answers; [`quorums`] asks whether any
-//! majority could do harm. [`rule`] names the invariants.
+//! [`ledger`] tracks the content of every disk and derives which entries are chosen; [`replay`] applies them to a
+//! reference state machine that never fails; [`clients`] make calls and check the responses; [`quorums`] checks whether
+//! any majority could violate safety. [`rule`] names the invariants.
 //!
 //! # Faults
 //!
-//! All faults are enabled. Disks are wiped, rolled back, and damaged row by row. A node that has forgotten something
-//! asks the others, and takes part in no quorum until enough have answered (see [`synod_protocol::recovery`]). The
-//! simulation avoids losses that no protocol could survive: enough other nodes remember that the node can ask N − m + 1
-//! of them, and every damaged entry has an intact copy somewhere.
+//! All faults are enabled. Disks are wiped, rolled back, and corrupted row by row. A node that has lost state recovers
+//! it from its peers, and takes part in no quorum until enough have responded (see [`synod_protocol::recovery`]). The
+//! simulation avoids losses that no protocol could survive: at least N − m + 1 other nodes keep their state, and every
+//! corrupt entry has an intact copy somewhere.
 //!
 //! # Members
 //!
-//! In some seeds administrators change the members ([`members`]), by calls at any node; a few nodes beside the founders
-//! can join. Majorities are then counted among the members of the log in question. A core must make progress only while
-//! it has a majority of the chosen members *and* of the members at the end of every log in it: a leader may have
-//! crashed with a change that only some logs contain. A node with such a log can neither lead without a majority of
-//! those members, nor follow a leader with a shorter log. A disk is harmed only while all other members of all these
-//! memberships remember everything: see [`Subject::may_forget`].
+//! In some seeds administrators change the members ([`members`]), by calls at any node; a few nodes besides the initial
+//! members can join. Majorities are then counted among the members of the log in question. A core must make progress
+//! only while it has a majority of the chosen members *and* of the members at the end of every log in it: a leader may
+//! have crashed with a change that only some logs contain. A node with such a log can neither lead without a majority
+//! of those members, nor follow a leader with a shorter log. A disk fault is injected only while all other members of
+//! all these memberships have their full state: see [`Subject::may_forget`].
 //!
 //! The network may duplicate a forwarded command, which must still become a single entry. It never duplicates a
 //! membership change or a refusal, because nodes send these once, over a connection.
@@ -203,7 +203,7 @@ impl LogChecker {
     fn promised(&self, who: NodeIdentity, epoch: Ballot) -> Verdict {
         let Some(stored_log) = self.stored_log(who) else { return Ok(()) };
         ensure(stored_log.promised >= Some(epoch), rule::SAVED_FIRST, || {
-            format!("{} tells of a promise of {epoch} with {:?} on disk", who.node, stored_log.promised)
+            format!("{} reports a promise of {epoch} with {:?} on disk", who.node, stored_log.promised)
         })
     }
 
@@ -211,7 +211,7 @@ impl LogChecker {
     fn accepted(&self, who: NodeIdentity, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
         let Some(had) = self.stored_log(who).map(|stored_log| stored_log.reportable(is_vote)) else { return Ok(()) };
         ensure(had >= (epoch, length), rule::SAVED_FIRST, || {
-            format!("{} tells that it has {length} of {epoch:?} with {had:?} on disk", who.node)
+            format!("{} reports log length {length} in {epoch:?} with {had:?} on disk", who.node)
         })
     }
 
@@ -246,12 +246,14 @@ impl LogChecker {
             )?;
             if let Ok(Command { action: Action::Learner { node, address }, .. }) = Command::decode(command) {
                 let asked = self.changes.as_ref().map(|changes| changes.learned(node, address.is_some()));
-                asked.unwrap_or_else(|| ensure(false, rule::ONE_STEP, || format!("no client asked for {node}")))?;
+                asked.unwrap_or_else(|| {
+                    ensure(false, rule::ONE_STEP, || format!("no client requested learner {node}"))
+                })?;
             }
         }
         members.iter().try_for_each(|(before, after)| match &self.changes {
             Some(changes) => changes.chosen(before, after),
-            None => ensure(false, rule::ONE_STEP, || format!("no client asked for {after:?}")),
+            None => ensure(false, rule::ONE_STEP, || format!("no client requested membership {after:?}")),
         })
     }
 
@@ -265,7 +267,7 @@ impl LogChecker {
                 // A vote from before a loss, marked by its incarnation, is based on what was saved then.
                 let has_forgotten = who.incarnation < disk.recovery.life.incarnation;
                 let proven = has_forgotten || self.stored_log(who).is_none_or(|stored_log| stored_log.proven);
-                ensure(proven || !votes, rule::SAVED_FIRST, || format!("{} votes without a memory", who.node))?;
+                ensure(proven || !votes, rule::SAVED_FIRST, || format!("{} votes without persistent state", who.node))?;
                 if *votes {
                     self.ledger(who.generation).voted(who.node, *epoch, (holds.accepted, holds.length));
                 }
@@ -304,7 +306,10 @@ impl LogChecker {
             Some((client, sequence)) => {
                 let last = ledger.replay.last_request(client);
                 ensure(last.is_some_and(|(last, _)| *last >= sequence), rule::ANSWER, || {
-                    format!("{} answers {client}/{sequence} with {reply:?}, and it is not chosen", who.node)
+                    format!(
+                        "{} responds to {client}/{sequence} with {reply:?}, but the request is not chosen",
+                        who.node
+                    )
                 })?;
                 last.filter(|(last, _)| *last == sequence).map(|(_, reply)| reply)
             }
@@ -312,7 +317,7 @@ impl LogChecker {
         };
         let waited = |first: &Reply| matches!((first, reply), (Reply::Lock { .. }, Reply::Lock { .. }));
         ensure(first.is_none_or(|first| first == reply || waited(first)), rule::ANSWER, || {
-            format!("{} answers {reply:?}, and the replay {first:?}", who.node)
+            format!("{} responds with {reply:?}, but the replay gives {first:?}", who.node)
         })?;
         match reply.position() {
             Some(at) => ledger.committed(who.node, at.counter),
@@ -324,7 +329,7 @@ impl LogChecker {
     /// chosen.
     fn looked_at(&self, who: NodeIdentity, memory: &DurableState, leads: bool) -> Verdict {
         let Some(stored_log) = self.stored_log(who) else {
-            return ensure(false, rule::DURABLE, || format!("{} is in a generation that its disk knows not", who.node));
+            return ensure(false, rule::DURABLE, || format!("the generation of {} is not on its disk", who.node));
         };
         let kept = (
             stored_log.promised,
@@ -336,11 +341,13 @@ impl LogChecker {
         // A leader saves its newest entries at the end of the batch.
         let ends = if leads { memory.length().min(stored_log.length()) } else { memory.length() };
         let held = (memory.promised, memory.accepted, memory.proven, ends, memory.entries.hash_at(ends));
-        ensure(kept == held, rule::DURABLE, || format!("{} holds {held:?}, and its disk {kept:?}", who.node))?;
+        ensure(kept == held, rule::DURABLE, || format!("{} has {held:?} in memory but {kept:?} on disk", who.node))?;
         let covered = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let held = memory.members_at(ends.max(covered)).map(|members| members.members());
         let kept = stored_log.members().map(|(_, members)| members);
-        ensure(kept == held, rule::DURABLE, || format!("{} goes by {held:?}, and its disk {kept:?}", who.node))
+        ensure(kept == held, rule::DURABLE, || {
+            format!("{} has membership {held:?} in memory but {kept:?} on disk", who.node)
+        })
     }
 }
 
@@ -423,12 +430,12 @@ impl Subject for LogChecker {
         let all = core;
         let core: Vec<&Host> = all.iter().copied().filter(ours).collect();
         if core.iter().any(|host| host.generation() != generation) {
-            return Err("the nodes live in several generations".to_owned());
+            return Err("the nodes are in different generations".to_owned());
         }
         let goal = self.clients.goal();
         let last = self.ledgers.get(&generation).and_then(|ledger| ledger.replay.last_request("goal"));
         if last.is_none_or(|(last, _)| *last < goal) {
-            return Err(format!("goal {goal} is not chosen"));
+            return Err(format!("liveness probe {goal} is not chosen"));
         }
         let chosen = self.ledgers.get(&generation).map_or(0, Ledger::chosen);
         // Learners have the log, too, as long as they are up and remember theirs.
@@ -437,22 +444,26 @@ impl Subject for LogChecker {
         for host in all.iter().filter(|host| learners.contains(&host.id()) && !members.contains(host.id())) {
             let Some(strong) = host.strong().filter(|strong| strong.log().votes()) else { continue };
             if host.generation() == generation && strong.applied() != chosen {
-                return Err(format!("the learner {} has applied {} of {chosen} slots", host.id(), strong.applied()));
+                return Err(format!("learner {} has applied {} of {chosen} entries", host.id(), strong.applied()));
             }
         }
         for host in core {
             let Some(strong) = host.strong() else { continue };
             if strong.log().members() != members {
-                return Err(format!("{} goes by {:?}, not {members:?}", host.id(), strong.log().members()));
+                return Err(format!(
+                    "{} uses membership {:?}, expected {members:?}",
+                    host.id(),
+                    strong.log().members()
+                ));
             }
             if strong.applied() != chosen {
-                return Err(format!("{} has applied {} of {chosen} slots", host.id(), strong.applied()));
+                return Err(format!("{} has applied {} of {chosen} entries", host.id(), strong.applied()));
             }
             if !strong.log().votes() {
-                return Err(format!("{} may not vote", host.id()));
+                return Err(format!("{} cannot vote", host.id()));
             }
             if strong.waiting() > 0 {
-                return Err(format!("{} has not answered all calls", host.id()));
+                return Err(format!("{} has pending calls", host.id()));
             }
         }
         Ok(())
@@ -498,7 +509,7 @@ impl Subject for LogChecker {
         }
         let (applied, committed, length) = (strong.applied(), memory.committed, memory.length());
         ensure(applied <= committed && committed <= length, rule::ORDER, || {
-            format!("{} has applied {applied}, committed {committed}, of {length}", who.node)
+            format!("{} has applied index {applied}, commit index {committed} and log length {length}", who.node)
         })
     }
 
@@ -524,7 +535,11 @@ impl Subject for LogChecker {
         ledger.committed(who.node, memory.committed)?;
         let (applied, hash) = (strong.applied(), strong.services().state_hash());
         ensure(ledger.replay.hash_at(applied) == Some(hash), rule::STATE, || {
-            format!("{} has {hash:016x} after slot {applied}, not {:016x?}", who.node, ledger.replay.hash_at(applied))
+            format!(
+                "{} has state hash {hash:016x} at index {applied}, expected {:016x?}",
+                who.node,
+                ledger.replay.hash_at(applied)
+            )
         })?;
         log.leads().map_or(Ok(()), |epoch| ledger.leads(who.node, who.starts, epoch))
     }
@@ -599,7 +614,7 @@ impl Subject for LogChecker {
             (stored_log.promised, stored_log.accepted, stored_log.proven, stored_log.length(), stored_log.last_hash());
         let entries = &memory.entries;
         let held = (memory.promised, memory.accepted, memory.proven, entries.length(), entries.last_hash());
-        ensure(kept == held, rule::KEPT, || format!("{} comes back with {held:?}, and had saved {kept:?}", who.node))
+        ensure(kept == held, rule::KEPT, || format!("{} restarts with {held:?}, but had synced {kept:?}", who.node))
     }
 
     fn ended(&mut self) -> Verdict {

@@ -1,7 +1,7 @@
-//! Checks a run: for each protocol there is a [`Subject`], which acts as its clients and knows its invariants.
+//! Checks a run: for each protocol there is a [`Subject`], which acts as its clients and checks its invariants.
 //!
-//! The world reports every event to every subject, through the hooks below; a subject that returns [`BrokenInvariant`] ends the
-//! run. A subject knows more than any node: all messages, all disks, and every life of every node.
+//! The world reports every event to every subject, through the hooks below; a subject that returns [`BrokenInvariant`]
+//! ends the run. A subject has a global view: all messages, all disks, and every boot of every node.
 
 /// Names the invariants that hold after every step, and lists them in `ALL`.
 macro_rules! rules {

@@ -1,16 +1,16 @@
 //! Checks overlays of a few nodes under every fault: Chord, flooding and the index, side by side on the same nodes.
 //!
 //! Clients set, get and remove a few keys of each, and make nodes leave and rejoin the ring. Every value is set only
-//! once, so a value identifies its call. No disk is damaged or lost here; [`crate::overlay::measure`] shows how
+//! once, so a value identifies its call. No disk is wiped or rolled back here; [`crate::overlay::measure`] shows how
 //! well replication protects the keys.
 //!
-//! None of the three guarantees much while links are cut. So most rules concern which data are durable when they are
-//! acknowledged, and which may not appear; the others apply to the calm phase. [`rule`] names the invariants.
+//! None of the three guarantees much while links are cut. So most invariants concern which data are durable when they
+//! are acknowledged, and which may not appear; the others apply to the quiescent phase. [`rule`] names the invariants.
 //!
 //! # Liveness
 //!
-//! No majority is needed here, so all nodes heal at once. Then all nodes are told to join. For each overlay, clients
-//! get every key and then set one at each node, until three conditions hold: every answer is correct; the ring equals
+//! No majority is needed here, so all nodes heal at once. Then all nodes are asked to join. For each overlay, clients
+//! get every key and then set one at each node, until three conditions hold: every response is correct; the ring equals
 //! that of a sorted map of its points; and exactly the owners of each key hold it, in the newest version that any disk
 //! ever stored.
 
@@ -43,17 +43,17 @@ use crate::report::Tally;
 /// The names of the invariants.
 mod rule {
     rules! {
-        ONE_VALUE = "a stamp names one version of a key";
+        ONE_VALUE = "a stamp identifies one version of a key";
         NEWER = "a copy in the hash table is replaced only by a newer version";
-        SAVED_FIRST = "what is acknowledged has been saved";
-        COPIES = "a set of the hash table is answered when as many nodes as it says have saved it";
-        WRITTEN = "what is found was set by a client, to that key";
-        DEFINITE = "what is said not to have happened never does";
-        ONCE = "a call is answered once, by the node that was asked";
-        ROUTE = "a route begins where the call was made, has no loop, and an end";
+        SAVED_FIRST = "acknowledged data are durable";
+        COPIES = "a hash table set is durable on as many nodes as its response reports";
+        WRITTEN = "a value found under a key was set there by a client";
+        DEFINITE = "a call that failed definitely never takes effect";
+        ONCE = "a call gets one response, from the node that received it";
+        ROUTE = "a route starts at the called node, has no loop and is bounded";
     }
     // Liveness.
-    pub(super) const ANSWERED: &str = "a call is answered when its deadline is over";
+    pub(super) const ANSWERED: &str = "a call gets a response by its deadline";
 }
 
 /// The number of keys per overlay; the first half is never removed.
@@ -99,7 +99,7 @@ struct Origin {
 }
 
 fn name(at: usize) -> Key {
-    Key::new(&format!("key {at}")).expect("a short text is a key")
+    Key::new(&format!("key {at}")).expect("a short string is a valid key")
 }
 
 fn is_removed(at: usize) -> bool {
@@ -142,7 +142,7 @@ impl OverlayChecker {
 
     fn answered(&mut self, who: NodeIdentity, request: RequestId, result: &Result<Answer, Failure>) -> Verdict {
         let open = self.open.remove(&request).filter(|open| open.node == who.node);
-        ensure(open.is_some(), rule::ONCE, || format!("{} answers call {}: {result:?}", who.node, request.0))?;
+        ensure(open.is_some(), rule::ONCE, || format!("{} responds to call {}: {result:?}", who.node, request.0))?;
         self.sweeps.iter_mut().for_each(|sweep| sweep.answered(who.generation, request, result, &self.ledger));
         match result {
             Ok(answer) => self.tally.answered(answer.value.is_some()),
@@ -150,7 +150,7 @@ impl OverlayChecker {
             Err(_) => self.tally.answered_refused += 1,
         }
         let Some((which, call)) = open.and_then(|open| open.what) else { return Ok(()) };
-        let about = || format!("{}, asked for {call:?} of {which:?}, answers {result:?}", who.node);
+        let about = || format!("{} responds to {call:?} on {which:?} with {result:?}", who.node);
         match (&call, result) {
             (_, Ok(answer)) => {
                 let hops: BTreeSet<NodeId> = answer.hops.iter().copied().collect();
@@ -169,7 +169,7 @@ impl OverlayChecker {
     }
 
     fn done(&self, who: NodeIdentity, which: OverlayKind, call: &KeyCall, answer: &Answer) -> Verdict {
-        let about = || format!("{}, asked for {call:?} of {which:?}, answers {answer:?}", who.node);
+        let about = || format!("{} responds to {call:?} on {which:?} with {answer:?}", who.node);
         let key = call.key();
         match (call, &answer.value) {
             (KeyCall::Get { .. }, Some(value)) => {
@@ -262,7 +262,7 @@ impl Subject for OverlayChecker {
     fn settled(&self, core: &[&Host]) -> Result<(), String> {
         let late = self.open.values().find(|open| open.until + LATE_TICKS < self.ticks);
         if let Some(open) = late {
-            return Err(format!("{} has not answered {:?}: {}", open.node, open.what, rule::ANSWERED));
+            return Err(format!("{} has not responded to {:?}; expected: {}", open.node, open.what, rule::ANSWERED));
         }
         self.sweeps.iter().try_for_each(Sweep::settled)?;
         quiescence::is_in_order(core, self.options, &self.ledger)

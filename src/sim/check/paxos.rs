@@ -26,20 +26,20 @@ use crate::report::Tally;
 /// The names of the invariants.
 mod rule {
     rules! {
-        PROMISE_FALLS = "a promise never falls, also across a restart";
-        GENERATION_FALLS = "a generation never falls";
-        KEPT = "what was synced is there after a crash";
-        ACCEPTED_PROMISED = "accepted is never above promised";
+        PROMISE_FALLS = "a promise never decreases, even across restarts";
+        GENERATION_FALLS = "a generation never decreases";
+        KEPT = "synced state survives a crash";
+        ACCEPTED_PROMISED = "the accepted ballot never exceeds the promised ballot";
         ONE_VALUE = "a ballot has one value";
         ONE_OWNER = "a ballot has one owner";
         ONE_USE = "a ballot is never used twice";
-        MAJORITY = "before an Accept leaves, a majority of distinct members has promised its ballot";
+        MAJORITY = "an Accept is sent only after a majority of distinct members promised its ballot";
         ADOPT = "an Accept carries the value of the highest ballot accepted among its promises";
-        PROPOSED = "only what was proposed is chosen";
-        ONE_CHOSEN = "one value is chosen, and it never changes";
-        COMMITTED = "what is committed was chosen by a majority in one ballot";
-        SAVED_FIRST = "nothing is heard of a promise or an acceptance before it is saved";
-        ANSWER = "a client is answered once, and truly";
+        PROPOSED = "only a proposed value is chosen";
+        ONE_CHOSEN = "at most one value is chosen, and it never changes";
+        COMMITTED = "a learned value was accepted by a majority in one ballot";
+        SAVED_FIRST = "promises and acceptances are durable before they are sent";
+        ANSWER = "a client gets one response, which matches the actual outcome";
     }
 }
 
@@ -120,7 +120,7 @@ impl Paxos {
         }
         let chosen = &watched.chosen;
         ensure(chosen.as_ref() == Some(value), rule::COMMITTED, || {
-            format!("{instance}: {node} has decided {value}, but {} is chosen", shown(chosen.as_ref()))
+            format!("{instance}: {node} has learned {value}, but {} is chosen", shown(chosen.as_ref()))
         })
     }
 
@@ -135,9 +135,9 @@ impl Paxos {
         let node = who.node;
         ensure(ballot.node == node, rule::ONE_OWNER, || format!("{node} runs ballot {ballot}"))?;
         ensure(run.started_in != Some(who.starts), rule::ONE_USE, || {
-            format!("{node} starts ballot {ballot} twice in one life")
+            format!("{node} starts ballot {ballot} twice without a restart")
         })?;
-        ensure(!run.is_out, rule::ONE_USE, || format!("{node} uses {ballot} again, which others have heard of"))?;
+        ensure(!run.is_out, rule::ONE_USE, || format!("{node} reuses {ballot}, which it has already sent"))?;
         run.started_in = Some(who.starts);
         run.promises = BTreeMap::from([(node, accepted)]);
         Ok(())
@@ -147,7 +147,7 @@ impl Paxos {
     fn tell(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
         let saved = on_disk(disk, who, instance).map(|state| state.and_then(|state| state.promised));
         ensure(saved.is_none_or(|saved| saved >= Some(ballot)), rule::SAVED_FIRST, || {
-            format!("{instance}: {} tells of a promise of {ballot} with {} on disk", who.node, shown(saved.flatten()))
+            format!("{instance}: {} reports a promise of {ballot} with {} on disk", who.node, shown(saved.flatten()))
         })?;
         let held = self.held(who.node, who.generation, instance);
         held.told = held.told.max(Some(ballot));
@@ -159,20 +159,24 @@ impl Paxos {
         let accepted = |state: &InstanceState| state.accepted.as_ref().map(|(ballot, _)| *ballot);
         let saved = on_disk(disk, who, instance).map(|state| state.and_then(accepted));
         ensure(saved.is_none_or(|saved| saved >= Some(ballot)), rule::SAVED_FIRST, || {
-            format!("{instance}: {} tells that it accepted {ballot} with {} on disk", who.node, shown(saved.flatten()))
+            format!(
+                "{instance}: {} reports that it accepted {ballot} with {} on disk",
+                who.node,
+                shown(saved.flatten())
+            )
         })?;
         self.tell(who, instance, ballot, disk)
     }
 
     fn outcome(&mut self, who: NodeIdentity, request: RequestId, outcome: &Outcome) -> Verdict {
         let Some((_, (generation, instance), proposed)) = self.requests.remove(&request) else {
-            return ensure(false, rule::ANSWER, || format!("{request:?} was answered twice"));
+            return ensure(false, rule::ANSWER, || format!("{request:?} got two responses"));
         };
         match outcome {
             Outcome::Chosen { value, yours, .. } => {
                 self.tally.answered_chosen += 1;
                 ensure(*yours == (proposed == *value), rule::ANSWER, || {
-                    format!("{request:?} proposed {proposed} and is told that yours is {yours} for {value}")
+                    format!("{request:?} proposed {proposed}, but got `yours` = {yours} for {value}")
                 })?;
                 self.held(who.node, generation, &instance).answered = true;
                 self.decided(who.node, generation, &instance, value)
@@ -185,7 +189,7 @@ impl Paxos {
                 self.tally.answered_refused += 1;
                 let watched = self.instance_record(generation, &instance);
                 ensure(watched.chosen.as_ref() != Some(&proposed), rule::ANSWER, || {
-                    format!("{instance}: {proposed} is chosen, and its client was told {outcome:?}")
+                    format!("{instance}: {proposed} is chosen, but its client got {outcome:?}")
                 })?;
                 watched.refused.insert(proposed);
                 Ok(())
@@ -251,7 +255,7 @@ impl Subject for Paxos {
         let Some(generation) = core.first().map(|host| host.generation()) else { return Ok(()) };
         if core.iter().any(|host| host.generation() != generation) {
             let each: Vec<u64> = core.iter().map(|host| host.generation()).collect();
-            return Err(format!("the nodes live in generations {each:?}"));
+            return Err(format!("the nodes are in generations {each:?}"));
         }
         let held = core.iter().filter_map(|host| self.nodes.get(&(host.id(), generation))).flatten();
         let mut known: BTreeSet<&Instance> =
@@ -262,10 +266,10 @@ impl Subject for Paxos {
         );
         for host in core {
             if let Some(instance) = known.iter().find(|instance| !knows(host, instance)) {
-                return Err(format!("{} does not know what was chosen in {instance}", host.id()));
+                return Err(format!("{} has not learned the value chosen in {instance}", host.id()));
             }
             if let Some(request) = host.paxos().waiting().next() {
-                return Err(format!("{} has not answered {request:?}", host.id()));
+                return Err(format!("{} has not responded to {request:?}", host.id()));
             }
         }
         Ok(())
@@ -418,7 +422,7 @@ impl Subject for Paxos {
         let Some((_, value)) = known.and_then(|known| known.decided.as_ref()) else { return Ok(()) };
         let saved = on_disk(disk, who, instance);
         ensure(saved.is_none_or(|state| state.is_some_and(|state| state.decided.is_some())), rule::ANSWER, || {
-            format!("{instance}: {} tells a client of {value}, which is not on disk", who.node)
+            format!("{instance}: {} reports {value} to a client before it is on disk", who.node)
         })?;
         self.held(who.node, who.generation, instance).answered = true;
         self.decided(who.node, who.generation, instance, value)
@@ -454,7 +458,7 @@ impl Subject for Paxos {
     fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let kept = self.generations.get(&who.node).copied().unwrap_or(1);
         ensure(kept <= who.generation, rule::GENERATION_FALLS, || {
-            format!("{} had saved generation {kept}, and comes back in {}", who.node, who.generation)
+            format!("{} synced generation {kept}, but restarts in {}", who.node, who.generation)
         })?;
         for (instance, held) in self.nodes.get(&(who.node, who.generation)).into_iter().flatten() {
             let state = host.paxos().remembered(instance);
@@ -471,8 +475,8 @@ impl Subject for Paxos {
                 let acceptance = |(ballot, value): &(Ballot, Value)| format!("{value} in {ballot}");
                 let [accepted, saved_acceptance] = [accepted, saved].map(|accepted| shown(accepted.map(acceptance)));
                 format!(
-                    "{instance}: {} comes back with {promised} promised, {accepted} accepted, decided: {decided}; saved \
-                     were {saved_promise}, {saved_acceptance}, decided: {}",
+                    "{instance}: {} restarts with {promised} promised, {accepted} accepted, learned: {decided}; it had \
+                     synced {saved_promise}, {saved_acceptance}, learned: {}",
                     who.node, held.saved_decision
                 )
             })?;

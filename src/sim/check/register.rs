@@ -1,8 +1,8 @@
 //! The clients and invariants of the quorum registers.
 //!
-//! At the end of a run the history checker verifies the clients' histories. In addition every answer is checked against
-//! the algorithm's proof: the order of timestamps must match real time. Each generation is checked separately. [`rule`]
-//! names the invariants.
+//! At the end of a run the history checker verifies the clients' histories. In addition every response is checked
+//! against the algorithm's proof: the order of timestamps must match real time. Each generation is checked separately.
+//! [`rule`] names the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,12 +29,12 @@ use crate::report::Tally;
 mod rule {
     rules! {
         ONE_VALUE = "a timestamp has one value, which a client wrote";
-        SAVED_FIRST = "nothing is heard of what a node holds before it is saved";
-        KEPT = "what was synced of a register is there after a crash";
-        RISES = "what a node holds only rises";
-        ORDER = "a call ends with no lower timestamp than what ended before it began, a write with a higher";
-        ANSWER = "a client is told the truth about its write";
-        LINEARIZABLE = "what clients saw of the registers is linearizable";
+        SAVED_FIRST = "a register value is durable before it is sent or acknowledged";
+        KEPT = "synced register state survives a crash";
+        RISES = "a node's register timestamp only increases";
+        ORDER = "timestamps respect real-time order, strictly for writes";
+        ANSWER = "a response matches the write's actual outcome";
+        LINEARIZABLE = "the register history is linearizable";
     }
 }
 
@@ -112,7 +112,7 @@ impl Registers {
         let first = self.values.entry(key).or_insert_with(|| held.value.clone());
         let written = self.written.contains(&(who.generation, held.value.clone()));
         ensure(*first == held.value && written, rule::ONE_VALUE, || {
-            format!("{} tells of {} with {}, which {first} has", who.node, held.value, held.timestamp)
+            format!("{} sends {} with timestamp {}, which belongs to {first}", who.node, held.value, held.timestamp)
         })
     }
 
@@ -124,7 +124,7 @@ impl Registers {
             None => registers.values().any(|held| held.timestamp >= timestamp),
         };
         ensure(saved || disk.generation != who.generation, rule::SAVED_FIRST, || {
-            format!("{} tells that it holds {timestamp}, with {registers:?} on disk", who.node)
+            format!("{} reports timestamp {timestamp} with {registers:?} on disk", who.node)
         })
     }
 
@@ -175,7 +175,7 @@ impl Registers {
             let heard_of =
                 self.values.iter().any(|((generation, ..), known)| *generation == who.generation && known == value);
             ensure(!heard_of, rule::ANSWER, || {
-                format!("{} says that {value} was not written, and it was told", who.node)
+                format!("{} reports a definite failure for {value}, but the value was sent", who.node)
             })?;
         }
         self.end(&open, answer, is_definite);
@@ -226,10 +226,10 @@ impl Subject for Registers {
 
     fn settled(&self, core: &[&Host]) -> Result<(), String> {
         if !self.goal.1 {
-            return Err("the core has not written and read".to_owned());
+            return Err("the core has not completed a write and a read".to_owned());
         }
         let waits = core.iter().find(|host| host.protocol::<Register>().is_some_and(|register| register.waiting() > 0));
-        waits.map_or(Ok(()), |host| Err(format!("{} has not answered all calls", host.id())))
+        waits.map_or(Ok(()), |host| Err(format!("{} has pending calls", host.id())))
     }
 
     fn turned_away(&mut self, call: &Call) {
@@ -287,7 +287,10 @@ impl Subject for Registers {
                     let before = stored_state.registers.get(&record.name).map(|held| held.timestamp);
                     stored_state.apply(record);
                     ensure(before < Some(record.held.timestamp), rule::RISES, || {
-                        format!("{node} held {before:?} of '{}', and holds {}", record.name, record.held.timestamp)
+                        format!(
+                            "{node} had timestamp {before:?} for '{}', and now has {}",
+                            record.name, record.held.timestamp
+                        )
                     })?;
                 }
             }
@@ -316,7 +319,7 @@ impl Subject for Registers {
             return Ok(());
         };
         ensure(*generation != who.generation || register.memory() == stored_state, rule::KEPT, || {
-            format!("{} comes back with {:?}, and had saved {stored_state:?}", who.node, register.memory())
+            format!("{} restarts with {:?}, but had synced {stored_state:?}", who.node, register.memory())
         })
     }
 

@@ -1,7 +1,7 @@
 //! The clients and invariants of two-phase commit.
 //!
 //! Clients open accounts on all nodes and move money between them. Whenever a disk has changed, the disks of all nodes
-//! together must fulfil [`invariants`]. No other node has a copy of a node's accounts, so disks lose nothing here.
+//! together must satisfy [`invariants`]. No other node has a copy of a node's accounts, so disks lose nothing here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use crate::report::Tally;
 /// The names of the invariants.
 mod rule {
     rules! {
-        ATOMIC = "a transaction is committed everywhere or nowhere, and no money comes or goes";
-        SAVED_FIRST = "nothing is heard of a vote or a commit before it is saved";
-        KEPT = "what was synced of the accounts is there after a crash";
-        ANSWER = "a client is told the truth about its transaction";
+        ATOMIC = "a transaction commits everywhere or nowhere, and money is conserved";
+        SAVED_FIRST = "votes and commits are durable before they are sent";
+        KEPT = "synced account state survives a crash";
+        ANSWER = "a response matches the transaction's actual outcome";
     }
 }
 
@@ -106,7 +106,7 @@ impl Transfers {
             self.disks.iter().map(|(&id, (_, rows))| Some((id, DurableState::of(rows)?))).collect::<Option<_>>();
         let known = self.known.entry(generation).or_default();
         let result =
-            memories.map_or_else(|| Err("a row cannot be read".to_owned()), |all| invariants::check(&all, known));
+            memories.map_or_else(|| Err("cannot decode a row".to_owned()), |all| invariants::check(&all, known));
         ensure(result.is_ok(), rule::ATOMIC, || result.err().unwrap_or_default())
     }
 }
@@ -169,11 +169,11 @@ impl Subject for Transfers {
 
     fn settled(&self, core: &[&Host]) -> Result<(), String> {
         if !self.is_settled {
-            return Err("no money was moved".to_owned());
+            return Err("no transfer has committed".to_owned());
         }
         let pending = |host: &&Host| Some((host.id(), host.protocol::<Tpc>()?.pending().into_iter().next()?));
         let waits = core.iter().find_map(pending);
-        waits.map_or(Ok(()), |(node, pending)| Err(format!("{node} still waits: {pending:?}")))
+        waits.map_or(Ok(()), |(node, pending)| Err(format!("{node} has a pending transaction: {pending:?}")))
     }
 
     fn called(&mut self, _: NodeIdentity, call: &Call) {
@@ -218,7 +218,7 @@ impl Subject for Transfers {
                 self.tally.answered_chosen += 1;
                 self.is_settled |= self.goal.is_some_and(|(goal, _)| goal == *request);
                 let is_true = self.has_decided(who, id, disk) || disk.generation != who.generation;
-                ensure(is_true, rule::ANSWER, || format!("{} says that {id} is committed, and it is not", who.node))
+                ensure(is_true, rule::ANSWER, || format!("{} reports {id} as committed, but it is not", who.node))
             }
             Some(Err(Failure::Refused(id, ..) | Failure::Unavailable(id, _))) => {
                 self.tally.answered_refused += 1;
@@ -239,12 +239,14 @@ impl Subject for Transfers {
         };
         let is_kept =
             *generation != who.generation || rows.is_empty() || DurableState::of(rows).as_ref() == Some(tpc.memory());
-        ensure(is_kept, rule::KEPT, || format!("{} comes back with {:?}, and had {rows:?}", who.node, tpc.memory()))
+        ensure(is_kept, rule::KEPT, || {
+            format!("{} restarts with {:?}, but had synced {rows:?}", who.node, tpc.memory())
+        })
     }
 
     fn ended(&mut self) -> Verdict {
         let lie = self.refused.iter().find(|(generation, id)| self.is_committed(*generation, *id));
-        lie.map_or(Ok(()), |(_, id)| ensure(false, rule::ANSWER, || format!("{id} was refused, and is committed")))
+        lie.map_or(Ok(()), |(_, id)| ensure(false, rule::ANSWER, || format!("{id} was refused, but is committed")))
     }
 
     fn rules(&self) -> &'static [&'static str] {

@@ -1,4 +1,4 @@
-//! The few values that say where a node stands in its protocol.
+//! The few values that summarise a node's protocol state.
 
 use std::fmt::Display;
 
@@ -38,7 +38,7 @@ fn acceptor(host: &Host, instance: &Instance) -> Cells {
     vec![
         ("promised", list(state.promised)),
         ("accepted", list(state.accepted.map(|(ballot, value)| format!("'{}' in {ballot}", shown(&value))))),
-        ("decided", list(state.decided.map(|(_, value)| format!("'{}'", shown(&value))))),
+        ("learned", list(state.decided.map(|(_, value)| format!("'{}'", shown(&value))))),
     ]
 }
 
@@ -48,7 +48,7 @@ fn election(host: &Host) -> Option<Cells> {
         ("state", format!("{:?}", status.state).to_lowercase()),
         ("leader", list(status.leader)),
         ("epoch", list(status.epoch)),
-        ("hears", list(status.hears)),
+        ("reachable", list(status.hears)),
     ])
 }
 
@@ -69,7 +69,7 @@ fn board(eventual: &Eventual) -> Cells {
     vec![
         ("posts", list(board.posts(None).map(|(_, _, text)| format!("'{text}'")))),
         ("tombstones", list(deleted.map(|(id, _)| id))),
-        ("has seen", list(board.memory().versions.iter().map(|(node, clock)| format!("{clock}.{node}")))),
+        ("version vector", list(board.memory().versions.iter().map(|(node, clock)| format!("{clock}.{node}")))),
     ]
 }
 

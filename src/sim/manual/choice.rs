@@ -1,4 +1,4 @@
-//! What a person can make happen, and its spelling in files and on the page.
+//! The choices of an interactive run, and their syntax in files and on the page.
 
 use std::fmt;
 use std::str::FromStr;
@@ -202,24 +202,24 @@ impl FromStr for Choice {
             ["leave", at] => Self::Call(node(at)?, Request::Leave),
             ["join", at] => Self::Call(node(at)?, Request::Join),
             ["transfer", at, amount] => Self::Call(node(at)?, Request::Transfer(number(amount, 1_000_000)?)),
-            _ => return Err(format!("'{line:.60}' is no choice; 'synod help exploring' lists them")),
+            _ => return Err(format!("unknown choice '{line:.60}'; see 'synod help exploring'")),
         })
     }
 }
 
 fn node(word: &str) -> Result<NodeId, String> {
-    word.parse().ok().and_then(NodeId::new).ok_or_else(|| format!("'{word:.60}' is no node; the first one is 8000"))
+    word.parse().ok().and_then(NodeId::new).ok_or_else(|| format!("invalid node '{word:.60}'; the first node is 8000"))
 }
 
 /// Reads a number from 1 to `most`.
 pub(super) fn number<N: FromStr + Ord + From<u8> + fmt::Display>(word: &str, most: N) -> Result<N, String> {
     let number = word.parse().ok().filter(|number| *number >= N::from(1) && *number <= most);
-    number.ok_or_else(|| format!("'{word:.60}' is no number from 1 to {most}"))
+    number.ok_or_else(|| format!("expected a number from 1 to {most}, got '{word:.60}'"))
 }
 
 fn text(words: &[&str]) -> Result<String, String> {
     let text = Some(words.join(" ")).filter(|text| (1..=MAX_TEXT_CHARS).contains(&text.chars().count()));
-    text.ok_or_else(|| format!("this call needs a text of 1 to {MAX_TEXT_CHARS} characters"))
+    text.ok_or_else(|| format!("this call needs an argument of 1 to {MAX_TEXT_CHARS} characters"))
 }
 
 fn message(words: &[&str]) -> Result<MessageName, String> {
@@ -229,6 +229,6 @@ fn message(words: &[&str]) -> Result<MessageName, String> {
     };
     match words {
         [from, to, _, ..] => Ok(MessageName { from: node(from)?, to: node(to)?, label: words[2..].join(" "), number }),
-        _ => Err("name a message by its sender, its receiver and its kind: 8000 8001 Prepare 1.8000".to_owned()),
+        _ => Err("expected a message as sender, receiver and kind: 8000 8001 Prepare 1.8000".to_owned()),
     }
 }

@@ -8,7 +8,8 @@
 //! propose 8000 red
 //! ```
 //!
-//! `mistake` is optional, and so is `seed SEED STEPS FAULTS` in the same place. Then each line is a [`Choice`].
+//! The `mistake` line is optional, and so is a `seed SEED STEPS FAULTS` line after `cluster`. Then each line is a
+//! [`Choice`].
 
 use std::collections::BTreeSet;
 
@@ -50,7 +51,7 @@ impl Session {
         let trace = Trace::read(text)?;
         match (trace.header.seed, Options::of(&trace.header)) {
             (Some(seed), Some(options)) => of_seed(&trace, seed, options),
-            (Some(_), None) => Err("line 1 of the trace: this program does not know the seed's options".to_owned()),
+            (Some(_), None) => Err("line 1 of the trace: the seed's options are missing or unsupported".to_owned()),
             (None, _) => of_real_nodes(&trace),
         }
     }
@@ -60,7 +61,7 @@ fn read(text: &str) -> Result<Session, String> {
     let lines = text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
     let mut lines = lines.peekable();
     if lines.next().is_none_or(|(line, _)| line != FIRST_LINE) {
-        return Err(format!("this is neither a trace nor a saved run, which begins with '{FIRST_LINE}'"));
+        return Err(format!("expected a trace, or a saved run that starts with '{FIRST_LINE}'"));
     }
     let mut setup = None;
     let is_setting = |line: &str| ["cluster", "mistake", "seed"].iter().any(|word| line.starts_with(word));
@@ -84,7 +85,7 @@ fn read_setting(setup: Option<Setup>, line: &str) -> Result<Setup, String> {
         (None, ["cluster", protocol, nodes]) => Setup::new(protocol.parse()?, number(nodes, MAX_NODES)?),
         (Some(setup), ["mistake", name]) => setup.with_mistake(Some(museum::find(name)?)),
         (Some(setup), ["seed", seed, steps, faults]) => {
-            let whole = |word: &str| word.parse::<u64>().map_err(|_| format!("'{word:.60}' is no number"));
+            let whole = |word: &str| word.parse::<u64>().map_err(|_| format!("expected a number, got '{word:.60}'"));
             let (protocol, nodes) = (setup.protocol, Some(setup.nodes));
             seeded(setup, whole(seed)?, Options { protocol, nodes, steps: whole(steps)?, faults: faults.parse()? })
         }
@@ -116,15 +117,15 @@ fn of_seed(trace: &Trace, seed: u64, options: Options) -> Result<(Session, Vec<S
     }
     let had_failed = trace.events.last().is_some_and(|event| event.kind == Kind::Violation);
     let differs = had_failed && session.state.world.broken().is_none();
-    let note = differs.then(|| "The trace ends with a violation that this program does not repeat.".to_owned());
+    let note = differs.then(|| "The trace ends with a violation that this build does not reproduce.".to_owned());
     Ok((session, note.into_iter().collect()))
 }
 
 /// Lets simulated nodes do what real ones did in the instance of the last proposal, since the restart before it.
 fn of_real_nodes(trace: &Trace) -> Result<(Session, Vec<String>), String> {
     let last = trace.events.iter().rposition(|event| event.is(Kind::Call, "propose")).ok_or(
-        "this trace of real nodes has no proposal. Only single-decree Paxos can be repeated from such a trace: it lacks \
-         the heartbeats and the earlier state that the other protocols depend on",
+        "this trace of real nodes has no proposal. Only single-decree Paxos can be replayed from such a trace: it \
+         lacks the heartbeats and the earlier state that the other protocols depend on",
     )?;
     let instance = &trace.events[last].about.instance;
     let first = trace.events[..last].iter().rposition(|event| event.kind == Kind::Restart).unwrap_or(0);
@@ -134,14 +135,15 @@ fn of_real_nodes(trace: &Trace) -> Result<(Session, Vec<String>), String> {
     let names = Names(real.into_iter().zip(session.state.world.ids().iter().copied()).collect());
     let renamed = names.0.iter().filter(|(real, here)| *real != here.number());
     let renamed: Vec<String> = renamed.map(|(real, here)| format!("{real} is {here}")).collect();
-    let mut notes = Vec::from_iter((!renamed.is_empty()).then(|| format!("Here, {}.", renamed.join(", "))));
+    let mut notes =
+        Vec::from_iter((!renamed.is_empty()).then(|| format!("Nodes are renamed: {}.", renamed.join(", "))));
     for (event, line) in trace.events.iter().zip(2..).skip(first) {
         if event.about.instance != *instance && !matches!(event.kind, Kind::Crash | Kind::Start) {
             continue;
         }
         let Some(choice) = names.choice(&session, event) else { continue };
         if let Err(why) = session.choose(choice) {
-            notes.push(format!("The simulated nodes follow the trace only up to its line {line}: {why}."));
+            notes.push(format!("The replay stops at line {line} of the trace: {why}."));
             break;
         }
     }

@@ -1,4 +1,4 @@
-//! The simulation driven by hand: what `synod explore` shows.
+//! The interactive simulation behind `synod explore`.
 //!
 //! A [`Session`] has the same world, protocol structs and invariants as a seeded run. But nothing happens by itself:
 //! each [`Choice`] delivers a message, crashes a node or lets time pass. The same choices always give the same run, so
@@ -17,13 +17,14 @@
 //! # Ok::<(), String>(())
 //! ```
 //!
-//! The steps form a tree: another choice after an undo begins a branch, and the old branch stays. Some steps keep a copy
-//! of the world; an undo takes the nearest copy and repeats the few choices since.
+//! The steps form a tree: another choice after an undo starts a branch, and the old branch is kept. Some steps keep a
+//! copy of the world; an undo takes the nearest copy and replays the few choices since.
 //!
 //! # Caveats
 //!
-//! After the first violation the run goes on, so that the harm can be seen, but the invariants are not checked any more:
-//! their bookkeeping relies on each other. Liveness is never checked, because a person may delay a message for ever.
+//! After the first violation the run continues, so that the consequences can be seen, but the invariants are no longer
+//! checked: their bookkeeping assumes that all of them have held. Liveness is never checked, because a person may delay
+//! a message indefinitely.
 
 mod cells;
 mod choice;
@@ -78,7 +79,9 @@ impl Setup {
     /// The mistake belongs to another protocol.
     pub fn with_mistake(self, mistake: Option<&'static Exhibit>) -> Result<Self, String> {
         match mistake.filter(|mistake| mistake.protocol != self.protocol) {
-            Some(other) => Err(format!("{} is a mistake of {}, not of {}", other.name, other.protocol, self.protocol)),
+            Some(other) => {
+                Err(format!("mistake {} applies to {}, not to {}", other.name, other.protocol, self.protocol))
+            }
             None => Ok(Self { mistake, ..self }),
         }
     }
@@ -145,7 +148,7 @@ impl Session {
 
     fn add_step(&mut self, choice: Choice) -> Result<usize, String> {
         if self.steps.len() > MAX_STEPS {
-            return Err(format!("a session has at most {MAX_STEPS} steps; begin a new run"));
+            return Err(format!("a session has at most {MAX_STEPS} steps; start a new run"));
         }
         let (before, mut state) = (&self.steps[self.branch[self.position]], self.state.clone());
         let mut events = state.apply(&choice)?;

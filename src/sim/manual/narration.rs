@@ -1,4 +1,4 @@
-//! Says in sentences what a choice means and what came of it.
+//! Describes a choice and its effects in sentences.
 
 use synod_lab::trace::{Event, Facts, Kind};
 use synod_protocol::Message;
@@ -16,12 +16,12 @@ pub(super) fn beginning(setup: &Setup) -> String {
     }
     let sentence = match setup.protocol {
         Protocol::Paxos => "No node has promised anything. Let a client propose a value.",
-        Protocol::Bully => "The nodes have no leader. Wait, and they begin an election.",
+        Protocol::Bully => "The nodes have no leader. Wait for an election to start.",
         Protocol::Log => "The nodes have elected a leader. Let a client write.",
-        Protocol::Eventual => "All boards are empty. Let a client post a text.",
-        Protocol::Register => "The register was never written. Let a client write.",
+        Protocol::Eventual => "All boards are empty. Let a client add a post.",
+        Protocol::Register => "The register is empty. Let a client write.",
         Protocol::Overlay => "The nodes have formed a ring. Let a client set a key.",
-        Protocol::Tpc => "Each node has an account with 100. Let a client transfer money.",
+        Protocol::Tpc => "Each node has an account with a balance of 100. Let a client transfer money.",
     };
     sentence.to_owned()
 }
@@ -29,32 +29,34 @@ pub(super) fn beginning(setup: &Setup) -> String {
 /// What a choice means in the state before it.
 pub(super) fn sentence(state: &State, choice: &Choice) -> String {
     match choice {
-        Choice::Call(node, request) => format!("A client asks {node} to {}.", wish(request)),
+        Choice::Call(node, request) => format!("A client requests that {node} {}.", wish(request)),
         Choice::Message(handling, name) => {
             let (from, to) = (name.from, name.to);
             let text = state.find(name).map(|at| message(&state.world.flights()[at].message)).unwrap_or_default();
             let received = if from == to { format!("its own {text}") } else { format!("{text} from {from}") };
             match handling {
                 Handling::Drop => format!("{text} from {from} to {to} is lost."),
-                Handling::Double => format!("{text} from {from} to {to} is doubled."),
+                Handling::Double => format!("{text} from {from} to {to} is duplicated."),
                 Handling::Delay => format!("{text} from {from} to {to} is delayed."),
                 _ if state.world.host(to).is_none() => format!("{text} from {from} is lost, because {to} is down."),
                 Handling::Deliver => format!("{to} receives {received}."),
-                Handling::Interrupt => format!("{to} receives {received}, and crashes before its disk has synced."),
+                Handling::Interrupt => format!("{to} receives {received} and crashes before syncing its disk."),
             }
         }
         Choice::Crash(node) => format!("{node} crashes."),
-        Choice::Restart(node) if state.world.host(*node).is_none() => format!("{node} starts from its disk."),
-        Choice::Restart(node) => format!("{node} crashes, and starts from its disk."),
+        Choice::Restart(node) if state.world.host(*node).is_none() => {
+            format!("{node} restarts from its persistent state.")
+        }
+        Choice::Restart(node) => format!("{node} crashes and restarts from its persistent state."),
         Choice::Timeout(node) => format!("The clock of {node} runs until its next timeout."),
         Choice::Cut(node, Some(other)) => format!("The link between {node} and {other} is cut."),
-        Choice::Cut(node, None) => format!("{node} is cut off from all other nodes."),
-        Choice::Heal => "All links work again.".to_owned(),
+        Choice::Cut(node, None) => format!("{node} is partitioned from all other nodes."),
+        Choice::Heal => "All links are healed.".to_owned(),
         Choice::Tick(ticks) => format!("{} ms pass, and no message arrives.", ticks * 10),
-        Choice::Wait => "Time passes, in which only heartbeats arrive.".to_owned(),
-        Choice::Settle => "All messages arrive, and so do their answers.".to_owned(),
-        Choice::Run(ticks) => format!("{} ms pass, in which messages arrive at once.", ticks * 10),
-        Choice::Replay(step) => format!("The seed plays up to its step {step}."),
+        Choice::Wait => "Time passes; only heartbeats are delivered.".to_owned(),
+        Choice::Settle => "All messages and their responses are delivered.".to_owned(),
+        Choice::Run(ticks) => format!("{} ms pass; messages are delivered immediately.", ticks * 10),
+        Choice::Replay(step) => format!("The seed is replayed up to step {step}."),
     }
 }
 
@@ -65,7 +67,7 @@ fn wish(request: &Request) -> String {
         Request::Write => "write a new value".to_owned(),
         Request::Read => "read".to_owned(),
         Request::Post(text) => format!("post '{text}'"),
-        Request::Edit(text) => format!("edit a post to '{text}'"),
+        Request::Edit(text) => format!("change the first post to '{text}'"),
         Request::Delete => "delete the first post".to_owned(),
         Request::Set(key) => format!("set '{key}' to a new value"),
         Request::Get(key) => format!("get '{key}'"),
@@ -128,7 +130,7 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
     effects.extend(events.iter().filter_map(told));
     if effects.len() > MAX_EFFECTS {
         let earlier = effects.len() + 1 - MAX_EFFECTS;
-        effects.splice(..earlier, [format!("({earlier} more are left out.)")]);
+        effects.splice(..earlier, [format!("({earlier} more omitted.)")]);
     }
     effects
 }
@@ -137,10 +139,12 @@ fn told(event: &Event) -> Option<String> {
     let (node, (_, what)) = (event.node?, event.about.note.as_ref()?.split_once(": ")?);
     match (event.kind, event.name.as_deref()?, &event.about.value) {
         (Kind::Tell, "Answered", Some(value)) if event.about.ballot.is_none() => {
-            Some(format!("{node} answers its client: {value}, {what}."))
+            Some(format!("{node} responds to its client: {value}, {what}."))
         }
-        (Kind::Tell, "Answered", Some(value)) => Some(format!("{node} tells its client that '{value}' is chosen.")),
-        (Kind::Tell, "Answered", None) => Some(format!("{node} answers its client: {what}.")),
+        (Kind::Tell, "Answered", Some(value)) => {
+            Some(format!("{node} reports to its client that '{value}' is chosen."))
+        }
+        (Kind::Tell, "Answered", None) => Some(format!("{node} responds to its client: {what}.")),
         (Kind::Tell, "Ignored", _) => Some(format!("{node} ignores a message: {what}.")),
         _ => None,
     }

@@ -1,8 +1,8 @@
 //! Finds choices that lead to a goal.
 //!
 //! First the search tries all short sequences, breadth first. Then it takes random walks, and removes from each walk
-//! that reaches the goal every choice that is not needed. The effort is counted and not timed, and the walks are seeded,
-//! so the same search always finds the same way.
+//! that reaches the goal every choice that is not needed. The effort is counted and not timed, and the walks are
+//! seeded, so the same search always finds the same path.
 
 use std::collections::VecDeque;
 
@@ -69,7 +69,7 @@ impl Goal {
     pub const fn words(self) -> &'static str {
         match self {
             Self::Violation => "violate an invariant",
-            Self::TwoValues => "decide two values",
+            Self::TwoValues => "learn two different values",
             Self::Preempted => "pre-empt a proposer",
             Self::SecondWins => "let the second value win (BB_wins)",
             Self::TwoLeaders => "have two leaders",

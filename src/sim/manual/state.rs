@@ -1,4 +1,4 @@
-//! The simulated cluster at one moment, and what a choice does to it.
+//! The simulated cluster at one moment, and the effect of a choice on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl State {
     fn replay(&mut self, step: u64) -> Result<(), String> {
         let seed = self.setup.seed.filter(|_| self.follows_seed && step >= self.world.steps());
         let (seed, options) =
-            seed.ok_or("'replay' needs a run with a seed, comes before all other choices, and goes forward")?;
+            seed.ok_or("'replay' needs a run with a seed, must precede all other choices, and cannot go backwards")?;
         let prepared = self.replays.get(&step).cloned();
         self.world = prepared.unwrap_or_else(|| World::replay(seed, options, [self.world.steps()].into(), step).1);
         Ok(())
@@ -134,7 +134,9 @@ impl State {
 
     fn known(&self, node: NodeId) -> Result<NodeId, String> {
         let ids = self.world.ids();
-        ids.contains(&node).then_some(node).ok_or_else(|| format!("{node} is none of the {} nodes", ids.len()))
+        ids.contains(&node)
+            .then_some(node)
+            .ok_or_else(|| format!("node {node} not found among the {} nodes", ids.len()))
     }
 
     fn up(&self, node: NodeId) -> Result<&Host, String> {
@@ -147,7 +149,8 @@ impl State {
             return Err(format!("the board of {node} is empty; post something first"));
         }
         let call = self.world.call_for(node, request);
-        let call = call.ok_or_else(|| format!("{} takes no such '{}'", self.setup.protocol, request.words().0))?;
+        let call =
+            call.ok_or_else(|| format!("{} does not support this '{}' call", self.setup.protocol, request.words().0))?;
         self.calls.push((node, request.clone()));
         self.world.call(node, call);
         Ok(())
@@ -159,7 +162,7 @@ impl State {
             Handling::Drop => self.world.lose(at),
             Handling::Double => match &self.world.flights()[at].message {
                 Message::Strong(message) if message.is_sent_once() => {
-                    return Err("nodes send this message once, over a connection: it cannot arrive twice".to_owned());
+                    return Err("this message cannot be duplicated: nodes send it once, over a connection".to_owned());
                 }
                 _ => self.world.double(at),
             },

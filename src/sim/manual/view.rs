@@ -1,4 +1,4 @@
-//! What there is to see at the present step, as plain data.
+//! The view of the current step, as plain data.
 
 use std::collections::BTreeSet;
 
@@ -187,13 +187,12 @@ impl Session {
     }
 
     fn conflict(&self) -> Option<String> {
-        let values = self.state.decided.iter().map(|(value, node)| format!("{node} has decided '{}'", shown(value)));
+        let values = self.state.decided.iter().map(|(value, node)| format!("{node} has learned '{}'", shown(value)));
         let hosts = self.state.world.hosts();
         let leaders = hosts.filter_map(|host| Some(format!("{} leads in epoch {}", host.id(), leads(host)?)));
         let mut claims: Vec<String> = values.chain(leaders).collect();
         claims.sort();
-        let what =
-            if self.state.decided.is_empty() { "Several nodes believe that they lead" } else { "The nodes disagree" };
+        let what = if self.state.decided.is_empty() { "Several nodes claim leadership" } else { "The nodes disagree" };
         (claims.len() > 1).then(|| format!("{what}: {}.", claims.join(", and ")))
     }
 }

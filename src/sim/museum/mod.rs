@@ -1,8 +1,8 @@
-//! Mistakes that people make when they implement these protocols, each with a short run in which it does harm.
+//! Common mistakes in implementations of these protocols, each with a short counterexample.
 //!
-//! An [`Exhibit`] switches [mutants](synod_protocol::mutants) on in the real protocol, inside a simulated cluster. Tests show of
-//! each run that it violates an invariant with the mistake, that it does not without, and that it needs every one of its
-//! choices.
+//! An [`Exhibit`] enables [mutants](synod_protocol::mutants) in the real protocol, inside a simulated cluster. Tests
+//! check that each run violates an invariant with the mistake, that it does not without it, and that every one of its
+//! choices is needed.
 
 mod exhibits;
 
@@ -54,8 +54,9 @@ const _: () = {
 /// There is none; the message says how to list them.
 pub fn find(name: &str) -> Result<&'static Exhibit, String> {
     let found = EXHIBITS.iter().find(|exhibit| exhibit.name.eq_ignore_ascii_case(name));
-    found
-        .ok_or_else(|| format!("the museum has no '{:.60}'; 'museum' alone lists all", name.escape_debug().to_string()))
+    found.ok_or_else(|| {
+        format!("exhibit '{:.60}' not found; run 'museum' to list the exhibits", name.escape_debug().to_string())
+    })
 }
 
 impl Exhibit {

@@ -101,7 +101,7 @@ impl Run<'_, Chord> {
 
 pub(super) fn name(number: u32) -> Key {
     // Far shorter than the longest key.
-    Key::new(&format!("key {number}")).unwrap_or_else(|| unreachable!("a short text is a key"))
+    Key::new(&format!("key {number}")).unwrap_or_else(|| unreachable!("a short string is a valid key"))
 }
 
 pub(super) fn has_value(outcome: &Outcome) -> bool {

@@ -19,7 +19,7 @@ fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
     for (name, count) in all.named(Protocol::Log) {
         // Most damage affects the log, which is repaired, and the budget suffices for nearly all histories.
         assert!(
-            count > 0 || matches!(name, "nodes quarantined" | "histories undecided" | "phases without hope"),
+            count > 0 || matches!(name, "nodes quarantined" | "histories undecided" | "phases without a quorum"),
             "{name}: none"
         );
     }
@@ -34,7 +34,7 @@ fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
     assert!(count(|tally| tally.distrusted + tally.of(Fault::Wipe) > 0) > SEEDS / 20);
     assert!(count(|tally| tally.changes > 0) > SEEDS / 8);
     assert!(all.items_done > SEEDS / 20, "{} items done", all.items_done);
-    assert!(all.hopeless * 20 < SEEDS, "{} phases without hope", all.hopeless);
+    assert!(all.hopeless * 20 < SEEDS, "{} phases without a quorum", all.hopeless);
     assert!(all.undecided * 50 < all.linearized, "{} undecided", all.undecided);
 }
 

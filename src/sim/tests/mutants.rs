@@ -26,9 +26,9 @@ const OVERLAY_RANGES: usize = 3;
 const OVERLAY_SEEDS: u64 = 500;
 
 /// What a step that is heard of too early breaks.
-const NOT_BEFORE_SAVED: &str = "nothing is heard of a promise or an acceptance before it is saved";
+const NOT_BEFORE_SAVED: &str = "promises and acceptances are durable before they are sent";
 /// The same in the log.
-const LOG_NOT_BEFORE_SAVED: &str = "nothing is heard of a promise or an acceptance of the log before it is saved";
+const LOG_NOT_BEFORE_SAVED: &str = "log promises and acceptances are durable before they are sent";
 
 /// What the suite finds of one mutant.
 struct Row {
@@ -95,10 +95,10 @@ impl Row {
                 format!("not found in {seeds} seeds of every range")
             }
             Finder::SeedsByDisk if self.invariants() != [NOT_BEFORE_SAVED] => {
-                format!("found by {:?}, not only because something was heard before it was saved", self.invariants())
+                format!("found by {:?}, not only by the durability invariant", self.invariants())
             }
             Finder::LogSeedsByDisk if !self.invariants().contains(&LOG_NOT_BEFORE_SAVED) => {
-                format!("found by {:?}, never because something was heard before it was saved", self.invariants())
+                format!("found by {:?}, never by the durability invariant", self.invariants())
             }
             _ => return None,
         };

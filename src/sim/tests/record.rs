@@ -32,7 +32,7 @@ const fn few(protocol: Protocol) -> u64 {
 fn counts(result: Result<Report, Violation>) -> String {
     match result {
         Ok(Report { steps, ticks, tally, .. }) => format!("{steps} steps, {ticks} ticks, {} messages", tally.delivered),
-        Err(Violation { step, tick, rule, .. }) => format!("{step} steps, {tick} ticks, and not so: {rule}"),
+        Err(Violation { step, tick, rule, .. }) => format!("{step} steps, {tick} ticks, invariant violated: {rule}"),
     }
 }
 

@@ -39,7 +39,7 @@ impl World {
                 Pending::Answer(..) => {}
             }
         }
-        self.note(Some(at), Kind::Crash, || About::text("its disk is full: it goes back to what is on it"));
+        self.note(Some(at), Kind::Crash, || About::text("disk full: reverts to its persistent state"));
         let kept = self.nodes[at].disk.sync();
         self.subjects.check(|subject| subject.saved(id, &kept))?;
         let durable = self.nodes[at].disk.durable().clone();
@@ -63,7 +63,7 @@ impl World {
                     self.subjects.check(|subject| subject.on_event(who, &event, &durable))?;
                 }
                 Effect::Save(_) | Effect::Note(_) => {
-                    unreachable!("what is said when nothing can be saved asks for a save")
+                    unreachable!("disk-full handling emitted a write")
                 }
             }
         }
@@ -82,7 +82,7 @@ impl World {
         host.set_disk_low(false);
         let node = &mut self.nodes[at];
         (node.starts, node.host) = (node.starts + 1, Some(host));
-        self.note(Some(at), Kind::Start, || About::text("its disk has room again"));
+        self.note(Some(at), Kind::Start, || About::text("disk space is available again"));
         let who = self.who(at);
         self.nodes[at].host.iter().try_for_each(|host| self.subjects.check(|subject| subject.recovered(who, host)))
     }

@@ -35,7 +35,7 @@ impl World {
         if let Some(harmed) = harmed {
             self.tally.distrusted += u64::from(harmed.noticed);
             self.tally.quarantined += u64::from(harmed.noticed);
-            self.note(Some(at), Kind::Quarantine, || About::text(format!("its disk is not what it was: {harmed:?}")));
+            self.note(Some(at), Kind::Quarantine, || About::text(format!("disk fault takes effect: {harmed:?}")));
             let durable = self.nodes[at].disk.durable();
             self.subjects.iter_mut().for_each(|subject| subject.lost(id, durable, harmed));
         }
@@ -73,7 +73,7 @@ impl World {
         let again = node.starts > 1;
         self.tally.recoveries += u64::from(again);
         self.note(Some(at), Kind::Start, || {
-            About::text(format!("life {}{}", who.starts, if cut { ", a torn record was cut off" } else { "" }))
+            About::text(format!("boot {}{}", who.starts, if cut { ", a torn record was truncated" } else { "" }))
         });
         let host = self.nodes[at].host.insert(host);
         if again { self.subjects.check(|subject| subject.recovered(who, host)) } else { Ok(()) }
@@ -195,7 +195,7 @@ impl World {
         let disk_fault = disk_fault.filter(|disk_fault| expendable || matches!(disk_fault, DiskFault::Part(..)));
         if let Some(disk_fault) = disk_fault {
             self.tally.count(fault);
-            self.note(Some(at), Kind::Quarantine, || About::text(format!("its disk is harmed: {disk_fault:?}")));
+            self.note(Some(at), Kind::Quarantine, || About::text(format!("disk fault injected: {disk_fault:?}")));
             self.nodes[at].disk.corrupt(disk_fault);
         }
     }
@@ -209,7 +209,7 @@ impl World {
         let missed = std::mem::take(&mut node.missed_ticks).min(MAX_LATE_TICKS);
         let inbox = std::mem::take(&mut node.inbox);
         let flushing = node.flushing;
-        self.note(Some(at), Kind::Resume, || About::text(format!("goes on; {} inputs waited", inbox.len())));
+        self.note(Some(at), Kind::Resume, || About::text(format!("resumes with {} queued inputs", inbox.len())));
         if flushing {
             self.flush(at)?;
         }

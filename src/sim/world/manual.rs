@@ -1,4 +1,5 @@
-//! The world when a person decides what happens: messages wait until they are delivered, and no fault strikes by itself.
+//! The world of an interactive run: messages stay in flight until a person delivers them, and no faults are injected
+//! automatically.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -309,13 +310,14 @@ impl World {
         for &other in self.ids.iter().filter(|&&other| other != node && from.is_none_or(|from| from == other)) {
             self.network.cut_between(index(node), index(other));
         }
-        let text = from.map_or_else(|| format!("{node} is cut off"), |from| format!("{node} is cut from {from}"));
+        let text =
+            from.map_or_else(|| format!("{node} is partitioned"), |from| format!("link between {node} and {from} cut"));
         self.note(None, Kind::Cut, || About::text(text));
     }
 
     pub(crate) fn heal_partitions(&mut self) {
         self.network = Network::new(self.ids.len(), || 0);
-        self.note(None, Kind::Mend, || About::text("all links work again"));
+        self.note(None, Kind::Mend, || About::text("all links healed"));
     }
 
     /// One tick passes on one node's clock.

@@ -1,8 +1,8 @@
 //! Membership changes: which seeds have them, which nodes reach each other, and which can be expected to make progress.
 //!
 //! In other simulations every node reaches every other one. Here, as on a real network, a node can send only to nodes
-//! whose address it knows, from the founding members or from its log. It can also answer a message from any other node,
-//! once.
+//! whose address it has, from the initial members or from its log. It can also respond to a message from any other
+//! node, once.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 

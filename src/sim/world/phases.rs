@@ -1,4 +1,4 @@
-//! The phases of a run: the storm, the core, and the calm.
+//! The phases of a run: the fault phase, the core phase and the quiescent phase.
 
 use rand::RngExt;
 use synod_protocol::host::Host;
@@ -43,7 +43,7 @@ impl World {
 
     /// Heals these nodes and the links among them; they must make progress in time.
     fn heal(&mut self, core: Vec<usize>) -> Verdict {
-        self.note(None, Kind::Phase, || About::text(format!("healed: {core:?} of the nodes")));
+        self.note(None, Kind::Phase, || About::text(format!("healed: node indices {core:?}")));
         for &at in &core {
             self.spared[at] = true;
             self.nodes[at].stalled = 0;
@@ -76,7 +76,7 @@ impl World {
                 return Ok(());
             }
             ensure(self.now < deadline, "a healed core makes progress in time", || {
-                format!("after {LIVENESS_TICKS} ticks in which {:?} were whole, {missing}", self.core)
+                format!("{LIVENESS_TICKS} ticks after healing node indices {:?}, {missing}", self.core)
             })?;
         }
     }

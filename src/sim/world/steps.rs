@@ -1,4 +1,4 @@
-//! Processes an input at a node: the protocols take a step, the disk writes, and then the waiting effects leave.
+//! Processes an input at a node: the protocols take a step, the disk writes, and then the pending effects are released.
 
 use std::collections::VecDeque;
 use std::hash::Hash;
@@ -152,9 +152,9 @@ impl World {
                 note(self, Kind::Call, &|| About::call(call));
                 self.subjects.iter_mut().for_each(|subject| subject.called(who, call));
             }
-            Input::Restart => note(self, Kind::Restart, &|| About::text("told to restart")),
+            Input::Restart => note(self, Kind::Restart, &|| About::text("restart requested")),
             Input::Disconnected(peer) => {
-                note(self, Kind::Disconnect, &|| About::text(format!("sees that the process of {peer} has ended")));
+                note(self, Kind::Disconnect, &|| About::text(format!("detects that the process of {peer} has exited")));
             }
             Input::Snapshot(_) | Input::Tick => {}
         }

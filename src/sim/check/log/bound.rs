@@ -1,4 +1,4 @@
-//! Follows which keys and locks live by sessions or for a time, and checks that exactly these are there.
+//! Tracks the keys and locks that have a session or a TTL, and checks that exactly the unexpired ones exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,11 +44,11 @@ impl Bound {
         }
         let kept = services.kv_list(PREFIX, None, usize::MAX).entries;
         ensure(kept.iter().map(|(key, _)| &**key).eq(self.keys.keys()), rule::BOUND, || {
-            format!("slot {slot} leaves {kept:?} at {time_ms} ms, not {:?}", self.keys)
+            format!("entry {slot} leaves {kept:?} at {time_ms} ms, expected {:?}", self.keys)
         })?;
         let left = self.ended.iter().find(|id| services.has_locks_by(**id));
         ensure(left.is_none(), rule::BOUND, || {
-            format!("slot {slot} leaves a lock, or a wait for one, to session {left:?}")
+            format!("after entry {slot}, ended session {left:?} still holds or waits for a lock")
         })
     }
 

@@ -1,7 +1,7 @@
 //! The clients of the services. Each makes one call at a time, and records it in a history.
 //!
-//! If the outcome of a call with a request id is unknown, the client usually repeats it at another node. It makes a
-//! call without a request id once, and with a text that no other call writes.
+//! If the outcome of a call with a request ID is unknown, the client usually retries it at another node. A call without
+//! a request ID is sent once, with a value that no other call writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -421,7 +421,7 @@ impl Clients {
                     asked.refused = true;
                     let chosen = asked.chosen;
                     ensure(chosen == 0, rule::ANSWER, || {
-                        format!("{} says that call {} did not happen, and it is chosen", who.node, request.0)
+                        format!("{} reports a definite failure for call {}, but it is chosen", who.node, request.0)
                     })?;
                 }
                 self.tally.answered_refused += 1;
@@ -477,7 +477,7 @@ impl Clients {
         };
         asked.chosen += 1;
         ensure(asked.keyed || asked.chosen == 1, rule::PROPOSED, what)?;
-        ensure(!asked.refused, rule::ANSWER, || format!("its client was told that it did not happen: {}", what()))?;
+        ensure(!asked.refused, rule::ANSWER, || format!("chosen after a definite failure: {}", what()))?;
         Ok(asked.sent_ms.unwrap_or(0))
     }
 

@@ -1,6 +1,6 @@
-//! Checks expiry against the simulation's true time: nothing expires early, and nothing stays longer than its bound.
+//! Checks expiry against the simulation's global clock: nothing expires early, and nothing outlasts its bound.
 //!
-//! Sessions that expire early are found by their clients, which know when they renewed them.
+//! Early expiry of a session is detected by its client, which records the time of each renewal.
 
 use std::collections::BTreeMap;
 
@@ -81,7 +81,7 @@ impl Expiry {
         for (lease, &(deadline, promised_ms)) in &self.leases {
             let has_expired = deadline < after.time_ms && after.deadlines.get(lease) != Some(&deadline);
             ensure(!has_expired || promised_ms <= now_ms, rule::EARLY, || {
-                format!("slot {slot} ends {lease:?} at {now_ms} ms, and its TTL lasts until {promised_ms} ms")
+                format!("entry {slot} expires {lease:?} at {now_ms} ms, but its TTL lasts until {promised_ms} ms")
             })?;
         }
         let leases = after.deadlines.iter().map(|(lease, &deadline)| {
@@ -130,7 +130,7 @@ impl Expiry {
         let reached = (services.time_ms() + (tick_ms - since_ms) * 999 / 1000).saturating_sub(ROUNDING_MS);
         let overdue = services.next_deadline().filter(|deadline| *deadline < reached);
         ensure(overdue.is_none(), rule::LATE, || {
-            format!("{} keeps what was due at {overdue:?} until {reached} ms", who.node)
+            format!("{} has not expired a lease due at {overdue:?} by {reached} ms", who.node)
         })?;
         let has_more = (self.slot + 1..=applied).any(has_time);
         if self.slot > applied || has_more {
@@ -142,6 +142,8 @@ impl Expiry {
             |id| strong.log().leads().and_then(|epoch| self.starts.get(&epoch)).is_some_and(|start| id > *start);
         let deadline = |id, ttl_ms| Some(self.idle.get(&id).copied().filter(|_| !is_own(id))?? + ttl_ms);
         let overdue = sessions.iter().find(|row| deadline(row.id, row.session.ttl_ms).is_some_and(|due| due < reached));
-        ensure(overdue.is_none(), rule::LATE, || format!("{} keeps the idle {overdue:?} until {reached} ms", who.node))
+        ensure(overdue.is_none(), rule::LATE, || {
+            format!("{} has not expired the idle {overdue:?} by {reached} ms", who.node)
+        })
     }
 }

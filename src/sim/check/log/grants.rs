@@ -1,4 +1,4 @@
-//! Follows who holds which lock, and which item of a queue, and checks what must be true from entry to entry.
+//! Tracks the holders of locks and queue items, and checks their invariants after each entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,7 @@ impl Grants {
                 _ => false,
             };
             ensure(stays || ended || old.expires_ms <= time_ms, rule::EXPIRY, || {
-                format!("slot {slot} ends {old:?} at {time_ms} ms")
+                format!("entry {slot} ends {old:?} at {time_ms} ms")
             })?;
         }
         Ok(())
@@ -65,13 +65,15 @@ impl Grants {
         let begun: Vec<&LockInfo> = now.values().filter(|info| !self.held.contains_key(&info.token)).collect();
         for info in &begun {
             ensure(info.token > self.highest_token, rule::TOKENS, || {
-                format!("slot {slot} grants {info:?} after token {}", self.highest_token)
+                format!("entry {slot} grants {info:?} after token {}", self.highest_token)
             })?;
             self.highest_token = info.token;
             self.count += 1;
             let together = begun.iter().filter(|other| other.name == info.name).count() as u64;
             let is_whole = !matches!(info.share, Share::Together(count) if count != together);
-            ensure(is_whole, rule::HOLDERS, || format!("slot {slot} lets {together} through: {info:?}"))?;
+            ensure(is_whole, rule::HOLDERS, || {
+                format!("entry {slot} opens a barrier for {together} participants: {info:?}")
+            })?;
         }
         Ok(())
     }
@@ -88,7 +90,7 @@ impl Grants {
                 Share::Shared | Share::Items => true,
             };
             ensure(fits && holders.iter().all(|info| info.share == share), rule::HOLDERS, || {
-                format!("slot {slot} leaves {holders:?}")
+                format!("entry {slot} leaves the holders {holders:?}")
             })?;
         }
         Ok(())
@@ -108,12 +110,12 @@ impl Grants {
         let kept = services.queue_list(&lock_name(QUEUE), 0, usize::MAX).entries;
         let ids = kept.iter().map(|(id, _)| id);
         ensure(is_done && ids.eq(&self.items), rule::ITEMS, || {
-            format!("slot {slot} leaves {kept:?}, not {:?}", self.items)
+            format!("entry {slot} leaves {kept:?}, expected {:?}", self.items)
         })?;
         self.taken = kept.iter().filter_map(|(id, item)| Some((item.token?, *id))).collect();
         let holders = self.held.values().filter(|info| info.share == Share::Items).map(|info| &info.token);
         ensure(holders.eq(self.taken.keys()), rule::ITEMS, || {
-            format!("slot {slot} leaves {kept:?} with {:?}", self.held)
+            format!("entry {slot} leaves {kept:?} with the grants {:?}", self.held)
         })?;
         // Who gets one at once gets the first that is free.
         let Reply::Lock { standing: LockStatus::Held { token, .. }, .. } = reply else { return Ok(()) };
@@ -121,7 +123,7 @@ impl Grants {
         let free = kept.iter().find(|(_, item)| item.token.is_none()).map(|(id, _)| id);
         let item = self.taken.get(token).filter(|_| is_new);
         ensure(item.is_none_or(|item| free.is_none_or(|free| item < free)), rule::ITEMS, || {
-            format!("slot {slot} gives {item:?} to token {token}, and leaves {free:?}")
+            format!("entry {slot} delivers {item:?} with token {token}, skipping {free:?}")
         })
     }
 }

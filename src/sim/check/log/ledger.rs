@@ -1,8 +1,8 @@
-//! Follows the content of all disks entry by entry, and derives which entries are chosen.
+//! Tracks the content of all disks entry by entry, and derives which entries are chosen.
 //!
-//! It never asks the protocol what is chosen, but relies on the durable records: a node that has saved the log of an
-//! epoch up to a slot has accepted all of it in that epoch. An entry is chosen when a majority has accepted it in one
-//! epoch, and the leader of that epoch began with it or appended it.
+//! It relies on the durable records, not on the protocol's view: a node that has persisted the log of an epoch up to an
+//! index has accepted all of it in that epoch. An entry is chosen when a majority has accepted it in one epoch, and the
+//! leader of that epoch started with it or appended it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -328,7 +328,7 @@ impl Ledger {
                 self.snapshots += 1;
                 self.snapshot(node, snapshot)?;
                 ensure(*through <= snapshot.slot, rule::SNAPSHOT, || {
-                    format!("{node} forgets all up to {through} with a snapshot of {}", snapshot.slot)
+                    format!("{node} compacts through index {through} with a snapshot at {}", snapshot.slot)
                 })?;
                 stored_log.forget(*through);
                 return Ok(());
@@ -383,7 +383,7 @@ impl Ledger {
         let hash = self.hash_at(slot).unwrap_or(0);
         let kept = after.length() >= slot && after.has(slot, hash);
         ensure(kept || !before.has(slot, hash), rule::KEEPS_CHOSEN, || {
-            format!("{node} had all up to slot {slot}, which is chosen, and has only {}", after.length())
+            format!("{node} had the chosen entries through index {slot}, but now has only {}", after.length())
         })
     }
 
@@ -405,16 +405,20 @@ impl Ledger {
 
     fn append(&mut self, node: NodeId, stored_log: &mut StoredLog, after: u64, entries: &[Entry]) -> Verdict {
         ensure(stored_log.base <= after && after <= stored_log.length(), rule::NO_HOLE, || {
-            format!("{node} appends after {after} to a log of {} to {}", stored_log.base, stored_log.length())
+            format!(
+                "{node} appends after index {after} to a log spanning {} to {}",
+                stored_log.base,
+                stored_log.length()
+            )
         })?;
         stored_log.truncate(after);
         let Some(accepted) = stored_log.accepted else {
-            return ensure(entries.is_empty(), rule::NO_HOLE, || format!("{node} appends to no epoch's log"));
+            return ensure(entries.is_empty(), rule::NO_HOLE, || format!("{node} appends without an accepted epoch"));
         };
         let epoch = self.epochs.entry(accepted).or_default();
         for (slot, entry) in (after + 1..).zip(entries) {
             ensure(entry.follows(stored_log.last_hash()), rule::CHAIN, || {
-                format!("{node} saves {entry:?} in slot {slot}")
+                format!("{node} persists {entry:?} at index {slot}")
             })?;
             stored_log.hashes.push(entry.hash);
             if let Command::Members(members) = &entry.command {
@@ -425,7 +429,7 @@ impl Ledger {
             }
             let known = *epoch.slots.entry(slot).or_insert(entry.hash);
             ensure(known == entry.hash, rule::ONE_ENTRY, || {
-                format!("epoch {accepted} has another entry in slot {slot} than {entry:?}, which {node} saves")
+                format!("epoch {accepted} has a different entry at index {slot} than {entry:?}, which {node} persists")
             })?;
             self.entries.entry(entry.hash).or_insert_with(|| entry.clone());
         }
@@ -449,16 +453,19 @@ impl Ledger {
             });
             return ensure(whole, rule::SYNC_WHOLE, || {
                 let start = run.began.as_ref().map(StoredLog::length);
-                format!("{node} has epoch {epoch} up to {}, which began with {start:?}", stored_log.length())
+                format!(
+                    "{node} has epoch {epoch} through index {}, but its initial log has length {start:?}",
+                    stored_log.length()
+                )
             });
         }
-        ensure(run.began.is_none(), rule::ONE_LEADER, || format!("{node} begins epoch {epoch} twice"))?;
+        ensure(run.began.is_none(), rule::ONE_LEADER, || format!("{node} starts epoch {epoch} twice"))?;
         ensure(is_majority(&run.promised, &members), rule::PROMISED, || {
-            format!("{epoch} begins with the promises of {:?}, of {members:?}", run.promised)
+            format!("{epoch} starts with promises from only {:?} of {members:?}", run.promised)
         })?;
         ensure(stored_log.length() >= chosen && stored_log.has(chosen, hash), rule::LEADER_KEEPS, || {
             format!(
-                "epoch {epoch} begins with a log of {}, and {chosen} slots are chosen otherwise",
+                "epoch {epoch} starts with a log of length {} that does not match the {chosen} chosen entries",
                 stored_log.length()
             )
         })?;
@@ -488,7 +495,10 @@ impl Ledger {
         let known = through.min(self.chosen());
         let hash = self.hash_at(known).unwrap_or(0);
         ensure(stored_log.length() < known || stored_log.has(known, hash), rule::ONE_CHOSEN, || {
-            format!("a majority has accepted {through} slots in {epoch}, and slot {known} was chosen otherwise before")
+            format!(
+                "a majority accepted {through} entries in {epoch}, but a different entry was already chosen at \
+                     index {known}"
+            )
         })?;
         self.choose(node, epoch, through, Some(stored_log))
     }
@@ -502,7 +512,9 @@ impl Ledger {
             let hash = held.or_else(began).or_else(|| run.slots.get(&slot).copied());
             let entry = hash.and_then(|hash| self.entries.get(&hash));
             let Some(entry) = entry.cloned() else {
-                return ensure(false, rule::SNAPSHOT, || format!("{node} has forgotten slot {slot}, just chosen"));
+                return ensure(false, rule::SNAPSHOT, || {
+                    format!("{node} has already discarded newly chosen entry {slot}")
+                });
             };
             self.later_leaders_have(epoch, slot, entry.hash)?;
             self.chosen.push((entry.hash, epoch));
@@ -524,7 +536,7 @@ impl Ledger {
                 run.slots.get(&slot).is_none_or(|&other| other == hash)
             };
             ensure(same, rule::LEADER_KEEPS, || {
-                format!("slot {slot} is chosen in {epoch}, and the leader of {later} has something else there")
+                format!("entry {slot} is chosen in {epoch}, but the leader of {later} has a different one")
             })?;
         }
         Ok(())
@@ -536,7 +548,7 @@ impl Ledger {
             self.chosen_by_word(node, slot)?;
         }
         ensure(slot <= self.chosen(), rule::COMMITTED, || {
-            format!("{node} holds {slot} slots for committed, and {} are chosen", self.chosen())
+            format!("{node} has commit index {slot}, but only {} entries are chosen", self.chosen())
         })
     }
 
@@ -553,12 +565,12 @@ impl Ledger {
     fn snapshot(&mut self, node: NodeId, snapshot: &Snapshot) -> Verdict {
         self.committed(node, snapshot.slot)?;
         ensure(self.hash_at(snapshot.slot) == Some(snapshot.hash), rule::SNAPSHOT, || {
-            format!("{node} has a snapshot of slot {} of another log", snapshot.slot)
+            format!("{node} has a snapshot at index {} that does not match the chosen log", snapshot.slot)
         })?;
         let members = self.members.range(..=snapshot.slot).next_back().map(|(_, members)| members);
         let held = snapshot.members.as_ref().map(|members| members.members());
         ensure(held == members, rule::SNAPSHOT, || {
-            format!("{node} has a snapshot of slot {} with {held:?}, not {members:?}", snapshot.slot)
+            format!("{node} has a snapshot at index {} with membership {held:?}, expected {members:?}", snapshot.slot)
         })?;
         self.replay.check_snapshot(node, snapshot)
     }
@@ -569,11 +581,11 @@ impl Ledger {
         let run = self.epochs.entry(epoch).or_default();
         let leader = *run.leader.get_or_insert((node, starts));
         ensure(leader == (node, starts) && epoch.node == node, rule::ONE_LEADER, || {
-            format!("{node} leads epoch {epoch} in its life {starts}, and {leader:?} did")
+            format!("{node} leads epoch {epoch} in boot {starts}, but so did {leader:?}")
         })?;
         let members = run.members.first_key_value().map_or(&founders, |(_, members)| members);
         ensure(is_majority(&run.promised, members), rule::PROMISED, || {
-            format!("{node} leads {epoch} with the promises of {:?}", run.promised)
+            format!("{node} leads {epoch} with promises from only {:?}", run.promised)
         })
     }
 

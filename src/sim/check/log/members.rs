@@ -1,5 +1,5 @@
-//! Administrators who add, remove or replace members one at a time, make learners, and hand the leader's place over, by
-//! calls at any node; and the answers they get.
+//! Simulated administrators, and the checks of their responses. They add, remove or replace members one at a time, add
+//! learners and transfer leadership, by calls at any node.
 //!
 //! They use a random stream of their own, so that they do not change the other clients of a seed.
 
@@ -169,11 +169,11 @@ impl Changes {
         let learned = ledger.and_then(|ledger| ledger.replay.learned.get(&at)).filter(|_| learns || !added);
         let is_so = found.is_some_and(|members| members.contains(node) == added) || learned == Some(&(node, added));
         ensure(is_so, rule::ANSWER, || {
-            format!("{} answers {change:?} with {reply:?}, and there is {found:?}, {learned:?}", who.node)
+            format!("{} responds to {change:?} with {reply:?}, but the log has {found:?}, {learned:?}", who.node)
         })?;
         let aware = added && matches!(reply, Reply::Members { .. });
         let has = ledger.is_some_and(|ledger| ledger.reached(node) >= at) || self.lost.contains(&node);
-        ensure(!aware || has, rule::AWARE, || format!("{} answers {change:?} with {reply:?}", who.node))
+        ensure(!aware || has, rule::AWARE, || format!("{} responds to {change:?} with {reply:?}", who.node))
     }
 
     /// The leader's entry about a learner is chosen.
@@ -181,7 +181,7 @@ impl Changes {
         // One that becomes a member is no learner any more.
         let asked =
             if learns { self.taught.contains(&node) } else { self.asked.iter().any(|(asked, _)| *asked == node) };
-        ensure(asked, rule::ONE_STEP, || format!("no administrator asked for {node} as a learner: {learns}"))
+        ensure(asked, rule::ONE_STEP, || format!("no administrator requested that {node} be a learner: {learns}"))
     }
 
     /// Other members are chosen.
@@ -193,6 +193,6 @@ impl Changes {
             .map(|node| (*node, after.contains(*node)))
             .collect();
         let asked = changed.is_empty() || matches!(&changed[..], [change] if self.asked.contains(change));
-        ensure(asked, rule::ONE_STEP, || format!("after {before:?} come {after:?}"))
+        ensure(asked, rule::ONE_STEP, || format!("the membership changes from {before:?} to {after:?}"))
     }
 }

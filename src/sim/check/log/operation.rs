@@ -1,4 +1,4 @@
-//! What the simulated clients want, as a command and as an operation of a history.
+//! The operations of simulated clients, as commands and as history operations.
 
 use synod_history::Op;
 use synod_protocol::service::command::{Action, Command, Fence, Lease, RequestKey};

@@ -1,7 +1,8 @@
 //! Checks the steps of the log's safety proof, and not only its conclusion.
 //!
-//! A node that votes with too little loses a chosen entry only if the next election has just the wrong majority. Random
-//! schedules seldom get that far. So these invariants ask at once whether *any* majority could do harm.
+//! A node that votes with incomplete state loses a chosen entry only if the next election uses one particular majority.
+//! Random schedules seldom get that far. So these invariants check immediately whether *any* majority could violate
+//! safety.
 
 use synod_protocol::log::Beginning;
 use synod_protocol::quorum::Members;
@@ -43,7 +44,10 @@ impl LogChecker {
         let stored_log = self.stored_log_mut(node);
         ensure(stored_log.has(slot, hash) && stored_log.promised >= epoch, rule::VOTES_AGAIN, || {
             let (length, promised) = (stored_log.length(), stored_log.promised);
-            format!("{node} had slot {slot} and the promise {epoch:?}, and votes with {length} slots and {promised:?}")
+            format!(
+                "{node} had entry {slot} and promise {epoch:?}, but votes with {length} entries and promise \
+                     {promised:?}"
+            )
         })
     }
 
@@ -60,11 +64,11 @@ impl LogChecker {
         let hash = ledger.hash_at(chosen).unwrap_or(0);
         let lacking = self.voters(generation, members, |stored_log| !stored_log.has(chosen, hash));
         ensure(lacking.len() < members.majority(), rule::MAJORITY_KEEPS, || {
-            format!("{lacking:?} of {members:?} may vote, and none has slot {chosen}, which is chosen")
+            format!("{lacking:?} of {members:?} can vote, but none has entry {chosen}, which is chosen")
         })?;
         let below = self.voters(generation, members, |stored_log| stored_log.promised < newest);
         ensure(below.len() < members.majority(), rule::MAJORITY_PROMISES, || {
-            format!("{below:?} of {members:?} may vote, and none has promised {newest:?}, which has begun")
+            format!("{below:?} of {members:?} can vote, but none has promised started epoch {newest:?}")
         })
     }
 
@@ -88,7 +92,7 @@ impl LogChecker {
         let adopted = (began.accepted, began.length);
         let backs = |node: &NodeId| votes.get(node).is_some_and(|rank| *rank <= adopted);
         ensure(members.iter().filter(backs).count() >= members.majority(), rule::ADOPTS_HIGHEST, || {
-            format!("{epoch} begins with the log {adopted:?}, and the votes of {members:?} had {votes:?}")
+            format!("{epoch} starts with log {adopted:?}, but the votes of {members:?} reported {votes:?}")
         })
     }
 }

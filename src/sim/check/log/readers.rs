@@ -1,4 +1,4 @@
-//! Clients that read a state which may be behind by a certain time, and check that it is not older.
+//! Clients that make bounded-staleness reads and check the bound.
 //!
 //! They use a random stream of their own, so that they do not change the other clients of a seed.
 
@@ -71,7 +71,11 @@ impl Readers {
         let old = known.partition_point(|(since, _)| since + most_ticks < begun);
         let floor = old.checked_sub(1).map_or(0, |at| known[at].1);
         ensure(applied >= floor, rule::TOO_OLD, || {
-            format!("{} reads at {applied} what may be {most_ticks} ticks old, and {floor} is older", who.node)
+            format!(
+                "{} reads at index {applied} with a staleness bound of {most_ticks} ticks, but {floor} was \
+                     acknowledged before that",
+                who.node
+            )
         })
     }
 }

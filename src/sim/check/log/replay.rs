@@ -1,5 +1,5 @@
 //! Applies the chosen entries to services that never crash and neither write nor restore a snapshot, and checks the
-//! rules that hold from entry to entry.
+//! invariants after each entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -108,12 +108,14 @@ impl Replay {
             Some((last, first)) if *last == sequence => {
                 let waited = matches!((first, &reply), (Reply::Lock { .. }, Reply::Lock { .. }));
                 ensure(waited || *first == reply, rule::ONCE, || {
-                    format!("{client}/{sequence} was answered {first:?}, and then {reply:?}")
+                    format!("{client}/{sequence} returned {first:?} and then {reply:?}")
                 })
             }
             Some((last, _)) if *last > sequence => {
                 let refused = matches!(reply, Reply::Refused(Refusal::Superseded { .. }));
-                ensure(refused, rule::ONCE, || format!("{client}/{sequence} comes after {last}, and gets {reply:?}"))
+                ensure(refused, rule::ONCE, || {
+                    format!("{client}/{sequence} arrives after {last}, but returns {reply:?}")
+                })
             }
             _ => {
                 self.requests.insert(client.to_owned(), (sequence, reply));
@@ -133,7 +135,7 @@ impl Replay {
         let holds = self.grants.holds(*fence);
         let refused = matches!(reply, Reply::Refused(Refusal::TokenOld { .. }));
         self.fenced += u64::from(refused);
-        ensure(holds != refused, rule::FENCED, || format!("{fence:?} gets {reply:?}, with {:?}", self.grants))
+        ensure(holds != refused, rule::FENCED, || format!("{fence:?} returns {reply:?}, with {:?}", self.grants))
     }
 
     /// Restores an early backup, and compares it with the present state.
@@ -144,7 +146,10 @@ impl Replay {
     pub(super) fn check_snapshot(&self, node: NodeId, snapshot: &Snapshot) -> Verdict {
         let (found, expected) = (snapshot.state.state_hash(), self.hash_at(snapshot.slot));
         ensure(Some(found) == expected, rule::SNAPSHOT, || {
-            format!("{node} has a snapshot of slot {} that gives {found:x}, not {expected:x?}", snapshot.slot)
+            format!(
+                "{node} has a snapshot at index {} with state hash {found:x}, expected {expected:x?}",
+                snapshot.slot
+            )
         })
     }
 }

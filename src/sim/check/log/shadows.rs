@@ -32,7 +32,7 @@ impl Shadows {
         let is_unknown =
             matches!(other, Reply::Refused(Refusal::RequestUnknown { .. } | Refusal::ResultEvicted { .. }));
         ensure(other == *reply || is_retry && is_unknown, rule::EVICTED, || {
-            format!("entry {at} gets {reply:?}, and {other:?} after an eviction")
+            format!("entry {at} returns {reply:?}, but {other:?} after an eviction")
         })
     }
 
@@ -42,7 +42,7 @@ impl Shadows {
         restored.start_new_cluster(0);
         let (old, new) = (next_numbers(last.clone()), next_numbers(restored));
         ensure(old.iter().zip(&new).all(|(old, new)| new.is_none() || old <= new), rule::RESTORED, || {
-            format!("the old cluster has reached {old:?}, and the restored one hands out {new:?}")
+            format!("the old cluster reached {old:?}, but the restored one issues {new:?}")
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The transactions of the simulated clients, and what a history says of them.
+//! The transactions of the simulated clients, and their representation in a history.
 
 use synod_history::{Answer, Held, Op};
 use synod_protocol::service::command::{Action, Command, RequestKey};

@@ -1,5 +1,5 @@
-//! Clients that watch keys and list them as they were. They ask each node that comes to rest, in turn, so that they see
-//! what nodes know that are behind, that have restarted, or that were given a snapshot.
+//! Clients that watch keys and list them at earlier revisions. They take turns to query each node that has no pending
+//! writes, so they also observe nodes that lag, have restarted or have installed a snapshot.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Records what clients requested, and what all nodes held, saved and sent.
+//! Records what clients requested, and what all nodes held, persisted and sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -171,7 +171,7 @@ impl Ledger {
             ensure(before < Some(version.stamp), rule::NEWER, || {
                 let [new, old] = [Some(version.stamp), before]
                     .map(|stamp| shown(stamp.map(|it| format!("{}.{}", it.counter, it.node))));
-                format!("{} replaces version {old} of '{}' by {new}", who.node, key.as_str())
+                format!("{} replaces version {old} of '{}' with {new}", who.node, key.as_str())
             })?;
         }
         Ok(())
@@ -182,7 +182,7 @@ impl Ledger {
         let key = place.2.clone();
         let before = self.versions.entry((place, version.stamp)).or_insert_with(|| version.value.clone());
         ensure(*before == version.value, rule::ONE_VALUE, || {
-            format!("{node} has {version:?} of '{key}', and another node {before:?}")
+            format!("{node} has {version:?} of '{key}', but another node has {before:?}")
         })
     }
 
@@ -235,7 +235,7 @@ impl Ledger {
                 self.names(who.node, (who.generation, Namespace::Dht, key.clone()), version)
             })?;
         }
-        let about = || format!("{} says {message:?}", who.node);
+        let about = || format!("{} sends {message:?}", who.node);
         let saved = |shelf: Namespace, key: &Key| self.saved.get(&((who.generation, shelf, key.clone()), who.node));
         match message {
             Message::Dht(chord::Message::Copied { id, kept: true }) => {

@@ -1,4 +1,4 @@
-//! What must be true once all nodes are connected again.
+//! The conditions that must hold in the quiescent phase, once all nodes are connected again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +56,7 @@ impl Sweep {
         self.step += 1;
         let ask = |ask: Ask| Call::Ask { request, ask: ask.into(), deadline_ticks: DEADLINE_TICKS };
         let seek = |call| ask(Ask::Key(self.which, call));
-        let own = |at: usize| Key::new(&format!("of node {at}")).expect("a short text is a key");
+        let own = |at: usize| Key::new(&format!("of node {at}")).expect("a short string is a valid key");
         let (node, call, expected) = if at < nodes {
             (at, ask(Ask::Ring { joins: true }), Expected::Done)
         } else if at < nodes + KEYS {
@@ -88,7 +88,8 @@ impl Sweep {
             Expected::Newest(key) => is_newest(self.which, generation, key, answer.value.as_ref(), ledger),
         });
         if !fits && self.wrong.is_none() {
-            self.wrong = Some(format!("{:?}, asked in the calm, says {result:?}, not {expected:?}", self.which));
+            self.wrong =
+                Some(format!("{:?} returns {result:?} in the quiescent phase, expected {expected:?}", self.which));
         }
         if self.step.is_multiple_of(3 * self.members.len() + KEYS) {
             self.last = Some(self.wrong.take().map_or(Ok(()), Err));
@@ -98,7 +99,7 @@ impl Sweep {
     pub(super) fn settled(&self) -> Result<(), String> {
         self.last.clone().unwrap_or_else(|| {
             let why = self.wrong.clone().unwrap_or_else(|| format!("step {}", self.step));
-            Err(format!("not all questions about {:?} have been asked: {why}", self.which))
+            Err(format!("the check of {:?} is incomplete: {why}", self.which))
         })
     }
 }
@@ -123,7 +124,7 @@ fn is_newest(which: OverlayKind, generation: u64, key: &Key, found: Option<&Valu
 pub(super) fn is_in_order(core: &[&Host], options: Options, ledger: &Ledger) -> Result<(), String> {
     let generations: BTreeSet<u64> = core.iter().map(|host| host.generation()).collect();
     let [generation] = *generations.iter().copied().collect::<Vec<_>>() else {
-        return Err(format!("the nodes live in the generations {generations:?}"));
+        return Err(format!("the nodes are in generations {generations:?}"));
     };
     let nodes: BTreeMap<NodeId, &Overlay> =
         core.iter().filter_map(|host| Some((host.id(), host.protocol()?))).collect();
@@ -138,7 +139,7 @@ fn ring(nodes: &BTreeMap<NodeId, &Overlay>, options: Options) -> Result<Ring, St
     let mut ring = Ring::default();
     for (&node, overlay) in nodes {
         if *overlay.chord().phase() != Phase::Joined {
-            return Err(format!("{node} is not part of the ring, but {:?}", overlay.chord().phase()));
+            return Err(format!("{node} has not joined the ring: {:?}", overlay.chord().phase()));
         }
         ring.add(node, options.chord.virtual_nodes);
     }
@@ -150,12 +151,12 @@ fn ring(nodes: &BTreeMap<NodeId, &Overlay>, options: Options) -> Result<Ring, St
             let next = ring.after(table.at).filter(|next| next.at != table.at);
             let first = table.successors.first().copied();
             if first != next {
-                return Err(format!("behind {node} at {} comes {first:?}, not {next:?}", table.at));
+                return Err(format!("the successor of {node} at {} is {first:?}, expected {next:?}", table.at));
             }
             let known = table.predecessor.map(|(point, _)| point.at);
             let last = before.get(&table.at).copied().filter(|last| *last != table.at);
             if known != last {
-                return Err(format!("before {node} at {} comes {known:?}, not {last:?}", table.at));
+                return Err(format!("the predecessor of {node} at {} is {known:?}, expected {last:?}", table.at));
             }
         }
     }
@@ -177,7 +178,7 @@ fn copies(
             let held = overlay.chord().items().version(&key).map(|version| version.stamp);
             let should = newest.filter(|_| owners.contains(node));
             if held != should {
-                return Err(format!("{node} holds {held:?} of '{key}', and should hold {should:?}"));
+                return Err(format!("{node} holds {held:?} of '{key}', expected {should:?}"));
             }
         }
     }
@@ -191,7 +192,7 @@ fn floods(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &Ledger) 
         let held = nodes.values().filter_map(|overlay| overlay.flood().items().version(&key));
         let held: Option<Stamp> = held.map(|version| version.stamp).max();
         if held != newest && !ledger.may_be_removed(generation, OverlayKind::Flood, &key) {
-            return Err(format!("'{key}' is there as {held:?}, and was as {newest:?}; no client removed it"));
+            return Err(format!("'{key}' has version {held:?}, expected {newest:?}; no client removed it"));
         }
     }
     Ok(())
@@ -205,7 +206,7 @@ fn entries(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &Ledger)
             let held = overlay.index().items().version(&key).map(|version| version.stamp.counter);
             let fits = if *node == entry.node { held >= Some(entry.counter) } else { held.is_none() };
             if !fits {
-                return Err(format!("{node} holds copy {held:?} of '{key}', which {entry:?} stands for"));
+                return Err(format!("{node} holds copy {held:?} of '{key}', but its index entry is {entry:?}"));
             }
         }
     }

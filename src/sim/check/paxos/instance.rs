@@ -1,4 +1,4 @@
-//! What the checks know of one instance: its ballots, and what binds each node.
+//! The checker's record of one instance: its ballots, and each node's promises and acceptances.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,7 +79,7 @@ impl InstanceRecord {
         // the ballot again.
         let unheard = majority == 1 && run.accepted_by.is_empty();
         ensure(run.value.is_none() || unheard, rule::ONE_VALUE, || {
-            format!("ballot {ballot} carries {value}, and {} before", shown(run.value.as_ref()))
+            format!("ballot {ballot} carries {value}, but carried {} before", shown(run.value.as_ref()))
         })?;
         ensure(run.promises.len() >= majority, rule::MAJORITY, || {
             let from: Vec<String> = run.promises.keys().map(ToString::to_string).collect();
@@ -103,7 +103,7 @@ impl InstanceRecord {
         let counted = |run: &Run| run.value.as_ref() == Some(value) && run.ever_accepted.len() >= majority;
         if self.ballots.values().any(counted) {
             ensure(!self.refused.contains(value), rule::ANSWER, || {
-                format!("{value} is chosen, and its client was told that it is not")
+                format!("{value} is chosen, but its client got a definite failure")
             })?;
             self.chosen = Some(value.clone());
         }
@@ -123,7 +123,7 @@ impl InstanceRecord {
             return Ok(());
         }
         ensure(!self.refused.contains(value), rule::ANSWER, || {
-            format!("{value} is chosen in {ballot}, and its client was told that it is not")
+            format!("{value} is chosen in {ballot}, but its client got a definite failure")
         })?;
         ensure(self.chosen.as_ref().is_none_or(|chosen| chosen == value), rule::ONE_CHOSEN, || {
             format!("{value} is chosen in {ballot}, but {} was chosen before", shown(self.chosen.as_ref()))

@@ -1,4 +1,4 @@
-//! The clients of a run by hand, which write and read one key.
+//! The clients of an interactive run, which write and read one key.
 
 use rand::SeedableRng;
 use rand_pcg::Pcg64Mcg;

@@ -1,7 +1,6 @@
-//! What clients do with sessions, and when these may end.
+//! The clients' session operations, and the check that no session expires early.
 //!
-//! A session lives at least for its time to live from the start of the last call that named it and was answered, in true
-//! time.
+//! A session lasts at least its TTL, in real time, from the start of the last completed call that used it.
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
@@ -133,7 +132,7 @@ impl Clients {
         };
         let lived_ms = self.now_ms - session.since;
         ensure(lived_ms >= session.ttl_ms, rule::TIMELY, || {
-            format!("{author} ends session {id} {lived_ms} ms after a call, and its TTL is {} ms", session.ttl_ms)
+            format!("{author} expires session {id} {lived_ms} ms after a call, but its TTL is {} ms", session.ttl_ms)
         })
     }
 }

@@ -1,4 +1,4 @@
-//! What clients do with locks that several may hold, and with a queue.
+//! The clients' operations on shared locks, semaphores, barriers and a queue.
 
 use std::collections::BTreeMap;
 
