@@ -1,6 +1,6 @@
-//! What the files that hand work from thread to thread take from outside: locks, threads, the clock and sockets.
+//! The locks, threads, clock and sockets used by the modules that pass work between threads.
 //!
-//! `tests/threads` includes these files beside a `crate::sync` of its own, and so runs them under many schedules.
+//! `tests/threads` compiles those modules against its own `crate::sync`, to run them under many thread schedules.
 
 pub use std::net::TcpStream;
 pub use std::sync::atomic::AtomicBool;

@@ -1,4 +1,4 @@
-//! The body of a request: how its end is known, and how its bytes are collected. Nothing here reads from a socket.
+//! Request bodies: framing (`Content-Length` or chunked) and incremental decoding. This module does no I/O.
 
 use tiny_http::HTTPVersion;
 
@@ -29,21 +29,21 @@ pub(super) fn framing(headers: Headers<'_>, version: &HTTPVersion, max_bytes: us
     let (mut lengths, mut encodings) = (headers.all("content-length"), headers.all("transfer-encoding"));
     match (lengths.next(), encodings.next()) {
         (None, None) => Ok(Framing::Absent),
-        (Some(_), Some(_)) => Err(Refusal::new(400, "Content-Length and Transfer-Encoding contradict each other")),
-        (Some(_), None) if lengths.next().is_some() => Err(Refusal::new(400, "the Content-Length is repeated")),
+        (Some(_), Some(_)) => Err(Refusal::new(400, "Content-Length and Transfer-Encoding are both set")),
+        (Some(_), None) if lengths.next().is_some() => Err(Refusal::new(400, "duplicate Content-Length header")),
         (Some(length), None) => content_length(length, max_bytes).map(Framing::Length),
         // RFC 9112, 6.1: a server must treat this framing as faulty with HTTP/1.0.
-        (None, Some(_)) if *version < (1, 1) => Err(Refusal::new(400, "HTTP/1.0 knows no Transfer-Encoding")),
+        (None, Some(_)) if *version < (1, 1) => Err(Refusal::new(400, "Transfer-Encoding requires HTTP/1.1")),
         (None, Some(encoding)) if encodings.next().is_none() && encoding.eq_ignore_ascii_case(b"chunked") => {
             Ok(Framing::Chunked)
         }
-        (None, Some(_)) => Err(Refusal::new(400, "the only Transfer-Encoding read here is chunked")),
+        (None, Some(_)) => Err(Refusal::new(400, "unsupported Transfer-Encoding; use chunked")),
     }
 }
 
 fn content_length(digits: &[u8], max_bytes: usize) -> Result<usize, Refusal> {
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
-        return Err(Refusal::new(400, "the Content-Length is no number"));
+        return Err(Refusal::new(400, "Content-Length is not a number"));
     }
     // A number beyond 64 bits saturates, and is above the limit all the same.
     let add = |sum: u64, digit: &u8| sum.saturating_mul(10).saturating_add(u64::from(digit - b'0'));
@@ -160,7 +160,7 @@ fn take(input: &[u8], left: usize, body: &mut Vec<u8>) -> usize {
 /// The line at the start of `input`, without its end; `None` if the end has not arrived. A bare CR or LF is refused,
 /// since readers disagree about its meaning.
 fn line(input: &[u8], max_bytes: usize) -> Result<Option<&[u8]>, Refusal> {
-    let malformed = Refusal::new(400, "the chunks are malformed");
+    let malformed = Refusal::new(400, "malformed chunked encoding");
     let window = &input[..input.len().min(max_bytes)];
     let Some(end) = window.iter().position(|&b| b == b'\n') else {
         return if window.len() == max_bytes { Err(malformed) } else { Ok(None) };
@@ -173,7 +173,7 @@ fn line(input: &[u8], max_bytes: usize) -> Result<Option<&[u8]>, Refusal> {
 
 /// The size in the first line of a chunk. It ignores what follows a semicolon.
 fn chunk_size(line: &[u8]) -> Result<u64, Refusal> {
-    let malformed = Refusal::new(400, "the size of a chunk is malformed");
+    let malformed = Refusal::new(400, "malformed chunk size");
     let digits = line.split(|&b| b == b';').next().unwrap_or(line).trim_ascii_end();
     // The standard parser would accept a sign.
     if digits.is_empty() || digits.len() > 16 || !digits.iter().all(u8::is_ascii_hexdigit) {

@@ -1,4 +1,5 @@
-//! A socket with its buffers. Nothing here knows HTTP, and nothing here waits for longer than [`INLINE_WAIT`].
+//! A socket with read and write buffers, independent of HTTP. A single read or write blocks for at most
+//! [`INLINE_WAIT`].
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::mem;
@@ -31,10 +32,10 @@ pub(super) fn after(start: Instant, timeout: Duration) -> Instant {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SocketError {
     /// The client has ended its side of the connection.
-    #[error("the peer has ended the connection")]
+    #[error("connection closed by peer")]
     Closed,
     /// The client has sent no more bytes yet, or takes none at the moment.
-    #[error("the peer is not ready")]
+    #[error("operation would block")]
     WouldBlock,
     /// The connection is broken.
     #[error("the connection is broken: {0}")]

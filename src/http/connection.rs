@@ -1,7 +1,6 @@
-//! One connection of a client: it serves request after request until the client or the server ends it.
+//! A client connection, which serves requests until either side closes it.
 //!
-//! A connection is a state machine. A thread of the pool advances it, and gives it back to the poller when it has to
-//! wait.
+//! A connection is a state machine. A pool thread advances it, and returns it to the poller when it would block.
 
 use std::any::Any;
 use std::net::{SocketAddr, TcpStream};
@@ -281,8 +280,8 @@ impl Connection {
     fn late(&self) -> Halt {
         match self.phase {
             Phase::Handshake | Phase::Idle => Halt::Close,
-            Phase::Head => Refusal::new(408, "the head took too long").into(),
-            Phase::Body => Refusal::new(408, "the body took too long").into(),
+            Phase::Head => Refusal::new(408, "timed out reading the request headers").into(),
+            Phase::Body => Refusal::new(408, "timed out reading the request body").into(),
             Phase::Deferred => Halt::Wait,
             Phase::Reply | Phase::Ended => Halt::Gone,
         }
@@ -352,7 +351,7 @@ impl Connection {
             }
             Err(SocketError::WouldBlock) => Err(self.wait()),
             Err(SocketError::Closed) if self.phase == Phase::Body => {
-                Err(Refusal::new(400, "the body ends too early").into())
+                Err(Refusal::new(400, "the request body is truncated").into())
             }
             Err(SocketError::Closed | SocketError::Broken(_)) => Err(Halt::Gone),
         }
@@ -368,7 +367,7 @@ impl Connection {
                 Ok(count) => self.moved += count as u64,
                 Err(SocketError::WouldBlock) => return Err(self.wait()),
                 Err(error) => {
-                    synod_base::debug!("door: {} did not take its reply: {error}", self.peer);
+                    synod_base::debug!("http: cannot send the response to {}: {error}", self.peer);
                     return Err(Halt::Gone);
                 }
             }
@@ -398,7 +397,7 @@ impl Connection {
             Err(error) => {
                 // Often the client does not speak TLS at all. The session has sent it a TLS alert; only a client that
                 // speaks TLS understands more than that.
-                synod_base::debug!("door: no TLS with {}: {error}", self.peer);
+                synod_base::debug!("http: TLS handshake with {} failed: {error}", self.peer);
                 Err(Halt::Close)
             }
         }
@@ -489,12 +488,12 @@ impl Connection {
             Err(cause) => {
                 let id = format!("{}-{}", self.slot.id(), self.calls);
                 synod_base::error!(
-                    "door: the service panicked [{id}], {} {}: {}",
+                    "http: the service panicked [{id}], {} {}: {}",
                     head.method,
                     head.path,
                     message(&*cause)
                 );
-                (Reply::text(500_u16, format!("internal error; the log has it as {id}\n")), false)
+                (Reply::text(500_u16, format!("internal error; see {id} in the diagnostic log\n")), false)
             }
         }
     }
@@ -563,13 +562,13 @@ impl Connection {
         while !self.reply_options.head_only && !self.slot.shutdown_signal().is_raised() {
             // Unwind safe: nothing uses the stream after a panic.
             let Ok(piece) = panic::catch_unwind(AssertUnwindSafe(|| stream.next())) else {
-                synod_base::error!("door: a stream to {} panicked; it ends", self.peer);
+                synod_base::error!("http: the stream to {} panicked; closing it", self.peer);
                 break;
             };
             let Some(piece) = piece else { break };
             self.socket.out().extend_from_slice(&piece);
             if let Err(error) = self.socket.flush_within(timeout) {
-                synod_base::debug!("door: {} does not take its stream: {error}", self.peer);
+                synod_base::debug!("http: cannot write to the stream to {}: {error}", self.peer);
                 return Halt::Gone;
             }
             match self.slot.shutdown_signal().wait(self.socket.stream().as_fd(), STREAM_POLL_INTERVAL) {
@@ -583,7 +582,7 @@ impl Connection {
 
     /// Prints a refusal. When it is sent, the connection is closed.
     pub(super) fn refuse(&mut self, refusal: Refusal) {
-        synod_base::debug!("door: {} is refused: {} {}", self.peer, refusal.status, refusal.why);
+        synod_base::debug!("http: rejected a request from {}: {} {}", self.peer, refusal.status, refusal.why);
         self.reply_options = ReplyOptions { head_only: self.reply_options.head_only, ..REFUSAL };
         self.reply(refusal.reply(self.refusal_form));
     }
@@ -600,5 +599,5 @@ impl Connection {
 /// The text of a panic, if it has one.
 fn message(cause: &(dyn Any + Send)) -> &str {
     let text = cause.downcast_ref::<&str>().copied();
-    text.or_else(|| cause.downcast_ref::<String>().map(String::as_str)).unwrap_or("a panic without words")
+    text.or_else(|| cause.downcast_ref::<String>().map(String::as_str)).unwrap_or("no panic message")
 }

@@ -1,4 +1,4 @@
-//! The connection table: which connections are open, how many may be, and the signal that ends them.
+//! The connection table: open connections, connection limits and the shutdown signal.
 
 use std::collections::HashMap;
 use std::io;

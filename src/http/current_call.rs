@@ -1,4 +1,4 @@
-//! What a service can ask and say about the client of the call that its thread serves.
+//! Thread-local access to the client of the current request, for use by the service.
 
 use std::cell::RefCell;
 use std::sync::Arc;

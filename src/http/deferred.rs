@@ -1,14 +1,14 @@
-//! Deferred replies: the reply to a request comes from another thread, after the service has returned.
+//! Deferred responses: another thread sends the response after the service has returned.
 //!
-//! A service that hands a call to the driver does not have to keep a thread waiting for the answer. It takes a
-//! [`DeferredReply`] and returns a placeholder. The thread that has the answer sends it through the [`DeferredReply`].
-//! Meanwhile the connection waits in the [`Poller`], which costs no thread. Only at a busy connection a thread waits for
-//! the client's next call already: so it wakes once a call instead of twice. With hundreds of clients that saved a tenth
-//! of the cost of a call.
+//! A service that passes a call to the driver need not block a thread until the result is ready. It takes a
+//! [`DeferredReply`] and returns a placeholder; the thread that produces the result sends it through the
+//! [`DeferredReply`]. Meanwhile the connection is parked in the [`Poller`] and uses no thread. The exception is a busy
+//! connection, whose thread already waits for the next request, and so wakes once per call instead of twice. With
+//! hundreds of clients that saved a tenth of the cost of a call.
 //!
-//! A connection has at most one deferred reply: it reads the next request only when the reply to the last one is sent.
-//! The thread that has the answer sends it itself if that is simple, and never waits for the client. Otherwise a thread
-//! of the pool compresses the reply, or the connection sends the reply or its rest.
+//! A connection has at most one deferred response: it handles the next request only after sending the previous
+//! response. In simple cases the producing thread writes the response itself, without blocking. Otherwise a pool thread
+//! compresses the response, or the connection sends it or its remainder.
 
 use std::io;
 use std::mem;
@@ -240,7 +240,7 @@ impl ReplySender {
     }
 
     fn fail(&self, error: &io::Error) {
-        synod_base::debug!("door: a client did not take its reply: {error}");
+        synod_base::debug!("http: cannot send a deferred response: {error}");
         self.finish(ReplyState::Failed);
     }
 }
@@ -306,8 +306,8 @@ impl DeferredReply {
 impl Drop for DeferredReply {
     fn drop(&mut self) {
         if let Some(reply_sender) = self.reply_sender.take() {
-            synod_base::error!("door: a call was left without a reply; this is a bug");
-            reply_sender.reply(Reply::text(500_u16, "internal error: the call was left without a reply\n"));
+            synod_base::error!("http: a request was dropped without a response; this is a bug");
+            reply_sender.reply(Reply::text(500_u16, "internal error: no response was produced\n"));
         }
     }
 }

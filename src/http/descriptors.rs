@@ -1,4 +1,4 @@
-//! The limit of the process's open descriptors.
+//! The process's file descriptor limit, and the connection limit derived from it.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -20,14 +20,14 @@ pub fn raise_limit() -> usize {
     let raised = match setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }) {
         Ok(()) => wanted,
         Err(error) => {
-            synod_base::warn!("door: the limit of open descriptors cannot be raised: {error}");
+            synod_base::warn!("http: cannot raise the file descriptor limit: {error}");
             current
         }
     };
     let limit = raised.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     let connections = connections_within(limit);
     let shown = raised.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string());
-    synod_base::debug!("door: up to {connections} connections; the limit of open descriptors is {shown}");
+    synod_base::debug!("http: up to {connections} connections; the file descriptor limit is {shown}");
     connections
 }
 

@@ -1,4 +1,4 @@
-//! The content coding gzip, for requests and for replies.
+//! The gzip content coding, for requests and responses.
 
 use std::io::{Read, Write};
 
@@ -18,7 +18,7 @@ pub(super) fn is_coded(headers: Headers<'_>) -> Result<bool, Refusal> {
     match (codings.next(), codings.next()) {
         (None, _) => Ok(false),
         (Some(coding), None) if is_gzip(coding) => Ok(true),
-        _ => Err(Refusal::new(415, "the only Content-Encoding read here is gzip")),
+        _ => Err(Refusal::new(415, "unsupported Content-Encoding; use gzip")),
     }
 }
 
@@ -33,9 +33,9 @@ pub(super) fn decode(coded: &[u8], plain: &mut Vec<u8>, max_bytes: usize) -> Res
     loop {
         match decoder.read(&mut piece) {
             Ok(0) if decoder.get_ref().is_empty() => return Ok(()),
-            Ok(0) => return Err(Refusal::new(400, "something follows the gzipped body")),
+            Ok(0) => return Err(Refusal::new(400, "trailing data after the gzip body")),
             Ok(count) if plain.len() + count > max_bytes => {
-                return Err(Refusal::new(413, "the body is too large when decoded"));
+                return Err(Refusal::new(413, "the decompressed body is too large"));
             }
             Ok(count) => {
                 let spare = plain.capacity() - plain.len();
@@ -45,7 +45,7 @@ pub(super) fn decode(coded: &[u8], plain: &mut Vec<u8>, max_bytes: usize) -> Res
                 }
                 plain.extend_from_slice(&piece[..count]);
             }
-            Err(_) => return Err(Refusal::new(400, "the gzipped body is damaged")),
+            Err(_) => return Err(Refusal::new(400, "the gzip body is corrupt")),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The head of a request: it is parsed and checked before the server reads the body.
+//! The request head (request line and headers), which is parsed and validated before the body is read.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -40,7 +40,7 @@ pub(super) struct Plan {
 impl Head {
     /// Parses the head at the start of `bytes`; `None` if its end has not arrived yet.
     pub(super) fn parse(bytes: &[u8], options: &Options) -> Result<Option<Self>, Refusal> {
-        let too_large = Refusal::new(431, "the head is too large");
+        let too_large = Refusal::new(431, "the request headers are too large");
         // On the heap: the pages of a large stack stay allocated for as long as the connection's thread lives.
         let mut slots = Box::new_uninit_slice(options.max_headers);
         let mut parsed = httparse::Request::new(&mut []);
@@ -50,9 +50,9 @@ impl Head {
                 return Ok(None);
             }
             Ok(_) | Err(httparse::Error::TooManyHeaders) => return Err(too_large),
-            Err(_) => return Err(Refusal::new(400, "the head is malformed")),
+            Err(_) => return Err(Refusal::new(400, "malformed request line or headers")),
         };
-        let malformed = Refusal::new(400, "the request line is malformed");
+        let malformed = Refusal::new(400, "malformed request line");
         let method = parsed.method.and_then(|method| method.parse().ok()).ok_or(malformed)?;
         let target = Target::parse(parsed.path.ok_or(malformed)?);
         let (path, query) = (target.path.to_owned(), target.query.to_owned());
@@ -83,20 +83,20 @@ impl Head {
         match self.method {
             Method::Get | Method::Head | Method::Options => {}
             Method::Post if !takes(&self.path) => {
-                return Err(Refusal::new(404, "nothing here takes a POST; calls go to / or /RPC2"));
+                return Err(Refusal::new(404, "no such POST endpoint; send calls to / or /RPC2"));
             }
             // Elsewhere a request without both has an empty body (RFC 9112, 6.3), but no XML-RPC call is empty.
             Method::Post if framing == Framing::Absent && is_for_calls(&self.path) => {
-                return Err(Refusal::new(411, "a call needs a Content-Length or chunks"));
+                return Err(Refusal::new(411, "Content-Length or chunked encoding required"));
             }
             Method::Post => {}
-            _ => return Err(Refusal::new(405, "this method is not allowed")),
+            _ => return Err(Refusal::new(405, "method not allowed")),
         }
         let gzipped = gzip::is_coded(headers)?;
         let modern = self.version >= (1, 1);
         let expects_continue = modern && headers.all("expect").next().is_some();
         if expects_continue && !headers.all("expect").all(|value| value.eq_ignore_ascii_case(b"100-continue")) {
-            return Err(Refusal::new(417, "the only expectation met here is 100-continue"));
+            return Err(Refusal::new(417, "unsupported Expect header; use 100-continue"));
         }
         let keep_alive = !headers.lists("connection", "close") && (modern || headers.lists("connection", "keep-alive"));
         Ok(Plan { framing, gzipped, keep_alive, expects_continue })
@@ -107,12 +107,12 @@ impl Head {
         let mut hosts = self.headers().all("host");
         match (hosts.next(), hosts.next()) {
             (None, _) if self.version < (1, 1) => Ok(None),
-            (None, _) => Err(Refusal::new(400, "HTTP/1.1 needs a Host")),
+            (None, _) => Err(Refusal::new(400, "HTTP/1.1 requires a Host header")),
             (Some(host), None) => match std::str::from_utf8(host) {
                 Ok(host) => Ok(Some(host)),
-                Err(_) => Err(Refusal::new(400, "the Host is malformed")),
+                Err(_) => Err(Refusal::new(400, "malformed Host header")),
             },
-            (Some(_), Some(_)) => Err(Refusal::new(400, "the Host is repeated")),
+            (Some(_), Some(_)) => Err(Refusal::new(400, "duplicate Host header")),
         }
     }
 }
@@ -131,7 +131,7 @@ fn guard_against_browsers(
 ) -> Result<(), Refusal> {
     let own = named.map(|name| name.map(Authority::parse));
     if own.iter().flatten().any(|own| !own.is_some_and(|own| is_own_name(own.name, options))) {
-        return Err(Refusal::new(403, "this Host is not served here"));
+        return Err(Refusal::new(403, "host name not allowed"));
     }
     let own = || own.iter().flatten().flatten();
     let (own_scheme, usual_port) = if options.tls.is_some() { ("https", 443) } else { ("http", 80) };
@@ -148,7 +148,7 @@ fn guard_against_browsers(
         scheme.eq_ignore_ascii_case(own_scheme) && own().next().is_some() && own().all(is_same)
     };
     if *method == Method::Post && !headers.all("origin").all(is_ours) {
-        return Err(Refusal::new(403, "calls from pages of other sites are not served"));
+        return Err(Refusal::new(403, "cross-origin requests are not allowed"));
     }
     Ok(())
 }

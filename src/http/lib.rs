@@ -1,94 +1,95 @@
-//! The HTTP server, for HTTP/1.0 and HTTP/1.1.
+//! A synchronous HTTP/1.0 and HTTP/1.1 server.
 //!
-//! A connection that waits costs no thread: the poller holds it while it is idle, while its client sends a request or
-//! takes a reply slowly, and while a deferred reply is outstanding. When there is something to do, a thread of a pool
-//! takes the connection. It reads the head of a request, derives from the head alone how the body will arrive, reads the
-//! body, asks the [`Service`], and writes the [`Reply`]. It stays with a busy client for a few milliseconds, and then
-//! gives the connection back. Nothing here knows XML-RPC, and the service sees no socket.
+//! A waiting connection uses no thread: the poller holds it while it is idle, while a slow client sends a request or
+//! reads a response, and while a deferred response is pending. When the connection is ready, a pool thread reads the
+//! request head, derives the body's framing from the head alone, reads the body, calls the [`Service`] and writes the
+//! [`Reply`]. The thread stays with a busy client for a few milliseconds, then returns the connection to the poller.
+//! This crate does not parse XML-RPC, and the service never sees a socket.
 //!
-//! | File | What is in it |
+//! | Module | Contents |
 //! |---|---|
-//! | `connection` | the states of one connection: head, body, service, reply |
-//! | `poller`, `parked` | the connections that wait, their deadlines, and which of them is evicted |
-//! | `watcher` | the sockets of these connections, watched by mio |
-//! | `pool` | the threads that serve calls |
-//! | `head`, `headers`, `body` | parsing requests, and all checks of them; pure functions over bytes |
-//! | `gzip` | the content coding gzip, in both directions |
-//! | `deferred` | replies that another thread sends after the service has returned |
-//! | `reply` | replies and refusals, and their bytes |
-//! | `socket`, `buffered` | I/O on non-blocking sockets; a socket with its buffers |
-//! | `tls` | the TLS session on that socket, and the files with certificates and keys |
-//! | `current_call` | what a service can ask and say about the client of its call |
+//! | `connection` | the state machine of one connection: head, body, service, response |
+//! | `poller`, `parked` | waiting connections, their deadlines and their eviction order |
+//! | `watcher` | socket readiness events, from mio |
+//! | `pool` | the thread pool |
+//! | `head`, `headers`, `body` | request parsing and validation; pure functions over bytes |
+//! | `gzip` | the gzip content coding, in both directions |
+//! | `deferred` | responses that another thread sends after the service has returned |
+//! | `reply` | responses, rejections and their serialisation |
+//! | `socket`, `buffered` | non-blocking socket I/O; a buffered socket |
+//! | `tls` | TLS sessions, and certificate and key files |
+//! | `current_call` | thread-local access to the client of the current request |
 //! | `connection_table`, `shutdown` | the connection table with its limits, and the shutdown signal |
-//! | `listener` | a port or a Unix socket, for which the rest is the same |
-//! | `descriptors` | the limit of the process's descriptors, from which the size of the table follows |
+//! | `listener` | a TCP port or a Unix socket, behind one interface |
+//! | `descriptors` | the file descriptor limit, which determines the size of the table |
 //!
-//! # Why not tiny_http's own server
+//! # Why the server is not tiny_http's
 //!
-//! That server loses connections when eight clients connect at once, stops accepting after any accept error, allocates
-//! what a `Content-Length` claims, and has neither limits nor deadlines. So this module has a loop of its own, on
-//! `httparse`. It uses tiny_http's types (`Method`, `StatusCode`, `Header`, `HTTPVersion`), and its function that
-//! prints the heads of replies.
+//! The server of tiny_http 0.12 leaves connections unserved when as few as eight clients connect at once, stops
+//! accepting after any accept error, allocates as many bytes as a `Content-Length` declares, and has no size limits or
+//! timeouts. So this crate has its own event loop on mio, parses request heads with `httparse`, and serialises
+//! responses itself. From tiny_http it uses only three types: `Method`, `HTTPVersion`, and `StatusCode` with its reason
+//! phrases.
 //!
-//! # What it guarantees
+//! # Guarantees
 //!
-//! - Each phase of an exchange ends by its deadline, however slowly the bytes come or go, and earlier if they come or go
-//!   at less than 1,000 bytes a second.
-//! - When the server is full, it evicts a connection for a new one: of the address that has the most connections, the
-//!   one that is idle or too slow for the longest time. All clients on loopback count as addresses of their own. A call
-//!   that waits for a change counts as idle: it is answered early, and its connection ends. A connection whose call is
-//!   running or that belongs to another node is never evicted. One address gets at most three quarters of the slots. If no
-//!   connection can be evicted, some slots are still reserved for other nodes: any other client gets one answer there.
-//! - The limits in [`Options`] bound the memory of a connection. While it waits it takes about a KiB. The server
-//!   allocates memory only for bytes that have arrived, not for a declared length.
-//! - The server answers the calls of a connection in order, each with a `Content-Length` and in one write.
-//! - Every refusal by the server itself (a 4xx or 503 that the service did not choose) closes the connection: the bytes
-//!   that follow may be a body that the server does not read, or the second half of a smuggled request.
-//! - An accept error or a panic in the service costs at most that connection.
-//! - A [`Stream`] holds its thread until the service ends it, the client leaves, the client does not take a piece
-//!   within the write deadline, or the server shuts down. The service has to bound the number of its streams.
-//! - The limit on the size of a body holds for a gzipped body before and after it is decoded.
+//! - Each phase of an exchange ends by its deadline, however slow the client is, and earlier if the transfer rate stays
+//!   below 1,000 bytes per second.
+//! - A full server evicts a connection to admit a new one: from the address with the most connections, the one that has
+//!   been idle or too slow for longest. Each loopback client counts as a separate address. A long poll counts as idle:
+//!   it returns early and its connection is closed. A connection with a running call, or from a peer, is never evicted.
+//!   One address gets at most three quarters of the slots. If nothing can be evicted, some slots remain reserved for
+//!   peers; any other client gets one response in such a slot.
+//! - The limits in [`Options`] bound the memory use of a connection; a waiting one takes about 1 KiB. Buffers are
+//!   allocated for bytes that have arrived, never for a declared length.
+//! - Responses are sent in request order. Except for streams, a body has a `Content-Length` and is written together
+//!   with its head.
+//! - Every rejection by the server itself (a 4xx or 503 that does not come from the service) closes the connection: the
+//!   following bytes may be an unread body, or the second half of a smuggled request.
+//! - An accept error or a panic in the service affects at most that connection.
+//! - A [`Stream`] holds its thread until the service ends it, the client disconnects, a write misses the write
+//!   deadline, or the server shuts down. The service must bound the number of its streams.
+//! - The body size limit applies both before and after decompression.
 //!
-//! # How it closes
+//! # Graceful shutdown
 //!
-//! A call is in flight from its first byte on. A connection counts as accepted when the kernel has accepted it. At a
-//! shutdown the accept thread accepts the connections in the backlog, and closes the port. Each connection answers the
-//! calls that have arrived, pipelined ones included, the last with `Connection: close`. A connection that was called
-//! within the last 50 ms waits for the rest of them, so that a busy client learns of the shutdown from an answer. Then
-//! the server ends only its own side, and reads for up to 100 ms more: a client whose call crosses the end of the
-//! connection sees an end without an answer, never a reset.
+//! A request is in flight from its first byte, and a connection counts as accepted once the kernel has accepted it. At
+//! shutdown the accept thread drains the backlog and closes the port. Each connection serves the requests that have
+//! arrived, including pipelined ones, and sends `Connection: close` with the last response. A connection stays open
+//! until it has been idle for 50 ms, so that a busy client learns of the shutdown from a response. The server then
+//! half-closes it and reads for up to 100 ms more: a client whose request races with the close sees end of file without
+//! a response, never a reset.
 //!
-//! # Who owns what
+//! # Threads
 //!
 //! | Thread | Started by | Ends |
 //! |---|---|---|
-//! | `door-accept` | [`Server::open`] | in [`Server::close`], woken by the shutdown signal |
-//! | `door-poller` | [`Server::open`] | after a shutdown, with the last connection |
-//! | `door-N` | the pool: a few, and one for each call that blocks | after a few seconds without work |
+//! | `http-accept` | [`Server::open`] | in [`Server::close`], woken by the shutdown signal |
+//! | `http-poller` | [`Server::open`] | after shutdown, with the last connection |
+//! | `http-N` | the pool: a few, plus one per blocking call | after a few idle seconds |
 //!
 //! # Caveats
 //!
 //! A service that never returns keeps its thread. [`Server::close`] stops waiting at the end of the grace period, but
-//! no thread can end another.
+//! cannot kill the thread.
 //!
-//! When a burst of connects fills the listener's backlog, the clients' kernels try again a second later. `std` binds
-//! with a backlog of only 128. With that, 5,000 connects in a row took 28 to 34 s here; with 4,096 they took 0.3 s.
+//! When a burst of connections fills the listen backlog, the clients' kernels retry a second later. So the server
+//! raises the backlog from the 128 of `std` to 4,096, which cut 5,000 consecutive connects from 28–34 s to 0.3 s.
 //!
-//! A client whose connect completes in the microseconds between the last accept and the end of the listener sees a
-//! reset: the kernel cannot stop new connects without closing the listener.
+//! A client that connects in the microseconds between the last accept and the closing of the listener sees a reset: the
+//! kernel cannot refuse new connections while the listener is open.
 //!
-//! A client without TLS that calls a server with TLS reads a TLS alert and the end, not a 400: clients that speak TLS
-//! could not read a 400. For the same reason a server with TLS closes a connection above the cap without a 503.
+//! A plain HTTP client of a TLS server receives a TLS alert and end of file, not a 400, which a TLS client could not
+//! read. A TLS server also closes a connection above the limit without a 503, which would need a handshake.
 //!
-//! After its last answer a connection keeps its slot until the client closes it, for up to a second.
+//! After its last response a connection keeps its slot until the client closes it, for up to a second.
 //!
-//! A call in flight whose last bytes never come delays [`Server::close`] until the call's deadline or the end of the
-//! grace period.
+//! An incomplete request delays [`Server::close`] until its deadline or the end of the grace period.
 //!
-//! If a gzipped reply holds a secret and text that an attacker chooses, its length reveals something about the secret,
-//! with or without TLS. Such an attack needs calls from a page of another site, which the server refuses.
+//! If a compressed response contains both a secret and attacker-chosen text, its length leaks information about the
+//! secret, with or without TLS. Such an attack needs cross-origin calls, which the server rejects.
 //!
-//! The server does not authenticate its clients; the service does.
+//! Clients are authenticated by the service, not by the server.
 
 mod body;
 mod buffered;
@@ -336,7 +337,7 @@ impl Server {
         let (connections, poller) = (Arc::clone(&server.connections), Arc::clone(&server.poller));
         let acceptor = Acceptor { listener, connections, poller, options: Arc::new(options), service };
         // If this fails, dropping the server ends the poller.
-        let thread = thread::Builder::new().name("door-accept".to_owned()).spawn(move || acceptor.run())?;
+        let thread = thread::Builder::new().name("http-accept".to_owned()).spawn(move || acceptor.run())?;
         *server.accepting.lock() = Some(thread);
         Ok(server)
     }
@@ -372,7 +373,7 @@ impl Server {
         if !self.connections.wait_until_empty(end) {
             self.connections.shut_all();
             if !self.connections.wait_until_empty(buffered::deadline(SETTLE)) {
-                synod_base::warn!("door {}: closed, but some calls are still in the service", self.local_addr);
+                synod_base::warn!("http: closed {} with calls still running", self.local_addr);
             }
         }
     }
@@ -423,7 +424,7 @@ impl Acceptor {
             if let Err(error) = paused {
                 // Logged once for a series of errors, since the thread tries again twenty times a second.
                 if !failing {
-                    synod_base::warn!("door: cannot accept a connection, trying on: {error}");
+                    synod_base::warn!("http: cannot accept a connection, retrying: {error}");
                 }
                 failing = true;
                 thread::sleep(ACCEPT_PAUSE);
@@ -435,7 +436,7 @@ impl Acceptor {
     fn admit(&self, stream: TcpStream, peer: SocketAddr) {
         if let Err(error) = self.listener.configure(&stream) {
             // Some systems refuse to set options of a connection that its client has already reset.
-            synod_base::debug!("door: {peer} was gone at once: {error}");
+            synod_base::debug!("http: cannot set up the connection from {peer}: {error}");
             return;
         }
         let stream = Arc::new(stream);
@@ -457,7 +458,7 @@ impl Acceptor {
                 self.poller.serve(connection);
             }
             Ok(connection) => self.poller.park(connection),
-            Err(error) => synod_base::debug!("door: {peer} was gone at once: {error}"),
+            Err(error) => synod_base::debug!("http: cannot set up the connection from {peer}: {error}"),
         }
     }
 
@@ -496,6 +497,6 @@ fn refuse(mut stream: &TcpStream) {
     let mut out = Vec::new();
     FULL.reply(Reply::line).print(HTTPVersion(1, 1), Some("close"), true, &mut out);
     if let Err(error) = stream.write(&out).and_then(|_| stream.shutdown(Shutdown::Write)) {
-        synod_base::debug!("door: full, and the client did not wait to hear it: {error}");
+        synod_base::debug!("http: too many connections, and cannot send the 503: {error}");
     }
 }

@@ -1,4 +1,4 @@
-//! What a server listens on: a port, or a Unix socket.
+//! The listening socket: a TCP port or a Unix socket.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};

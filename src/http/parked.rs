@@ -1,4 +1,4 @@
-//! The connections that wait, by their deadlines and by the order in which they are evicted.
+//! Waiting connections, indexed by deadline and by eviction order.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;

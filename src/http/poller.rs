@@ -1,11 +1,11 @@
-//! The poller: one thread holds all connections that wait for their clients or for a deferred reply.
+//! The poller: one thread that holds every connection waiting for its client or for a deferred response.
 //!
-//! A connection is owned either by the poller or by the thread that serves it, never by both. Its socket is watched
-//! meanwhile, too: to stop that and to begin again would cost two system calls for each call of a client. The poller
-//! notes what happens while the connection is served.
+//! A connection is owned either by the poller or by the thread that serves it, never by both. Its socket stays
+//! registered while it is served, because deregistering and registering again would cost two system calls per request.
+//! The poller records the events that occur meanwhile.
 //!
-//! A few clients call again at once. A thread stays with each of these connections and reads from the socket itself,
-//! which is the fastest. The poller does not watch their sockets, so that a call wakes one thread only.
+//! A few clients send their next request immediately. Each such connection gets a dedicated thread that reads the
+//! socket directly, which is fastest. These sockets are deregistered, so that a request wakes only one thread.
 
 use std::collections::HashMap;
 use std::io;
@@ -67,7 +67,7 @@ impl Poller {
             state: Mutex::default(),
         });
         let own = Arc::clone(&poller);
-        thread::Builder::new().name("door-poller".to_owned()).spawn(move || own.run(events))?;
+        thread::Builder::new().name("http-poller".to_owned()).spawn(move || own.run(events))?;
         Ok(poller)
     }
 
@@ -138,7 +138,7 @@ impl Poller {
         if !state.watched.contains_key(&id) {
             if let Err(error) = self.watcher.watch(id, connection.descriptor()) {
                 drop(state);
-                synod_base::warn!("door: a connection is closed, because it cannot be watched: {error}");
+                synod_base::warn!("http: closing a connection that cannot be polled: {error}");
                 return;
             }
             state.watched.insert(id, Readiness::default());
@@ -197,7 +197,7 @@ impl Poller {
             let mut state = self.state.lock();
             let Some(id) = state.parked.eviction_candidate(only) else { return has_closed };
             let Some(mut connection) = state.parked.remove(id) else { return has_closed };
-            synod_base::debug!("door: {} makes room for others", connection.peer());
+            synod_base::debug!("http: evicting the connection from {}", connection.peer());
             if connection.is_deferred() {
                 let (leaves, reply_sender) = (connection.release_slot(), Arc::clone(connection.reply_sender()));
                 state.insert(connection);
@@ -233,7 +233,7 @@ impl Poller {
             match readiness {
                 Ok(readiness) => readiness.for_each(|event| self.take_event(&event)),
                 Err(error) => {
-                    synod_base::error!("door: cannot wait for the connections: {error}");
+                    synod_base::error!("http: cannot poll the connections: {error}");
                     thread::sleep(TICK_AT_CLOSING);
                 }
             }

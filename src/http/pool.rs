@@ -1,9 +1,9 @@
-//! The threads that serve calls.
+//! The thread pool that serves requests.
 //!
-//! A few threads take the calls in order: more than there are processors would only cost switches between them. A call
-//! may block its thread, though: it may wait for the disk, or for the hash of a secret. Such a thread does not count if
-//! it is known to wait ([`Pool::while_blocked`]); and if no thread makes progress, more of them start. Connections that
-//! only wait are in the [`Poller`](super::poller).
+//! A few threads take jobs in order; more would only add context switches. A call may block its thread, however, for
+//! example on the disk or while a secret is hashed. A thread that is known to be blocked ([`Pool::while_blocked`]) does
+//! not count towards the few, and the pool grows if no thread makes progress. Connections that are only waiting are
+//! parked in the [`Poller`](super::poller).
 
 use std::collections::VecDeque;
 use std::panic::{self, AssertUnwindSafe};
@@ -128,14 +128,14 @@ impl Pool {
             return;
         }
         let pool = Arc::clone(self);
-        let name = format!("door-{}", state.next_thread);
+        let name = format!("http-{}", state.next_thread);
         match thread::Builder::new().name(name).spawn(move || pool.work()) {
             Ok(_) => {
                 state.next_thread += 1;
                 state.threads += 1;
             }
             Err(error) => {
-                synod_base::warn!("door: cannot start a thread: {error}");
+                synod_base::warn!("http: cannot start a thread: {error}");
                 if state.threads == 0 {
                     // No thread will ever take these jobs, which closes their connections.
                     state.jobs.clear();
@@ -153,7 +153,7 @@ impl Pool {
                 MutexGuard::unlocked(&mut state, || {
                     // Unwind safe: a job owns all that it changes, or shares it behind locks.
                     if panic::catch_unwind(AssertUnwindSafe(run)).is_err() {
-                        synod_base::error!("door: a connection has ended in a panic; this is a bug");
+                        synod_base::error!("http: a connection handler panicked; this is a bug");
                     }
                 });
                 state.blocking -= usize::from(is_blocking);

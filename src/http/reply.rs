@@ -1,8 +1,8 @@
-//! Replies of the service, refusals by the server, and their bytes.
+//! Responses from the service, rejections by the server, and their serialisation.
 //!
-//! This module prints the head itself: `Response::raw_print` of tiny_http took ten times as long, a tenth of what a write
-//! costs a leader, and its defaults had to be undone. By default it would use chunks for a large body or for a client's
-//! `TE`, drop any `Connection` header, and put a `Content-Length` into a 204, which RFC 9110 (8.6) forbids.
+//! This module writes the response head itself. tiny_http's `Response::raw_print` took ten times as long (a tenth of
+//! the leader's cost of a write), and its defaults do not fit: it uses chunked encoding for a large body or a client's
+//! `TE` header, drops any `Connection` header, and puts a `Content-Length` into a 204, which RFC 9110 (8.6) forbids.
 
 use std::fmt;
 use std::io::Write as _;
@@ -182,7 +182,7 @@ impl Reply {
         let Self { status, content_type, body, headers, .. } = self;
         let (reason, date) = (status.default_reason_phrase(), HttpDate::from(SystemTime::now()));
         let StatusCode(status) = status;
-        let mut line = |line: fmt::Arguments<'_>| out.write_fmt(line).expect("a vector takes every write");
+        let mut line = |line: fmt::Arguments<'_>| out.write_fmt(line).expect("writing to a Vec cannot fail");
         line(format_args!("HTTP/{version} {status} {reason}\r\nDate: {date}\r\nServer: {SERVER}\r\n"));
         if !content_type.is_empty() {
             line(format_args!("Content-Type: {content_type}\r\n"));

@@ -1,4 +1,4 @@
-//! The shutdown signal, which ends the waits of all threads of a server.
+//! The shutdown signal: a flag that a thread can wait for together with a socket.
 
 use std::io::{self, PipeReader, PipeWriter};
 use std::os::fd::{AsFd, BorrowedFd};

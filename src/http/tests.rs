@@ -467,7 +467,7 @@ fn a_panic_costs_one_connection() {
     let mut client = fixture.connect();
     client.send(post("panic"));
     let answer = client.answer(true);
-    assert_eq!((answer.status, answer.body.as_str()), (500, "internal error; the log has it as 0-1\n"));
+    assert_eq!((answer.status, answer.body.as_str()), (500, "internal error; see 0-1 in the diagnostic log\n"));
     client.closed();
     fixture.connect_and_call();
     fixture.wait_for_connections(0);

@@ -1,5 +1,5 @@
-//! TLS: the session between the socket and the buffer of a [`BufferedSocket`](super::buffered::BufferedSocket), and the files with certificates
-//! and keys.
+//! TLS: the session layer of a [`BufferedSocket`](super::buffered::BufferedSocket), and the loading of certificate and
+//! key files.
 
 use std::fmt;
 use std::fs;
@@ -38,7 +38,7 @@ pub enum TlsError {
         source: io::Error,
     },
     /// The file is not PEM, or its PEM is damaged.
-    #[error("{}: the PEM is damaged: {source}", path.display())]
+    #[error("{}: malformed PEM: {source}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -46,7 +46,7 @@ pub enum TlsError {
         source: pem::Error,
     },
     /// The file does not hold a certificate or a key, as it should.
-    #[error("{}: there is no {what} in it, which begins with {begins}", path.display())]
+    #[error("{}: no {what} found; expected {begins}", path.display())]
     Missing {
         /// The file.
         path: PathBuf,
@@ -64,7 +64,7 @@ pub enum TlsError {
         what: &'static str,
     },
     /// The certificate has expired.
-    #[error("{}: this certificate expired on {at}: make a new one, for example with 'synod certs node'", path.display())]
+    #[error("{}: the certificate expired on {at}; renew it, for example with 'synod certs node'", path.display())]
     Expired {
         /// The file.
         path: PathBuf,
@@ -72,7 +72,7 @@ pub enum TlsError {
         at: String,
     },
     /// The certificate is not valid yet.
-    #[error("{}: this certificate is valid only from {at} on: is the clock of this machine right?", path.display())]
+    #[error("{}: the certificate is not valid until {at}; check the system clock", path.display())]
     TooEarly {
         /// The file.
         path: PathBuf,
@@ -81,8 +81,8 @@ pub enum TlsError {
     },
     /// The key belongs to another certificate.
     #[error(
-        "{}: this private key does not belong to the first certificate in {}; the node's own certificate must stand \
-         before those of its authorities",
+        "{}: the private key does not match the first certificate in {}; the node's certificate must come before the \
+         CA certificates",
         key.display(),
         certificates.display()
     )]
@@ -103,7 +103,7 @@ pub enum TlsError {
         source: rustls::Error,
     },
     /// A certificate of the clients' authority cannot be used.
-    #[error("{}: not usable as an authority: {source}", path.display())]
+    #[error("{}: not a usable CA certificate: {source}", path.display())]
     Authority {
         /// The file.
         path: PathBuf,
@@ -229,7 +229,7 @@ impl Loaded {
         let chain = certificates(&files.certificates)?;
         let key = private_key(&files.key)?;
         let certificate = chain[0].clone();
-        let damaged = |_| TlsError::Form { path: files.certificates.clone(), what: "its first certificate is damaged" };
+        let damaged = |_| TlsError::Form { path: files.certificates.clone(), what: "malformed first certificate" };
         let (_, parsed) = parse_x509_certificate(&certificate).map_err(damaged)?;
         if let Some(what) = too_old(&parsed) {
             return Err(TlsError::Form { path: files.certificates.clone(), what });
@@ -255,7 +255,7 @@ impl Loaded {
 /// The advice for a certificate of a version that TLS libraries refuse; `None` if it is not.
 fn too_old(certificate: &X509Certificate<'_>) -> Option<&'static str> {
     (certificate.version() != X509Version::V3).then_some(
-        "this certificate has version 1, which can name no host, and Synod needs version 3: sign it again with 'openssl \
+        "X.509 version 1 certificates cannot name a host, so version 3 is required: sign it again with 'openssl \
          x509 -req -extfile FILE', where FILE has the line 'subjectAltName = DNS:HOST' or 'subjectAltName = IP:ADDRESS'",
     )
 }
@@ -263,7 +263,7 @@ fn too_old(certificate: &X509Certificate<'_>) -> Option<&'static str> {
 /// Checks that a client can show a certificate with this private key, which is in PEM form. The HTTP client would panic.
 #[doc(hidden)]
 pub fn check_identity(certificate: &[u8], key: &[u8]) -> Result<(), String> {
-    let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| "the certificate is damaged")?;
+    let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| "malformed certificate")?;
     if let Some(what) = too_old(&parsed) {
         return Err(what.to_owned());
     }
@@ -271,8 +271,8 @@ pub fn check_identity(certificate: &[u8], key: &[u8]) -> Result<(), String> {
     let chain = vec![CertificateDer::from(certificate.to_vec())];
     match CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()) {
         Ok(_) => Ok(()),
-        Err(rustls::Error::InconsistentKeys(_)) => Err("its private key belongs to another certificate".to_owned()),
-        Err(error) => Err(format!("this certificate and its key cannot be used: {error}")),
+        Err(rustls::Error::InconsistentKeys(_)) => Err("the private key does not match the certificate".to_owned()),
+        Err(error) => Err(format!("cannot use the certificate and its key: {error}")),
     }
 }
 
@@ -292,8 +292,8 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     })?;
     if rustls::crypto::ring::sign::any_supported_type(&key).is_err() {
         return Err(form(
-            "this private key is of a kind or size that Synod cannot use: make one of RSA with 2048 to 8192 bits, of \
-             ECDSA with P-256 or P-384, or of Ed25519 ('openssl genpkey -algorithm ed25519')",
+            "unsupported private key type or size: use RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384, or \
+             Ed25519 ('openssl genpkey -algorithm ed25519')",
         ));
     }
     Ok(key)
@@ -353,47 +353,38 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 type Forms = &'static [(&'static str, &'static str)];
 
 const KEYS: Forms = &[
-    (
-        "-----BEGIN CERTIFICATE-----",
-        "this is a certificate; its private key is needed: are the two files interchanged?",
-    ),
+    ("-----BEGIN CERTIFICATE-----", "expected a private key, got a certificate; are the two files swapped?"),
     (
         "-----BEGIN OPENSSH PRIVATE KEY-----",
-        "this private key is in OpenSSH's own form: convert a copy of it with 'ssh-keygen -p -N \"\" -m PKCS8 -f FILE'",
+        "the private key is in OpenSSH format: convert a copy with 'ssh-keygen -p -N \"\" -m PKCS8 -f FILE'",
     ),
-    (
-        "-----BEGIN DSA PRIVATE KEY-----",
-        "this is a private key of DSA, which TLS has given up: make one of RSA, ECDSA or Ed25519",
-    ),
-    ("-----BEGIN PUBLIC KEY-----", "this is a public key; its private key is needed, which is in a file of its own"),
-    (
-        "-----BEGIN RSA PUBLIC KEY-----",
-        "this is a public key; its private key is needed, which is in a file of its own",
-    ),
+    ("-----BEGIN DSA PRIVATE KEY-----", "DSA keys are obsolete in TLS: use RSA, ECDSA or Ed25519"),
+    ("-----BEGIN PUBLIC KEY-----", "expected a private key, got a public key"),
+    ("-----BEGIN RSA PUBLIC KEY-----", "expected a private key, got a public key"),
     (
         "-----BEGIN CERTIFICATE REQUEST-----",
-        "this is a request for a certificate; the private key that it was made with is needed",
+        "expected a private key, got a certificate signing request; use the key that created the request",
     ),
 ];
 
 const CERTIFICATES: Forms = &[
     (
         "-----BEGIN CERTIFICATE REQUEST-----",
-        "this is a request for a certificate; the certificate that an authority makes of it is needed",
+        "expected a certificate, got a certificate signing request; have a CA sign it",
     ),
     (
         "-----BEGIN NEW CERTIFICATE REQUEST-----",
-        "this is a request for a certificate; the certificate that an authority makes of it is needed",
+        "expected a certificate, got a certificate signing request; have a CA sign it",
     ),
     (
         "-----BEGIN TRUSTED CERTIFICATE-----",
-        "this certificate is in OpenSSL's own form: convert it with 'openssl x509 -in FILE'",
+        "the certificate is in OpenSSL's trusted certificate format: convert it with 'openssl x509 -in FILE'",
     ),
     (
         "-----BEGIN PKCS7-----",
-        "these certificates are in PKCS#7: convert them with 'openssl pkcs7 -in FILE -print_certs'",
+        "the certificates are in PKCS#7 format: convert them with 'openssl pkcs7 -in FILE -print_certs'",
     ),
-    ("PRIVATE KEY-----", "this is a private key; the certificate is needed: are the two files interchanged?"),
+    ("PRIVATE KEY-----", "expected a certificate, got a private key; are the two files swapped?"),
 ];
 
 /// The advice for a private key that is encrypted with a password; `None` if it is not.
@@ -405,7 +396,7 @@ fn encrypted(bytes: &[u8]) -> Option<&'static str> {
             .is_some_and(|rest| rest.trim_start().starts_with('4') && rest.contains("ENCRYPTED"))
     });
     (is_old || has("-----BEGIN ENCRYPTED PRIVATE KEY-----")).then_some(
-        "the private key is encrypted; Synod cannot ask for the password: decrypt it with 'openssl pkey -in FILE -out \
+        "the private key is encrypted; Synod cannot prompt for a password: decrypt it with 'openssl pkey -in FILE -out \
          NEWFILE', and protect the new file",
     )
 }
@@ -507,7 +498,7 @@ impl Session {
             self.connection.send_close_notify();
         }
         if let Err(error) = self.flush(socket) {
-            synod_base::debug!("door: the end of a TLS session was not heard: {error}");
+            synod_base::debug!("http: cannot send the TLS close_notify: {error}");
         }
     }
 

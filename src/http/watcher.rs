@@ -1,4 +1,4 @@
-//! The sockets that the poller watches.
+//! Socket readiness events for the poller, from mio.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::RawFd;
@@ -61,14 +61,14 @@ impl Watcher {
     /// Stops watching an open socket.
     pub(super) fn forget(&self, descriptor: RawFd) {
         if let Err(error) = self.registry.deregister(&mut SourceFd(&descriptor)) {
-            synod_base::debug!("door: a connection was not watched: {error}");
+            synod_base::debug!("http: cannot deregister a socket: {error}");
         }
     }
 
     /// Ends the poller's current or next wait.
     pub(super) fn wake(&self) {
         if let Err(error) = self.waker.wake() {
-            synod_base::warn!("door: cannot wake the poller: {error}");
+            synod_base::warn!("http: cannot wake the poller: {error}");
         }
     }
 }

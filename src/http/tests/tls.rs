@@ -250,8 +250,8 @@ fn a_certificate_counts_only_in_its_time() {
     let key = KeyPair::generate().unwrap();
     fs::write(files.path("server.key"), key.serialize_pem()).unwrap();
     for (begins, expires, says) in [
-        (2001, 2002, "this certificate expired on 2002-01-01"),
-        (4000, 4001, "this certificate is valid only from 4000-01-01 on"),
+        (2001, 2002, "the certificate expired on 2002-01-01"),
+        (4000, 4001, "the certificate is not valid until 4000-01-01"),
     ] {
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
         (params.not_before, params.not_after) = (date_time_ymd(begins, 1, 1), date_time_ymd(expires, 1, 1));
