@@ -1,18 +1,18 @@
-//! Backups: the services' state at one entry of the log, in one file, from which a new cluster can be made.
+//! Backups: the replicated state machine at one log index, in one file, from which a new cluster can be restored.
 //!
-//! A file begins with a [`Head`]. The state follows as it does in the files of snapshots, in pieces whose checksums
-//! cover all before them (`protocol::service::chunks`). The head says where they end, and has a checksum of its own. So
-//! a file that was cut off, or has any other byte, is refused.
+//! A file begins with a [`Head`]. The state follows in the format of snapshot files: chunks whose checksums cover all
+//! earlier chunks (`protocol::service::chunks`). The header records where the chunks end, and has its own checksum. So
+//! a truncated or modified file is rejected.
 //!
-//! # A new cluster
+//! # Restoring
 //!
-//! [`restore`] makes directories as nodes have them that founded a cluster and have just taken a snapshot. The cluster
-//! gets a generation of its own, so its nodes and those of the old cluster ignore each other (`protocol::host`). Locks
-//! have no holder there, and all counters skip what the old cluster may have handed out since. Request ids are kept, so a
-//! write that is repeated is still applied once.
+//! [`restore`] creates the data directories of initial members that have just taken a snapshot. The new cluster gets
+//! its own generation, so its nodes and those of the old cluster ignore each other (`protocol::host`). All locks are
+//! released, and revisions, fencing tokens and post IDs skip the range that the old cluster may have used since the
+//! backup. Request IDs are kept, so a retried write is still applied exactly once.
 //!
-//! Single decisions, quorum registers, the eventual board and the overlays are not in a backup: each node has its own
-//! part of these, and no entry of the log orders them.
+//! A backup does not include Paxos instances, quorum registers, the eventual board or the overlays: each node holds its
+//! own share of these, and the replicated log does not order them.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -65,7 +65,7 @@ pub enum BackupError {
     #[error("{0} is not a backup that this version of synod can read")]
     Foreign(PathBuf),
     /// It is not what was written.
-    #[error("{file} is damaged: {what}")]
+    #[error("{file} is corrupt: {what}")]
     Damaged {
         /// The file.
         file: PathBuf,
@@ -105,7 +105,7 @@ impl Head {
 
     /// Decodes a head; an error says what is wrong with it.
     fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
-        const DAMAGED: &str = "its head, in the first 64 bytes, does not match its checksum";
+        const DAMAGED: &str = "checksum mismatch in the header (the first 64 bytes)";
         let (numbers, _) = bytes.get(MAGIC.len()..).unwrap_or_default().as_chunks();
         let &[generation, epoch, counter, time, end, hash, sum] = numbers else { return Err(DAMAGED) };
         let [generation, epoch, counter, time, end, hash, sum] =
@@ -198,7 +198,7 @@ pub fn read(path: &Path) -> Result<(Head, Services), BackupError> {
     })?;
     let state = builder.finish().map_err(|error| damaged(error.to_string()))?;
     if state.applied() != head.at || state.is_part() {
-        return Err(damaged(format!("its state is that of the entry {}", state.applied())));
+        return Err(damaged(format!("the state at entry {} does not match the header", state.applied())));
     }
     Ok((head, state))
 }
@@ -216,7 +216,7 @@ fn open(path: &Path) -> Result<(Head, File), BackupError> {
     let damaged = |what| BackupError::Damaged { file: path.to_owned(), what };
     let head = Head::decode(&bytes).map_err(|what| damaged(what.to_owned()))?;
     if length != head.bytes() {
-        return Err(damaged(format!("it ends at byte {length}, and should end at byte {}", head.bytes())));
+        return Err(damaged(format!("expected {} bytes, got {length}", head.bytes())));
     }
     Ok((head, file))
 }
@@ -280,8 +280,7 @@ fn owners(dirs: &[PathBuf]) -> Result<Vec<NodeId>, BackupError> {
     let mut ids: Vec<NodeId> = Vec::new();
     for dir in dirs {
         let id = dir.file_name().and_then(|name| name.to_str()?.parse().ok());
-        let id =
-            id.ok_or_else(|| wrong(dir, "the last part of a node's directory must be the node's id, as in data/1"))?;
+        let id = id.ok_or_else(|| wrong(dir, "a data directory must be named after its node ID, as in data/1"))?;
         match fs::read_dir(dir).map(|mut entries| entries.next().is_none()) {
             Ok(true) => {}
             Ok(false) => return Err(wrong(dir, "the directory is not empty; choose another one")),
@@ -291,7 +290,7 @@ fn owners(dirs: &[PathBuf]) -> Result<Vec<NodeId>, BackupError> {
         ids.push(id);
     }
     if ids.is_empty() || ids.iter().collect::<BTreeSet<_>>().len() < ids.len() {
-        return Err(BackupError::Directories("each node needs a directory, and an id of its own".to_owned()));
+        return Err(BackupError::Directories("each node needs a data directory and a unique ID".to_owned()));
     }
     Ok(ids)
 }

@@ -1,9 +1,9 @@
-//! Runs checkpoints in a thread of their own: it copies SQLite's write-ahead log into the database while the store goes
-//! on writing.
+//! Runs WAL checkpoints in a background thread, which copies SQLite's write-ahead log into the database while the store
+//! keeps writing.
 //!
-//! A checkpoint takes tens of milliseconds, and a node that waited for it would answer its clients late. So a thread
-//! with its own connection does most of the work. The store then checkpoints the few pages written meanwhile itself;
-//! only after that can SQLite restart the write-ahead log from its beginning.
+//! A checkpoint takes tens of milliseconds, which would add to client latency. So a thread with its own connection does
+//! most of the work. The store then checkpoints the few pages written meanwhile itself; only after that can SQLite
+//! restart the write-ahead log from the beginning.
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};

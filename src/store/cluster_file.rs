@@ -1,7 +1,7 @@
-//! The file `cluster`: the cluster's identity and acceptors, as one node knows them.
+//! The file `cluster`: the cluster's identity and acceptors, as known to this node.
 //!
-//! It stands beside the database, so that a node can return to an earlier release during an upgrade. It is replaced atomically,
-//! before the transaction of its batch. The last line is the CRC-32 of the others:
+//! It is separate from the database, so that a node can roll back to an earlier release during an upgrade. It is
+//! replaced atomically, before the transaction of its batch. The last line is the CRC-32 of the preceding lines:
 //!
 //! ```text
 //! synod cluster 1

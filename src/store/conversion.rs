@@ -1,6 +1,6 @@
 //! Converts databases of earlier formats row by row, and verifies the checksums that those formats had.
 //!
-//! A row whose old checksum is wrong gets a wrong new one. So loading finds that it is damaged.
+//! A row with a wrong old checksum gets a wrong new one, so that loading detects the corruption.
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, params, params_from_iter};

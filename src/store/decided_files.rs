@@ -1,9 +1,8 @@
-//! Writes each decided value into a text file, one per instance: `data/8000/decided/default.txt` holds the one line
-//! `2026-11-20 09:44:00 - Set value to: 5`.
+//! The decided files: one file per Paxos instance, with its learned value: `data/8000/decided/default.txt` holds the
+//! one line `2026-11-20 09:44:00 - Set value to: 5`.
 //!
-//! The node never reads the files back: at its start it rebuilds them from the database. It writes each file whole
-//! under a temporary name, syncs it, renames it, and then syncs the directory. So a reader finds either no file or the
-//! complete line.
+//! The files are output only: a node rebuilds them from the database at startup. It writes each file under a temporary
+//! name, syncs it, renames it, and then syncs the directory. So a reader finds either no file or the complete line.
 //!
 //! On a case-insensitive file system, the default on macOS, capital letters are escaped too: the instance `Red` has the
 //! file `%52ed.txt` there, and `Red.txt` elsewhere. Names are ASCII, so Unicode normalisation cannot merge them.

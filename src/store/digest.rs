@@ -1,12 +1,12 @@
-//! A digest of each table: the sum of the hashes of its rows.
+//! Table digests: the sum of the hashes of a table's rows.
 //!
-//! A row's checksum shows that the row was once written with this content, but not that it is the newest version: a
-//! stale page has correct checksums, and a missing row has none. So the store keeps a sum over table, key and checksum
-//! of all rows in the row of `batches`, and updates it in the transaction that changes a row: it subtracts the old
-//! row's hash and adds the new one's. Loading recomputes the sums and compares them.
+//! A row's checksum shows that the row was once written with this content, but not that it is the latest version: a
+//! stale page has correct checksums, and a missing row has none. So the store keeps, in the `batches` row, a sum over
+//! the table, key and checksum of all rows. The transaction that changes a row subtracts the old row's hash and adds
+//! the new one's. Loading recomputes the sums and compares them.
 //!
-//! The rows of the log have no digest, so that appending an entry touches only one page. Their hash chain shows damaged
-//! and missing rows in the middle; the [seal](super::seal) and `log_epoch` show how far the log goes.
+//! Log rows have no digest, so that appending an entry touches only one page. Their hash chain reveals corrupt and
+//! missing rows in the middle; the [seal](super::seal) and `log_epoch` record where the log ends.
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, OptionalExtension, ffi, params_from_iter};
@@ -175,7 +175,7 @@ impl registry::state::Writer for Writer<'_> {
 
 /// The error for a row that turns out damaged while the store is running.
 pub(super) fn damaged(table: &str) -> rusqlite::Error {
-    let what = format!("a row of {table} is not what was written");
+    let what = format!("corrupt row in table {table}");
     rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_CORRUPT), Some(what))
 }
 

@@ -1,4 +1,4 @@
-//! File operations that the parts of the store share.
+//! File operations shared by the store's modules.
 //!
 //! On macOS `fsync` leaves the data in the drive's cache, and only `F_FULLFSYNC` flushes it. `File::sync_all` and
 //! `File::sync_data` use that; `rustix::fs::fsync` does not, and SQLite only after [`open_database`].

@@ -1,35 +1,34 @@
-//! Keeps a node's state on disk.
+//! A node's persistent state.
 //!
 //! [`Store`] is the interface; [`sqlite::Sqlite`] is the durable implementation and [`memory::MemoryStore`] the one for
 //! tests. Both apply records exactly as [`Durable::apply`] does, and a test verifies that.
 //!
-//! # Damage
+//! # Corruption
 //!
-//! A disk may return something else than was written. The node must never mistake what it has forgotten for something
-//! that never happened. So damage is an explicit state of the memory, and not a missing value.
+//! A disk may return data other than what was written. A node must never mistake lost state for state that never
+//! existed, so corruption is represented explicitly, not as a missing value.
 //!
-//! **What the store notices.** A changed row, by its checksum, which covers table and key. A missing or stale row, by
-//! the digest of its table, which is updated in the same transaction. Changed, missing or stale entries of the log, by
-//! the hash chain. A page that SQLite cannot read, because opening the store reads all pages. A database or write-ahead
-//! log that is older than the last synced state, by the seal.
+//! **Detection.** A modified row fails its checksum, which also covers table and key. A missing or stale row fails its
+//! table's digest, which is updated in the same transaction. Modified, missing or stale log entries break the hash
+//! chain. A page that SQLite cannot read is found on opening, which reads all pages. A database or write-ahead log
+//! older than the last synced state contradicts the seal.
 //!
-//! **What it does then.** It loads intact data, and leaves them on disk. It leaves damaged data out of the memory, and
-//! lists them in [`DurableState::damages`](synod_protocol::recovery::state::DurableState::damages) and in the table `damage`
-//! until they are repaired. It durably marks the parts of the memory that the damage may affect as forgotten: the node
-//! takes no part in their protocols until they are recovered. Damaged entries of the log become gaps between known
-//! hashes, which any other node can fill. If SQLite cannot use the database, the store builds a new one from all
-//! readable rows, and keeps the old one as `node.db.damaged-1`. Rows that a repair removes are set aside in
-//! `quarantine-1.db`.
+//! **Handling.** Intact data is loaded and stays on disk. Corrupt data is left out of the loaded state, and listed in
+//! [`DurableState::damages`](synod_protocol::recovery::state::DurableState::damages) and in the table `damage` until it
+//! is repaired. The parts of the state that may be affected are durably marked as lost: the node takes no part in their
+//! protocols until it has recovered them. Corrupt log entries become gaps between known hashes, which any peer can
+//! fill. If SQLite cannot use the database, the store builds a new one from all readable rows, and keeps the old one as
+//! `node.db.damaged-1`. Rows that a repair removes are quarantined in `quarantine-1.db`.
 //!
-//! **What it repairs itself.** The row of counts, the commit index, the node's own row, the seal, a row of the log with
-//! correct entries, a description of the tables: each of these is stored elsewhere too, or follows from the rest.
+//! **Local repair.** The batch counts, the commit index, the node's own row, the seal, a log row with intact entries,
+//! and the schema are each stored redundantly or derivable from the rest, so the store repairs them without a peer.
 //!
-//! **What it does not notice.** After a power failure the seal may be some seconds old; then it does not show that
-//! batches of these seconds are missing. If the whole directory was rolled back with its seal, only other nodes can
-//! tell. Sums and hashes of 64 bits do not protect against deliberate forgery.
+//! **Not detected.** After a power failure the seal may be a few seconds old, and then does not reveal the loss of
+//! batches from those seconds. If the whole directory is rolled back with its seal, only peers can detect it. 64-bit
+//! sums and hashes do not protect against deliberate forgery.
 //!
-//! **What it refuses.** A disk that cannot be read or written, a directory that belongs to another node or is in use,
-//! an unknown format, and a migration that it cannot verify: each with a reason, and without any change.
+//! **Refusal to start.** The store reports the reason and changes nothing if the disk cannot be read or written, the
+//! directory belongs to another node or is in use, the format is unknown, or a migration cannot be verified.
 
 pub mod backup;
 mod checkpointer;
@@ -150,7 +149,7 @@ pub enum StoreError {
         dir: PathBuf,
     },
     /// It belongs to another node.
-    #[error("the data directory {dir} belongs to node {owner}, not to node {id}; directories must not be exchanged")]
+    #[error("the data directory {dir} belongs to node {owner}, not to node {id}; data directories must not be swapped")]
     Foreign {
         /// The directory.
         dir: PathBuf,
@@ -160,7 +159,7 @@ pub enum StoreError {
         id: u32,
     },
     /// The database is damaged and cannot be rebuilt.
-    #[error("{file} is damaged: {what}. Move the directory away; the node then recovers from the others")]
+    #[error("{file} is corrupt: {what}. Move the data directory away; the node then recovers from its peers")]
     Damaged {
         /// The database.
         file: PathBuf,
@@ -171,8 +170,8 @@ pub enum StoreError {
     #[error(
         "{file} has format {found}, and this program reads format {expected}{}; nothing was changed",
         if .found > .expected {
-            " and earlier ones: start the newer version of Synod that wrote it; or move the directory away, and the node \
-             gets all from the others"
+            " and earlier: start the newer version of Synod that wrote it, or move the data directory away and let \
+             the node recover from its peers"
         } else {
             ""
         }
@@ -204,7 +203,7 @@ pub enum StoreError {
         source: std::io::Error,
     },
     /// The disk is full.
-    #[error("{file}: {why}; free space on its disk")]
+    #[error("{file}: {why}; free some disk space")]
     NoRoom {
         /// The database.
         file: PathBuf,

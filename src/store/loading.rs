@@ -1,9 +1,9 @@
-//! Loads a database, finds what is damaged in it, and repairs that.
+//! Loads a database, detects corruption and repairs it.
 //!
-//! [`Inspection::of`] only reads: all rows with their checksums, the digests, the log's hash chain, and the seal. It
-//! leaves damaged rows out of the node's memory, notes them, and marks the parts of the memory that they may affect as
-//! forgotten. [`Inspection::repair`] then writes these findings to the database, so that the next start knows them too.
-//! Intact rows stay, and the caller sets the others aside (`store::quarantine`).
+//! [`Inspection::of`] is read-only: it verifies all row checksums, the digests, the log's hash chain and the seal. It
+//! leaves corrupt rows out of the loaded state, reports them, and marks the parts of the state that they may affect as
+//! lost. [`Inspection::repair`] then persists these findings, so that they survive a restart. Intact rows stay, and the
+//! caller quarantines the others (`store::quarantine`).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -119,7 +119,7 @@ impl Expected {
         }
         expected.is_row_wrong = row.is_none();
         let Some(row) = row else {
-            expected.doubts_all = Some("the counts of the batches and the digests cannot be read".to_owned());
+            expected.doubts_all = Some("the batch counts and digests are unreadable".to_owned());
             return expected;
         };
         if state.is_some_and(|state| state.digest == row.digests.combined()) {
@@ -130,8 +130,7 @@ impl Expected {
         if line.single > row.single {
             expected.doubts_all = Some(missing(line.single - row.single));
         } else if state.is_some_and(|state| (line.log, line.single, state.noted) == (log, row.single, row.noted)) {
-            expected.doubts_all =
-                Some("it counts as many batches as the seal, and they come to something else".to_owned());
+            expected.doubts_all = Some("the batch counts match the seal, but the digest does not".to_owned());
         }
         expected.gone = line.log.saturating_sub(log);
         expected
@@ -140,7 +139,7 @@ impl Expected {
 
 /// The message for a database that counts fewer batches than the seal.
 fn missing(batches: u64) -> String {
-    format!("{batches} synced batches are gone: the database was set back, or the end of its log of writes was damaged")
+    format!("{batches} synced batches are gone: the database was rolled back, or the end of its WAL is corrupt")
 }
 
 impl Inspection {
@@ -246,7 +245,7 @@ impl Inspection {
                 self.notes.push(Finding { table: name, what: format!("row {}", shown(key)), needs_peer: !is_repaired });
             }
             if !is_right && scan.bad.is_empty() {
-                let what = "rows are gone, or older than they should be".to_owned();
+                let what = "rows are missing or stale".to_owned();
                 self.notes.push(Finding { table: name, what, needs_peer: !is_repaired });
             }
             let is_whole = *is_right && scan.bad.is_empty();
@@ -261,7 +260,7 @@ impl Inspection {
 
     fn check_counts(&mut self, expected: &Expected) {
         if expected.is_row_wrong {
-            self.notes.push(Finding::repaired("batches", "the row of counts".to_owned()));
+            self.notes.push(Finding::repaired("batches", "the batch counts".to_owned()));
         }
         if let Some(why) = &expected.doubts_all {
             self.notes.push(Finding::unrepaired(DATABASE, why.clone()));
@@ -284,7 +283,7 @@ impl Inspection {
         let committed = log_tables::read_committed(connection)?;
         self.is_committed_bad = committed.is_none();
         if self.is_committed_bad {
-            self.notes.push(Finding::repaired("log_committed", "the row of the commit index".to_owned()));
+            self.notes.push(Finding::repaired("log_committed", "the commit index".to_owned()));
         }
         let known = Evidence {
             snapshot: snapshot.as_ref(),
@@ -306,11 +305,11 @@ impl Inspection {
         if found.is_in_doubt {
             self.parts.insert(Part::Log);
             if found.notes.is_empty() {
-                self.notes.push(Finding::unrepaired("log", "entries at its end".to_owned()));
+                self.notes.push(Finding::unrepaired("log", "the last entries may be missing".to_owned()));
             }
         }
         if found.newest > self.epochs.accepted {
-            let what = "entries are of a newer epoch than the one accepted last".to_owned();
+            let what = "the log has entries newer than the last accepted epoch".to_owned();
             self.notes.push(Finding::unrepaired(Table::LogEpoch.name(), what));
             self.parts.insert(Part::Log);
             self.epochs.accepted = found.newest;

@@ -1,10 +1,10 @@
-//! Reads the replicated log and finds what is missing from it.
+//! Reads the replicated log and finds missing entries.
 //!
-//! The rows form a hash chain: each row stores the hash before its first entry, and the entries lead from there to the
-//! next row. So a damaged, missing or stale row leaves a [`Gap`] between two known hashes, and any entries that lead
-//! from one to the other are the right ones. Three sources tell where the log ends: `log_epoch` holds its length when
-//! the epoch began; `log_lost` holds the end of a gap at the end that was found earlier; and the seal holds its length,
-//! if the seal is as new as the database. Within a corrupt row, only the entries that cannot be verified become gaps
+//! The rows form a hash chain: each row stores the hash before its first entry, and its entries extend the chain to the
+//! next row. So a corrupt, missing or stale row leaves a [`Gap`] between two known hashes, and any entries that connect
+//! them are the right ones. Three sources record where the log ends: `log_epoch` holds its length at the start of the
+//! epoch; `log_lost` holds the end of a trailing gap found earlier; and the seal holds its length, if the seal is as
+//! recent as the database. Within a corrupt row, only the entries that cannot be verified become gaps
 //! ([`entry_salvage`]).
 
 use std::collections::VecDeque;
@@ -157,7 +157,7 @@ pub(super) fn read(connection: &Connection, known: &Evidence<'_>) -> rusqlite::R
         let (start, since) = (known.epochs.start, known.epochs.since);
         if row.is_whole && known.is_epoch_intact && row.last > start && row.batch < since {
             // The row came back with a stale page; other rows may have been lost with it.
-            found.repaired.push(format!("the row of entry {} is of an earlier time", row.first()));
+            found.repaired.push(format!("the row of entry {} is stale", row.first()));
             found.bad.push(row.key);
             found.is_in_doubt = true;
             continue;
@@ -259,7 +259,7 @@ impl LogScan {
             None => {
                 for entry in entries {
                     let fits = self.entries.extend(entry);
-                    debug_assert!(fits, "it was checked before");
+                    debug_assert!(fits, "the hash chain was verified");
                 }
             }
         }
@@ -324,7 +324,7 @@ impl LogScan {
             })
         };
         let Some(first) = in_entries.or_else(in_rest) else { return };
-        self.notes.push(format!("entries of an earlier time from {first} on"));
+        self.notes.push(format!("stale entries from {first} on"));
         self.is_in_doubt = true;
         self.cut(first - 1);
     }
@@ -344,7 +344,7 @@ impl LogScan {
             && self.hash_at(slot).is_some_and(|found| found != hash)
         {
             // The entries up to there are stale, or belong to another log.
-            self.notes.push(format!("entries of an earlier time up to {slot}"));
+            self.notes.push(format!("stale entries up to {slot}"));
             self.cut(known.committed.min(slot));
             self.is_in_doubt = true;
         }
@@ -355,7 +355,7 @@ impl LogScan {
                 self.add_gap(Gap { through, hash, rest: Vec::new() }, is_news && known.lost != link);
             } else if self.hash_at(through).is_some_and(|found| found != hash) {
                 self.is_in_doubt = true;
-                self.notes.push(format!("another entry {through} than was written"));
+                self.notes.push(format!("entry {through} does not match its recorded hash"));
             }
         }
         if known.sealed.is_some_and(|sealed| sealed == self.end()) {
@@ -374,14 +374,14 @@ impl LogScan {
             let rest = self.gaps.pop_front().map(|gap| gap.rest).unwrap_or_default();
             for entry in rest {
                 let fits = self.entries.extend(entry);
-                debug_assert!(fits, "it was checked before");
+                debug_assert!(fits, "the hash chain was verified");
             }
         }
         if self.entries.length() < covered {
             self.entries = Entries::after(covered, hash);
         }
         if covered > 0 && self.entries.hash_at(covered) != Some(hash) {
-            self.notes.push(format!("entry {covered} is not of the log that the snapshot is of"));
+            self.notes.push(format!("entry {covered} does not match the snapshot's hash chain"));
             self.is_in_doubt = true;
             (self.entries, self.gaps) = (Entries::after(covered, hash), VecDeque::new());
         }

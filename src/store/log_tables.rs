@@ -1,8 +1,8 @@
-//! The replicated log in SQLite: a row per batch of entries, a row for the promised and accepted epochs, and one that says
-//! where the newest snapshot is (`store::snapshot_files`).
+//! The replicated log in SQLite: one row per batch of entries, one for the promised and accepted epochs, and one with
+//! the location of the latest snapshot (`store::snapshot_files`).
 //!
 //! A row's checksum covers everything but its entries; the hash chain covers those, and the row stores the hashes
-//! before and after them. So the rows after damaged entries or missing rows can still be verified, and stay.
+//! before and after them. So the rows after corrupt entries or missing rows can still be verified, and are kept.
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, params};

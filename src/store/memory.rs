@@ -1,4 +1,4 @@
-//! A store in memory, for tests that need no disk.
+//! An in-memory store, for tests that need no disk.
 
 use synod_protocol::Record;
 use synod_protocol::durable::Durable;

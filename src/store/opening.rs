@@ -1,13 +1,12 @@
-//! Opens a node's database, whether it is new, intact, of an earlier format, or damaged.
+//! Opens a node's database, whether it is new, intact, in an older format, or corrupt.
 //!
 //! SQLite trusts the structure of its files: it may notice a wrong page reference only much later, during a write. So
-//! opening reads all pages once, and compares the tables with those of a new database. If that fails, the store builds
-//! a new database from all readable rows (`store::salvage`). A database of an older format is migrated
-//! (`store::migration`). The new database is complete and on disk before it replaces the old one.
+//! opening reads all pages once, and compares the schema with that of a new database. If that fails, the store builds a
+//! new database from all readable rows (`store::salvage`). A database in an older format is migrated
+//! (`store::migration`). The new database is complete and durable before it replaces the old one.
 //!
-//! SQLite reports the same error for a page that the disk failed to return and for a damaged one. So before it calls
-//! anything damaged, the store reads all files itself and checks the database again. If the disk cannot be read, the
-//! store refuses to open and changes nothing.
+//! SQLite reports the same error for a failed read and for a corrupt page. So before treating the database as corrupt,
+//! the store reads its files directly and checks it again. On a read error it refuses to open and changes nothing.
 
 use std::fs::{self, File};
 use std::io;
@@ -108,7 +107,7 @@ impl Opening {
                 }
             }
         }
-        Err(StoreError::Damaged { file, what: "what was made of it is damaged again".to_owned() })
+        Err(StoreError::Damaged { file, what: "the rebuilt database is corrupt too".to_owned() })
     }
 }
 
@@ -151,8 +150,8 @@ fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Res
     let aside = damaged_name(damaged_count(dir) + 1);
     fs::rename(&file, dir.join(&aside)).map_err(io_error(&file))?;
     finish_exchange(dir)?;
-    let what = if is_read { "made anew from what could be read" } else { "nothing of it could be read" };
-    let what = format!("{why}; {what}, and kept as {aside}");
+    let what = if is_read { "rebuilt from the readable rows" } else { "no row was readable" };
+    let what = format!("{why}; {what}; the original is kept as {aside}");
     warn!("{}: {what}", file.display());
     // The digests show which rows could not be read, unless not even those were readable, or the format had none.
     Ok(Finding { table: DATABASE, what, needs_peer: !is_read || is_old })
@@ -202,7 +201,7 @@ fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
     let tables = schema::description(connection)?;
     let encoding: String = connection.pragma_query_value(None, "encoding", |row| row.get(0))?;
     if encoding != "UTF-8" {
-        return Ok(Kind::Damaged(format!("its header says that its texts are in {encoding}")));
+        return Ok(Kind::Damaged(format!("its header declares the text encoding {encoding}")));
     }
     connection.pragma_update(None, "journal_mode", "WAL")?;
     connection.pragma_update(None, "synchronous", "FULL")?;
@@ -231,7 +230,7 @@ fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
     } else if is_expected {
         Kind::Old(found)
     } else if found == FORMAT || found == 0 {
-        Kind::Damaged("its tables are not those of a node's database".to_owned())
+        Kind::Damaged("unexpected schema".to_owned())
     } else {
         Kind::Old(found)
     })

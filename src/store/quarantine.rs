@@ -1,8 +1,9 @@
-//! Sets aside what a repair removes from the database.
+//! Quarantines the rows that a repair removes from the database.
 //!
 //! A row that fails a check may still hold the only copy of its data, and the check itself may be wrong. So before a
-//! repair commits, every row that it deletes or replaces is written to `quarantine-N.db`, into a table of the same name.
-//! The state files of a corrupt snapshot are kept as `quarantine-N.state-M`. The node never reads or deletes these files.
+//! repair commits, every row that it deletes or replaces is written to `quarantine-N.db`, into a table of the same
+//! name. The state files of a corrupt snapshot are kept as `quarantine-N.state-M`. The node never reads or deletes
+//! these files.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! The last resort for a stopped node's directory: at a person's command it gives up the data that cannot be recovered.
+//! Forced recovery of a stopped node's data directory: at an administrator's request, gives up the data that cannot be
+//! recovered.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,13 +24,13 @@ pub enum RecoverError {
     #[error(transparent)]
     Verify(#[from] VerifyError),
     /// The directory does not name its node.
-    #[error("{0} does not say any more whose it is; move it away, and start the node with an empty directory")]
+    #[error("cannot determine which node owns {0}; move it away and start the node with an empty data directory")]
     Nobodys(PathBuf),
     /// The directory cannot be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The system has no random numbers.
-    #[error("asking for a random number: {0}")]
+    #[error("cannot get a random number: {0}")]
     Random(getrandom::Error),
 }
 

@@ -1,5 +1,6 @@
-//! The recovery state in SQLite: the node's own incarnation (`life`), what it may have forgotten, the incarnations of
-//! the other nodes, and the damage it found. Incarnations are stored as decimal text, because they use all 64 bits.
+//! The recovery state in SQLite: the node's incarnation (`life`), the parts of its state that may be lost
+//! (`forgotten`), its peers' incarnations (`heard`), and detected corruption (`damage`). Incarnations are stored as
+//! decimal strings, because they use all 64 bits.
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, params};

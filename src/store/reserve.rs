@@ -1,11 +1,10 @@
-//! The reserve: a file that holds disk space, which the store frees when the disk is full.
+//! The disk space reserve: a preallocated file that the store deletes when the disk is full.
 //!
-//! What a node must save to go on (a promise, a commit index, a new epoch) is small compared with clients' writes. So
-//! when the disk is full, the store deletes the file; with this space the node goes on, but refuses its clients'
-//! writes. The store recreates the file when there is space for one and a half times its size; otherwise the disk would
-//! soon be full again.
+//! The records that a node must persist to keep running (a promise, a commit index, a new epoch) are small compared
+//! with client writes. With the freed space the node keeps running, but rejects client writes. The store recreates the
+//! file once there is space for one and a half times its size; with less, the disk would soon be full again.
 //!
-//! *Caveat*: the reserve does not help against a limit on the size of each file, because it is a file of its own.
+//! *Caveat*: the reserve is a separate file, so it does not help against a limit on file size.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};

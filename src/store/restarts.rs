@@ -1,4 +1,4 @@
-//! The count of a lab's restarts and resets: a row of `protocol_rows`, which a production node never has.
+//! The number of a lab cluster's restarts and resets: a row of `protocol_rows`, which a production node never has.
 
 use rusqlite::types::ValueRef;
 use synod_protocol::restart_count::RestartCount;

@@ -1,17 +1,17 @@
-//! Reads all rows that are still readable in a database with damaged pages.
+//! Reads all rows that are still readable in a database with corrupt pages.
 //!
-//! It reads a table from its beginning until SQLite meets an unreadable page, then from its end backwards; if the key
-//! is a number, it also searches the range between by bisection. It copies all rows unverified: their checksums, the
-//! digests and the log's chain show later which are intact, and what is missing.
+//! Each table is read forwards until SQLite meets an unreadable page, then backwards from its end; with an integer key,
+//! the range in between is also searched by bisection. Rows are copied unverified: their checksums, the digests and the
+//! log's hash chain show later which are intact and which are missing.
 //!
-//! If the description of the tables is damaged, on the first page or those that continue it, it is taken from a new
-//! database. All databases of one format create their tables in the same order, so the tables begin on the same pages.
-//! This works on a copy.
+//! If the schema (the first page and its continuation pages) is corrupt, it is replaced, in a copy of the file, by that
+//! of a new database. All databases of one format create their tables in the same order, so the root pages are the
+//! same.
 //!
 //! # Caveats
 //!
-//! - In a table with a text key, rows between two damaged pages are not read.
-//! - A database of an earlier format with a damaged description cannot be read at all.
+//! - In a table with a string key, rows between two corrupt pages are not read.
+//! - A database in an older format with a corrupt schema cannot be read at all.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,7 +1,7 @@
-//! The tables, and how each row is checked.
+//! The database schema and row checksums.
 //!
-//! SQLite's pages have no checksums, so each row ends in one of its own: a CRC-32 of its table, its key and its fields.
-//! Each table but the log's also has a [digest](super::digest).
+//! SQLite's pages have no checksums, so each row has its own: a CRC-32 of its table, key and fields. All tables except
+//! `log`, `log_committed`, `damage` and `batches` also have a [digest](super::digest).
 
 use std::fmt;
 use std::sync::LazyLock;

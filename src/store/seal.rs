@@ -1,28 +1,28 @@
-//! The seal: a file beside the database, or on another disk, that holds the number of batches and a digest of their
-//! result.
+//! The seal: a file beside the database, or on another disk, that records the number of batches and a digest of the
+//! resulting state.
 //!
-//! SQLite takes an invalid frame for the end of its write-ahead log, and cannot tell an older copy of a database from
-//! the current one. So synced data, such as a promise, could be lost unnoticed. Therefore the store counts each synced
-//! batch, and afterwards writes to the seal this number, the length of the replicated log, and a hash of all
-//! [digests](super::digest).
+//! SQLite treats an invalid frame as the end of its write-ahead log, and cannot distinguish an older copy of a database
+//! from the current one. So synced data, such as a promise, could be lost silently. The store therefore counts synced
+//! batches, and after each one writes the count, the length of the replicated log and a hash of all
+//! [digests](super::digest) to the seal.
 //!
 //! - If the seal counts more batches than the database, the database has lost some.
-//! - If both count the same, the content of the database must match the seal's digest.
+//! - If the counts are equal, the database must match the seal's digest.
 //! - If the seal counts fewer, it is out of date and proves nothing.
 //!
-//! Batches that need no sync have a separate count: the machine may lose them in a crash, so their absence must not be
-//! reported as damage.
+//! Unsynced batches have a separate count: a machine crash may lose them, so their absence must not be reported as
+//! corruption.
 //!
-//! The store syncs the seal itself only at checkpoints, so it costs one small write per batch and no sync. A write
-//! without a sync survives the process, and reaches the disk sooner or later.
+//! The seal is synced only on loading and at idle checkpoints, so it costs one small write per batch and no sync. An
+//! unsynced write survives a process crash, and reaches the disk eventually.
 //!
 //! # Caveats
 //!
-//! - After a power failure the seal may be some seconds old. It then never reports damage wrongly, but the loss of
-//!   batches from those seconds goes unnoticed. (Damage in them is noticed, as everywhere.)
-//! - An unreadable or missing seal proves nothing; the store notes this and logs it.
-//! - The store does not notice when the whole directory is rolled back together with its seal. The other nodes do,
-//!   because they remember how far this one was; a seal in another directory is not rolled back with it.
+//! - After a power failure the seal may be a few seconds old. It then never reports corruption falsely, but the loss of
+//!   batches from those seconds goes undetected. (Corruption within them is detected as usual.)
+//! - An unreadable or missing seal proves nothing; the store reports and logs this.
+//! - The store cannot detect a rollback of the whole directory together with its seal. Peers can, because they persist
+//!   this node's progress; so can a seal kept in another directory.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -137,7 +137,7 @@ impl Seal {
         sync_directory(elsewhere.unwrap_or(dir))?;
         let seal = Self { file, path, id };
         if found == SealContent::Unreadable {
-            warn!("{} cannot be read, so it does not show whether node.db is whole", seal.path.display());
+            warn!("{} is unreadable, so a rollback of node.db cannot be detected", seal.path.display());
             seal.file.set_len(0).map_err(|source| seal.failed(source))?;
         }
         Ok((seal, found))

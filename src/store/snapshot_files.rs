@@ -1,15 +1,15 @@
-//! The files with the states of snapshots: `state-1`, `state-2` and so on.
+//! Snapshot state files: `state-1`, `state-2` and so on.
 //!
-//! A state may have a gigabyte, and a transaction of the database must be short. So the state is in a file of its own,
-//! and the row of the snapshot only says where it ends there, with a hash of all bytes before. Any thread writes the file
-//! ahead of that row; if the row comes first, the store writes the state itself.
+//! A state can reach a gigabyte, and database transactions must be short. So the state is in a separate file, and the
+//! snapshot's row holds only its end offset and a hash of all preceding bytes. Any thread may write the file ahead of
+//! that row; if the row comes first, the store writes the state itself.
 //!
-//! A file only grows, by what has changed since the last state (`protocol::service::chunks`). So the state that the row
-//! names stays whole while the next one is written, and after a crash the row names the old state or the new one. What
-//! follows the named state is cut off later.
+//! A file is append-only: each state adds its changes since the previous one (`protocol::service::chunks`). So the
+//! referenced state stays intact while the next is written, and after a crash the row references either the old state
+//! or the new one. Bytes after the referenced state are truncated later.
 //!
-//! Once a file is more than twice as long as its first state, the next one begins a new file. So does the first part of a
-//! state that comes from another node. Files before the one that the row names are deleted.
+//! Once a file exceeds both 16 MiB and twice the size of its first state, the next state starts a new file. So does the
+//! first chunk of a snapshot received from a peer. Files older than the referenced one are deleted.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Write};

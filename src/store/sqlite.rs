@@ -1,29 +1,30 @@
 //! The durable store: SQLite, with one synced transaction per batch.
 //!
 //! `sqlite3 data/8000/node.db 'select * from accepted'` shows what the acceptor accepted: ballots are stored as
-//! `3.8000`, values in their XML-RPC form. Each row ends in a checksum of its own, because SQLite's pages have none.
+//! `3.8000`, values in their XML-RPC form. Each row has its own checksum, because SQLite's pages have none.
 //!
-//! **Writes.** The store uses SQLite's write-ahead log with `synchronous=FULL`: a commit appends to the log and syncs
-//! it once. For a batch that needs no sync it switches to `synchronous=NORMAL`: the data reach the operating system, so
-//! they survive a crash of the process.
+//! **Writes.** The store uses SQLite's write-ahead log with `synchronous=FULL`: a commit appends to the WAL and syncs
+//! it once. For a batch that needs no sync it switches to `synchronous=NORMAL`: the data reaches the operating system,
+//! so it survives a process crash.
 //!
 //! **Full disks.** When the disk is full, SQLite rolls the whole batch back. Then the store frees its reserve
-//! (`store::reserve`) and repeats the write. It repeats only writes, never a sync.
+//! (`store::reserve`) and retries the write. It never retries a sync.
 //!
-//! **Checkpoints.** The store copies the write-ahead log into the database when the node is idle, or when the log has
-//! grown long; then mostly in another thread (`store::checkpointer`).
+//! **Checkpoints.** The store copies the write-ahead log into the database when the node is idle, or when the WAL has
+//! grown long; in that case mostly in a background thread (`store::checkpointer`).
 //!
-//! **Outside readers.** A read transaction of another process stops checkpoints, and the store never waits for it. The
-//! write-ahead log grows meanwhile, and the store syncs it where it would have checkpointed, so durability and the seal
-//! are unaffected. When the reader has gone, the other thread copies the backlog, and the store truncates the log.
+//! **External readers.** A read transaction in another process blocks checkpoints, and the store never waits for it.
+//! The write-ahead log grows meanwhile, and the store syncs it where it would have checkpointed, so durability and the
+//! seal are unaffected. When the reader finishes, the background thread copies the backlog, and the store truncates the
+//! WAL.
 //!
-//! **Snapshots.** Their states have files of their own (`store::snapshot_files`), which another thread may write. The rows of
-//! entries that a snapshot replaces are deleted a few at a time, in the transactions that follow.
+//! **Snapshots.** Their states are in separate files (`store::snapshot_files`), which another thread may write. The
+//! rows of compacted entries are deleted a few at a time, in the transactions that follow.
 //!
-//! **Damage.** The seal (`store::seal`) shows that synced batches are missing, and the digests (`store::digest`) that
-//! rows are. Opening a store reads all its pages once (`store::opening`), and loading it reads all rows
-//! (`store::loading`). The store repairs or notes the damage found then. Damage that SQLite finds later, while the node
-//! runs, stops the node; the next start finds it again and repairs it.
+//! **Corruption.** The seal (`store::seal`) reveals missing batches, and the digests (`store::digest`) reveal missing
+//! rows. Opening a store reads all its pages once (`store::opening`), and loading it reads all rows (`store::loading`).
+//! The store repairs or records the corruption found then. Corruption that SQLite finds at run time stops the node; the
+//! next start finds it again and repairs it.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -141,15 +142,15 @@ impl Sqlite {
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
         let checkpointer = Checkpointer::open(&file).map_err(failed)?;
         match found {
-            SealContent::Unreadable => notes.push(Finding::repaired("seal", "it cannot be read".to_owned())),
+            SealContent::Unreadable => notes.push(Finding::repaired("seal", "the file is unreadable".to_owned())),
             SealContent::Valid(line) if is_new && line.counts() => {
-                let what = "it is gone, and the seal counts batches in it".to_owned();
+                let what = "the file is missing, but the seal shows that it had data".to_owned();
                 notes.push(Finding::unrepaired(recovery_tables::DATABASE, what));
             }
             SealContent::Missing if !is_new && !was_old => {
                 if loading::counts_batches(&connection).map_err(failed)? {
-                    warn!("{}: its seal is gone, so it does not show whether node.db is whole", dir.display());
-                    notes.push(Finding::repaired("seal", "it is gone".to_owned()));
+                    warn!("{}: the seal is missing, so a rollback of node.db cannot be detected", dir.display());
+                    notes.push(Finding::repaired("seal", "the file is missing".to_owned()));
                 }
             }
             SealContent::Valid(_) | SealContent::Missing => {}
@@ -177,7 +178,7 @@ impl Sqlite {
             _lock: lock,
         };
         if store.is_disk_low {
-            warn!("{}: there is too little room for a reserve: {DISK_LOW}", store.reserve.path().display());
+            warn!("{}: not enough disk space for the reserve: {DISK_LOW}", store.reserve.path().display());
         }
         // Makes durable what an earlier process wrote without a sync, because the node relies on it from now on.
         store.checkpoint()?;
@@ -355,7 +356,7 @@ impl Sqlite {
         let at = Zoned::now().strftime("%Y-%m-%d %H:%M:%S").to_string();
         if !inspection.is_whole() {
             for Finding { table, what, .. } in &inspection.notes {
-                warn!("{}: damage in {table}: {what}", self.file.display());
+                warn!("{}: corruption in {table}: {what}", self.file.display());
             }
             self.with_reserve(|store| {
                 store.counts = store.transact(|store| store.repair(&inspection, &at))?;
@@ -398,7 +399,7 @@ impl Sqlite {
             Err(StoreError::Sqlite { source, .. }) => return Err(source),
             Err(error) => return Err(rusqlite::Error::ToSqlConversionFailure(error.into())),
         };
-        warn!("{}: the rows that the repair removes are set aside in {}", self.file.display(), file.display());
+        warn!("{}: rows removed by the repair are quarantined in {}", self.file.display(), file.display());
         Ok(counts)
     }
 
@@ -677,7 +678,7 @@ const fn is_vote(record: &Record) -> bool {
 }
 
 /// What a full disk means for the node.
-const DISK_LOW: &str = "this node lives on what room there is, and takes no writes of clients until there is more";
+const DISK_LOW: &str = "disk space is low; this node rejects client writes until space is freed";
 
 /// Whether a synced batch counts for the log, and whether for the rest. Snapshots and commit indexes do not count:
 /// losing them does no harm.

@@ -351,7 +351,7 @@ fn a_database_that_was_set_back_is_noticed() {
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
         let recovery = store.load().unwrap().recovery;
         assert_eq!(recovery.forgotten, Part::ALL.into());
-        assert!(recovery.is_founded && recovery.damages[0].what.contains("set back"), "{recovery:?}");
+        assert!(recovery.is_founded && recovery.damages[0].what.contains("rolled back"), "{recovery:?}");
         assert!(store.progress() >= 2, "what was counted once is not counted again");
     }
     std::fs::write(dir.path().join("node.db"), new).unwrap();

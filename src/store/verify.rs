@@ -1,4 +1,4 @@
-//! Examines the directory of a stopped node without changing it.
+//! Verifies a stopped node's data directory without changing it.
 
 use std::fmt;
 use std::fs;
@@ -79,7 +79,7 @@ impl Report {
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
     /// There is no data of a node.
-    #[error("{0} is not a node's directory: it has neither node.db nor a seal")]
+    #[error("{0} is not a data directory: it has neither node.db nor a seal")]
     NotANode(PathBuf),
     /// The directory cannot be read, or is in use.
     #[error(transparent)]
@@ -106,7 +106,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
         report.damages.push("cluster: the file is corrupt".to_owned());
     }
     if !file.exists() {
-        report.damages.push("node.db is gone".to_owned());
+        report.damages.push("node.db is missing".to_owned());
         report.seal = seal_in_words(&seal_of(&report, dir, seal_dir)?);
         return Ok(report);
     }
@@ -139,13 +139,13 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     let found = seal_of(&report, dir, seal_dir)?;
     report.seal = seal_in_words(&found);
     if found == SealContent::Unreadable {
-        report.damages.push("seal: it cannot be read".to_owned());
+        report.damages.push("seal: the file is unreadable".to_owned());
     }
     if found == SealContent::Missing
         && report.older_format.is_none()
         && loading::counts_batches(&connection).map_err(failed)?
     {
-        report.damages.push("seal: it is gone, or in another directory: name that with --seal".to_owned());
+        report.damages.push("seal: the file is missing; if it is in another directory, pass --seal".to_owned());
     }
     // Without an id no row fits, and the report says so.
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
@@ -168,10 +168,10 @@ fn seal_of(report: &Report, dir: &Path, seal_dir: Option<&Path>) -> Result<SealC
 fn seal_in_words(found: &SealContent) -> String {
     match found {
         SealContent::Missing => "none".to_owned(),
-        SealContent::Unreadable => "it cannot be read".to_owned(),
+        SealContent::Unreadable => "unreadable".to_owned(),
         SealContent::Valid(line) => {
-            let end = line.state.map(|state| format!("; the log ends with entry {}", state.end.0)).unwrap_or_default();
-            format!("{} batches of the log, {} others{end}", line.log, line.single)
+            let end = line.state.map(|state| format!("; the log ends at entry {}", state.end.0)).unwrap_or_default();
+            format!("{} log batches, {} other batches{end}", line.log, line.single)
         }
     }
 }
@@ -197,8 +197,8 @@ fn fill(report: &mut Report, inspection: &Inspection) {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let whose = self.id.map_or_else(|| "a node that cannot be told".to_owned(), |id| format!("node {id}"));
-        writeln!(f, "{}: the directory of {whose}", self.dir.display())?;
+        let whose = self.id.map_or_else(|| "an unknown node".to_owned(), |id| format!("node {id}"));
+        writeln!(f, "{}: data directory of {whose}", self.dir.display())?;
         if let Some(found) = self.older_format {
             writeln!(
                 f,
@@ -207,32 +207,32 @@ impl fmt::Display for Report {
         }
         for Table { name, rows, damaged, is_digest_right } in &self.tables {
             let digest = match is_digest_right {
-                Some(true) => ", digest right",
-                Some(false) => ", digest wrong",
+                Some(true) => ", digest ok",
+                Some(false) => ", digest mismatch",
                 None => "",
             };
             write!(f, "  {name}: {rows} rows{digest}")?;
             if !damaged.is_empty() {
-                write!(f, "; damaged: {}", damaged.join(", "))?;
+                write!(f, "; corrupt: {}", damaged.join(", "))?;
             }
             writeln!(f)?;
         }
         if let Some(Log { base, length, end, missing }) = &self.log {
-            write!(f, "  the log: entries {} to {end}", base + 1)?;
+            write!(f, "  replicated log: entries {} to {end}", base + 1)?;
             if length == end {
-                writeln!(f, ", all whole")?;
+                writeln!(f, ", all intact")?;
             } else {
-                writeln!(f, ", whole up to {length}; missing: {}", missing.join(", "))?;
+                writeln!(f, ", intact up to {length}; missing: {}", missing.join(", "))?;
             }
         }
-        writeln!(f, "  the seal: {}", self.seal)?;
-        self.damages.iter().try_for_each(|damage| writeln!(f, "damaged: {damage}"))?;
+        writeln!(f, "  seal: {}", self.seal)?;
+        self.damages.iter().try_for_each(|damage| writeln!(f, "corrupt: {damage}"))?;
         for Corruption { table, what, at } in &self.noted {
-            writeln!(f, "not repaired since {at}: {table}: {what}")?;
+            writeln!(f, "unrepaired since {at}: {table}: {what}")?;
         }
         if !self.forgotten.is_empty() {
             writeln!(f, "to be recovered: {}", self.forgotten.join(", "))?;
         }
-        writeln!(f, "{}", if self.is_whole() { "whole" } else { "damaged" })
+        writeln!(f, "{}", if self.is_whole() { "intact" } else { "corrupt" })
     }
 }

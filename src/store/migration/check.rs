@@ -96,17 +96,17 @@ fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite
     // The rows of the copy equal the source's. The hash at the end of the chain covers every entry.
     let end = log_tables::end(copy)?;
     if log.end() != end {
-        return Ok(Some(format!("the log has {} entries, and loads with {}", end.0, log.end().0)));
+        return Ok(Some(format!("the log has {} entries, but the copy loads {}", end.0, log.end().0)));
     }
     let stored: i64 = source.query_row("SELECT count(DISTINCT instance) FROM decided", [], |row| row.get(0))?;
     if usize::try_from(stored) != Ok(decided) {
-        return Ok(Some(format!("it has {stored} decisions, and loads with {decided}")));
+        return Ok(Some(format!("it has {stored} learned values, but the copy loads {decided}")));
     }
     // In every older format the state hash follows four bytes of magic.
     let stored: Option<[u8; 8]> =
         source.query_row("SELECT substr(state, 5, 8) FROM snapshot", [], |row| row.get(0)).optional()?;
     let state_hash = log.snapshot.as_ref().map(|snapshot| snapshot.state.state_hash());
-    Ok((stored.map(u64::from_le_bytes) != state_hash).then(|| "the snapshot loads with another state hash".to_owned()))
+    Ok((stored.map(u64::from_le_bytes) != state_hash).then(|| "the snapshot's state hash does not match".to_owned()))
 }
 
 #[cfg(test)]

@@ -197,5 +197,5 @@ fn what_is_no_nodes_directory_is_said() {
     assert!(report.is_whole() && report.id == Some(id(8000)), "{report}");
     change(dir.path(), "UPDATE node SET generation = 7");
     let report = verify::verify(dir.path(), None).unwrap();
-    assert!(!report.is_whole() && report.to_string().contains("node: 1 rows, digest right; damaged: 8000"), "{report}");
+    assert!(!report.is_whole() && report.to_string().contains("node: 1 rows, digest ok; corrupt: 8000"), "{report}");
 }
