@@ -228,7 +228,7 @@ impl<'de> MemberTokens<'_, 'de> {
             self.many.get_or_insert_with(|| names.iter().cloned().collect()).insert(name.clone())
         };
         if !fresh {
-            return Err(DecodeError::request(format!("two struct members named {name}")));
+            return Err(DecodeError::request(format!("duplicate struct member {name}")));
         }
         self.last = self.pull.names.len();
         self.pull.names.push(name);

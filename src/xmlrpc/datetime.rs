@@ -55,8 +55,9 @@ impl FromStr for DateTime {
 }
 
 /// Names every accepted form; a test parses them.
-const FORMS: &str = "bad date: read are 19980717T14:08:55, 1998-07-17T14:08:55, 1998-07-17 14:08:55, 19980717T140855, \
-                     19980717T14:08, 19980717T24:00:00; after the seconds: .5, ,5; at the end: Z, +02:00, +0200, +02";
+const FORMS: &str = "invalid date: expected 19980717T14:08:55, 1998-07-17T14:08:55, 1998-07-17 14:08:55, \
+    19980717T140855, 19980717T14:08, 19980717T24:00:00; optional fraction: .5, ,5; optional zone: \
+    Z, +02:00, +0200, +02";
 
 fn canonical(text: &[u8]) -> Option<String> {
     let mut rest = Rest(text);

@@ -1,7 +1,7 @@
-//! Deserializes one value: from the tokens, or from a [`Value`], by the same rules and with the same errors.
+//! Deserialises one value, from tokens or from a [`Value`], with the same rules and the same errors.
 //!
-//! The compiler copies a generic function for each type that is read. So there is one deserializer for both sources, and
-//! its generic functions only call the visitor.
+//! Generic functions are monomorphised for each type that is read. To limit code size, there is one deserialiser for
+//! both sources, and its generic functions only call the visitor.
 
 use std::borrow::Cow;
 use std::mem;
@@ -38,7 +38,7 @@ impl<'a, 'de> Opened<'a, 'de> {
         match pull.text_to_tag()? {
             (text, None) => Ok(Self::Untyped(text)),
             (text, Some(Tag::Type(kind))) if is_white(&text) => Ok(Self::Typed(pull, kind)),
-            (_, Some(Tag::Type(_))) => Err(DecodeError::request("text beside the tag of a value")),
+            (_, Some(Tag::Type(_))) => Err(DecodeError::request("unexpected text next to a type tag")),
             (_, Some(_)) => Err(pull.unexpected(TYPES)),
         }
     }
@@ -124,7 +124,7 @@ impl<'a, 'de> Opened<'a, 'de> {
                 if is_white(&content(pull)?) {
                     Ok(())
                 } else {
-                    Err(DecodeError::request("text within nil"))
+                    Err(DecodeError::request("unexpected text in <nil>"))
                 }
             }
             Self::Held(Value::Nil) => Ok(()),

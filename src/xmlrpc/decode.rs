@@ -36,7 +36,7 @@ impl<'de> Call<'de> {
             Cow::Owned(name) => Cow::Owned(name.trim_ascii().to_owned()),
         };
         if !is_method_name(&method) {
-            return Err(DecodeError::request("a method name has only A-Z a-z 0-9 _ . : /"));
+            return Err(DecodeError::request("a method name may contain only A-Z a-z 0-9 _ . : /"));
         }
         Ok(Self { pull, method })
     }
@@ -149,7 +149,7 @@ fn response<T: DeserializeOwned>(text: &str, limits: &Limits) -> Result<Result<T
 /// Those of a value within a call.
 pub fn from_fragment(text: &str) -> Result<Value, DecodeError> {
     if illegal_char(text).is_some() {
-        return Err(DecodeError::character("a fragment holds a character that XML has not"));
+        return Err(DecodeError::character("a fragment contains a character that XML does not allow"));
     }
     value_from_fragment(text, &Limits::default())
 }

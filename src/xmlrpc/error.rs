@@ -1,5 +1,5 @@
-//! Errors in reading ([`DecodeError`], the peer's fault) and in writing ([`EncodeError`], ours), and the answer that
-//! the peer gets ([`Fault`]).
+//! Decoding errors ([`DecodeError`], caused by the sender), encoding errors ([`EncodeError`], caused by the caller),
+//! and XML-RPC faults ([`Fault`]).
 
 use std::fmt::{self, Display};
 
@@ -153,22 +153,22 @@ pub enum EncodeError {
     #[error("a double must be finite")]
     NotFinite,
     /// A character that XML cannot carry; the text can be sent as base64.
-    #[error("a string holds the character {0:?}, which XML cannot carry")]
+    #[error("a string contains the character {0:?}, which XML does not allow")]
     Character(char),
     /// An integer beyond the range of `i64`.
-    #[error("the integer {0} is beyond i64")]
+    #[error("the integer {0} is out of range for i64")]
     Range(u64),
     /// `None`, `()` or [`Value::Nil`](super::Value::Nil) where nil is not allowed.
     #[error("nil is not allowed here")]
     Nil,
     /// Arrays and structs nested more deeply than a reader accepts by default ([`Limits::depth`](super::Limits)).
-    #[error("values nest deeper than {0}, the limit")]
+    #[error("nesting depth exceeds the limit of {0}")]
     Depth(usize),
     /// A map key that is not a string.
     #[error("a struct's member names must be strings")]
     Key,
     /// An enum variant with data.
-    #[error("the variant {0} carries data, which XML-RPC has no form for")]
+    #[error("the variant {0} carries data, which XML-RPC cannot represent")]
     Variant(&'static str),
     /// A method name that is empty or has other characters than `A-Za-z0-9_.:/`.
     #[error("{0:?} is not a method name")]

@@ -1,4 +1,4 @@
-//! Writes text and numbers, and knows which characters XML allows.
+//! Escaping of strings, formatting of numbers, and the character set of XML.
 
 use std::fmt::Display;
 use std::io::Write;

@@ -1,8 +1,8 @@
-//! Structs that have the members of another struct among their own.
+//! Structs that inline the members of another struct.
 //!
-//! `#[serde(flatten)]` alone reads and writes them, but it asks for no member by name: the [`Shape`](super::Shape) of such
-//! a struct would be a map. [`flattened`] defines the same struct so that a [`Probe`](super::Probe) reads its own members
-//! and the others one after the other.
+//! `#[serde(flatten)]` alone reads and writes them, but requests no member by name, so the [`Shape`](super::Shape) of
+//! such a struct would be a map. [`flattened`] defines the struct so that a [`Probe`](super::Probe) sees first its own
+//! members and then the inlined ones.
 
 use std::fmt;
 use std::marker::PhantomData;

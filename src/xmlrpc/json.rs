@@ -1,4 +1,4 @@
-//! Values as JSON, for callers without XML.
+//! The JSON form of XML-RPC values, for JSON clients.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -63,12 +63,12 @@ pub fn from_json(body: &[u8], limits: &Limits) -> Result<Value, DecodeError> {
     let read = Nested { depth: 0, count: &count, limits }.deserialize(&mut json);
     let value = read.and_then(|value| json.end().map(|()| value)).map_err(|error| match error.classify() {
         Category::Data => DecodeError::request(error.to_string()),
-        _ => DecodeError::not_well_formed(format!("this is no JSON: {error}")),
+        _ => DecodeError::not_well_formed(format!("invalid JSON: {error}")),
     })?;
     match long_integer(&text) {
         None => Ok(value),
         Some(digits) => Err(DecodeError::request(format!(
-            "an integer of {} digits is beyond 64 bits; send it as a string",
+            "an integer of {} digits does not fit in 64 bits; send it as a string",
             digits.trim_start_matches('-').len()
         ))),
     }
@@ -127,7 +127,7 @@ impl Nested<'_> {
         }
         self.count.set(self.count.get() + 1);
         if self.count.get() > values {
-            return Err(E::custom(format!("more than {values} values, the limit")));
+            return Err(E::custom(format!("number of values exceeds the limit of {values}")));
         }
         Ok(Self { depth: self.depth + 1, ..self })
     }
@@ -190,7 +190,7 @@ impl<'de> Visitor<'de> for Nested<'_> {
                 Entry::Vacant(place) => _ = place.insert(members.next_value_seed(Inner(self))?),
                 Entry::Occupied(place) => {
                     let name = place.key().escape_debug().to_string();
-                    return Err(de::Error::custom(format!("the member '{name}' is there twice")));
+                    return Err(de::Error::custom(format!("duplicate member '{name}'")));
                 }
             }
         }
@@ -214,7 +214,7 @@ fn typed<E: de::Error>(mut members: BTreeMap<String, Value>) -> Result<Value, E>
     match (type_tag(&members), members.len()) {
         (Some((BASE64, text)), 1) => {
             let bytes = STANDARD.decode(text);
-            return bytes.map(Value::Base64).map_err(|error| E::custom(format!("this is no base64: {error}")));
+            return bytes.map(Value::Base64).map_err(|error| E::custom(format!("invalid base64: {error}")));
         }
         (Some((_, text)), 1) => return text.parse().map(Value::DateTime).map_err(E::custom),
         (Some(_), 2) if members.get(STRUCT) == Some(&Value::Nil) => _ = members.remove(STRUCT),
@@ -236,7 +236,7 @@ fn checked<E: de::Error>(text: &str) -> Result<(), E> {
     match illegal_char(text) {
         None => Ok(()),
         Some(c) => Err(E::custom(format!(
-            "a text holds U+{:04X}, which XML cannot carry and nodes do not keep; send it as base64",
+            "a string contains U+{:04X}, which XML does not allow and nodes do not store; send it as base64",
             u32::from(c)
         ))),
     }
@@ -308,15 +308,15 @@ mod tests {
         assert!(read(&nested(65)).is_ok(), "64 levels in the list of parameters");
         let many = format!("[{}0]", "0,".repeat(100_000));
         for (text, why) in [
-            (&*nested(66), "deeper than 64"),
-            (&*nested(1 << 20), "deeper than 64"),
-            (&*many, "more than 100000 values"),
-            ("[9223372036854775808]", "19 digits is beyond 64 bits"),
-            ("[-123456789012345678901234567890]", "30 digits is beyond 64 bits"),
-            (r#"{"a": 1, "\u0061": 2}"#, "the member 'a' is there twice"),
+            (&*nested(66), "depth exceeds the limit of 64"),
+            (&*nested(1 << 20), "depth exceeds the limit of 64"),
+            (&*many, "values exceeds the limit of 100000"),
+            ("[9223372036854775808]", "19 digits does not fit in 64 bits"),
+            ("[-123456789012345678901234567890]", "30 digits does not fit in 64 bits"),
+            (r#"{"a": 1, "\u0061": 2}"#, "duplicate member 'a'"),
             (r#"["\u0000"]"#, "U+0000"),
             (r#"[{"\uffff": 1}]"#, "U+FFFF"),
-            (r#"[{"base64": "?"}]"#, "no base64"),
+            (r#"[{"base64": "?"}]"#, "invalid base64"),
             (r#"[{"dateTime.iso8601": "today"}]"#, "date"),
         ] {
             let error = read(text).unwrap_err();

@@ -1,10 +1,13 @@
-//! The wire format: XML-RPC as a serde data format over quick-xml.
+//! The wire format: XML-RPC as a serde data format.
+//!
+//! The codec has its own tokenizer (`pull.rs`) and its own writer. It calls quick-xml only for less common markup (tags
+//! with attributes or white space, references, CDATA, comments, processing instructions, the XML declaration).
 //!
 //! | Rust | XML-RPC |
 //! |---|---|
-//! | `i8`…`i64`, `u8`…`u64` | `<int>` within 32 bits, `<i8>` outside; beyond `i64` refused |
+//! | `i8`…`i64`, `u8`…`u64` | `<int>` within 32 bits, `<i8>` outside; beyond `i64` rejected |
 //! | `bool` | `<boolean>` 0 or 1 |
-//! | `f32`, `f64` | `<double>`, never with an exponent; reading also takes `<int>` |
+//! | `f32`, `f64` | `<double>`, never with an exponent; `<int>` is also accepted |
 //! | `str`, `char`, unit enum variants | `<string>` |
 //! | [`Bytes`] (serde bytes) | `<base64>` |
 //! | [`DateTime`] | `<dateTime.iso8601>` |
@@ -12,12 +15,12 @@
 //! | structs, maps with string keys | `<struct>`; a member that is `None` is left out |
 //! | `()`, `None` elsewhere | `<nil/>`, where nil is allowed |
 //!
-//! # What is read, and what is written
+//! # Written and accepted forms
 //!
-//! The reader accepts every unambiguous form that client libraries in some twenty languages write. The fault for a
-//! wrong date, boolean or type names the accepted forms.
+//! The reader accepts every unambiguous form that client libraries in some twenty languages write. The fault for an
+//! invalid date, boolean or type lists the accepted forms.
 //!
-//! | Topic | Written | Read |
+//! | Topic | Written | Accepted |
 //! |---|---|---|
 //! | integer | `<int>`; beyond 32 bits `<i8>`, but see [`WithI8`] | `int` `i1` `i2` `i4` `i8` `biginteger`, of up to 64 bits; a sign, leading zeros; for a Rust type of 64 bits also a `string` of digits and a whole `double` |
 //! | boolean | `0`, `1` | `0`, `1`, `false`, `true` |
@@ -26,48 +29,48 @@
 //! | date | `19980717T14:08:55`, fraction and zone if there are any | `dateTime.iso8601` `ex:dateTime`, in the forms of [`DateTime`] |
 //! | bytes | `<base64>` without white space | white space anywhere |
 //! | array | `<array><data>…</data></array>` | also `<array/>`, `<data/>` |
-//! | struct | name, then value | also value, then name; a name twice is refused |
-//! | nil | where it is allowed | `nil` `ex:nil`, for what may be absent and for a [`Value`] |
+//! | struct | name, then value | also value, then name; duplicate names are rejected |
+//! | nil | where it is allowed | `nil` `ex:nil`, for an `Option` and for a [`Value`] |
 //! | calls | `<params>` always | also without |
 //! | encoding | UTF-8 | UTF-8, US-ASCII, ISO-8859-1; UTF-16 with a byte order mark |
 //!
 //! White space around a number, a boolean, a date and a method's name is ignored. Any prefix is accepted instead of
 //! `ex:`, and `i1`, `i2`, `i8` and `biginteger` may have one too. Other vendor types (`ex:bigdecimal`, `ex:dom`,
-//! `ex:serializable`) are not supported; the fault names the types that are.
+//! `ex:serializable`) are not supported; the fault lists the supported types.
 //!
-//! Callers without XML send and get the same values as JSON: see [`to_json`].
+//! JSON clients send and receive the same values: see [`to_json`].
 //!
 //! # How a call is read
 //!
 //! A call is read in two phases, because its method determines the types of its parameters. [`text()`] decodes the
 //! bytes and checks the characters, [`Call::parse`] reads up to the method name, and [`Call::params`] deserializes the
-//! rest directly from the tokens, without building a tree. Data without a fixed type become a [`Value`].
+//! rest directly from the tokens, without building a tree. Data without a fixed type becomes a [`Value`].
 //!
 //! # Invariants
 //!
 //! - No input causes a panic, a recursion deeper than [`Limits::depth`], or a copy of text that can be borrowed.
-//! - `pull.rs` splits plain tags and plain text into tokens; quick-xml handles all other markup. `pull.rs` and
-//!   `decode.rs` check that end tags match, that there is exactly one root, that references are valid, and that tags
-//!   stand where they may.
+//! - `pull.rs` and `decode.rs` check that end tags match, that there is exactly one root, that references are valid,
+//!   and that tags appear only where the grammar allows them.
 //! - Reading a type directly gives the same result, or the same kind of error, as reading a [`Value`] first and the
 //!   type from it.
-//! - Dropping a deeply nested [`Value`] needs no more stack than a flat one, and the writer refuses values that nest
+//! - Dropping a deeply nested [`Value`] needs no more stack than a flat one, and the writer rejects values that nest
 //!   too deeply to be read.
-//! - Readers have headroom over writers: with [`Limits::CALL`] and [`Limits::RESPONSE`] they accept any message around
-//!   any value that [`to_fragment`] accepts.
-//! - This module reads back equal whatever [`to_call`] and [`to_response`] write; they refuse everything else.
+//! - Readers have headroom over writers: with [`Limits::CALL`] and [`Limits::RESPONSE`] they accept any message that
+//!   wraps a value that [`to_fragment`] accepts.
+//! - Everything that [`to_call`] and [`to_response`] write decodes to an equal value; they reject all other values.
 //!
 //! # Caveats
 //!
 //! The reader skips attributes unchecked, so it does not notice an ill-formed one (a repeated name, an unknown entity).
 //! It treats a tag name with invalid characters as an unknown tag, and reads a literal `]]>` in text, which XML
-//! forbids, as text. It does not know the `charset` of the `Content-Type` header.
+//! forbids, as text. It ignores the `charset` of the `Content-Type` header.
 //!
 //! The text of a skipped scalar, such as an unknown member's value, is not checked. A [`Fragment`] counts as one value,
 //! however deeply it nests.
 //!
-//! In a `#[serde(untagged)]` enum, serde buffers the value and bends the rules: put [`Bytes`] before strings (a string
-//! takes bytes that are UTF-8) and [`DateTime`] after them (a date takes a string that looks like one).
+//! In a `#[serde(untagged)]` enum, serde buffers the value and applies looser rules: put [`Bytes`] before strings (a
+//! string accepts bytes that are valid UTF-8) and [`DateTime`] after them (a date accepts a string that looks like
+//! one).
 
 mod containers;
 mod datetime;

@@ -91,7 +91,7 @@ impl<'a, 'de> Params<'a, 'de> {
         self.skip_rest()?;
         if self.came > taken {
             return Err(DecodeError::params(format!(
-                "too many parameters: at most {taken} expected, {} came",
+                "too many parameters: expected at most {taken}, got {}",
                 self.came
             )));
         }
@@ -192,7 +192,7 @@ impl<'de> Deserializer<'de> for Missing {
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         let expected: &dyn Expected = &visitor;
-        Err(DecodeError::params(format!("parameter {} ({expected}) is missing: {} came", self.number, self.came)))
+        Err(DecodeError::params(format!("parameter {} ({expected}) is missing: {} given", self.number, self.came)))
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {

@@ -1,10 +1,10 @@
-//! Splits text into tokens.
+//! The XML tokenizer.
 //!
 //! Nearly every document consists of tags without attributes and text without references. [`Pull::token`] splits these
 //! itself, with a few comparisons each. All other markup is left to quick-xml, one event at a time, in
-//! [`Pull::unusual`]. This module also makes the checks that quick-xml leaves to its user, so that a document is well
-//! formed as far as it was read: end tags match, there is one root and nothing beside it, no DOCTYPE, and only the five
-//! entities and valid character references. A test compares the tokens with those of quick-xml alone.
+//! [`Pull::unusual`]. This module also performs the well-formedness checks that quick-xml leaves to its caller: end
+//! tags match, there is one root and no text outside it, no DOCTYPE, and only the five predefined entities and valid
+//! character references. A test compares the tokens with those of quick-xml alone.
 
 use std::borrow::Cow;
 
@@ -34,7 +34,7 @@ pub(super) enum Tag {
 }
 
 /// The accepted type tags, as an error message names them.
-pub(super) const TYPES: &str = "the type of a value (int, i1, i2, i4, i8, biginteger, boolean, double, ex:float, string, \
+pub(super) const TYPES: &str = "a value type (int, i1, i2, i4, i8, biginteger, boolean, double, ex:float, string, \
                                 dateTime.iso8601, ex:dateTime, base64, array, struct, nil)";
 
 /// The type tags within a `<value>`; tags with the same meaning share one variant.
@@ -272,7 +272,7 @@ impl<'de> Pull<'de> {
             Event::End(end) if self.open.last().is_some_and(|open| open.name == end.name().0.as_bytes()) => {
                 Ok(Some(self.closed()))
             }
-            Event::End(_) => Err(DecodeError::not_well_formed("an end tag that ends nothing, or not what is open")),
+            Event::End(_) => Err(DecodeError::not_well_formed("unmatched end tag")),
             Event::CData(text) if inside => {
                 // The text between `<![CDATA[` and `]]>`.
                 Ok(Some(Token::Text(&self.text[self.at + 9..][..text.len()])))
@@ -280,7 +280,7 @@ impl<'de> Pull<'de> {
             Event::GeneralRef(name) if inside => resolve(name).map(Token::Char).map(Some),
             Event::Comment(_) | Event::PI(_) => Ok(None),
             Event::Decl(_) if self.at == 0 => Ok(None),
-            Event::Decl(_) => Err(DecodeError::not_well_formed("the XML declaration must come first of all")),
+            Event::Decl(_) => Err(DecodeError::not_well_formed("the XML declaration must come first")),
             Event::DocType(_) => Err(DecodeError::not_well_formed("a DOCTYPE is not allowed")),
             _ => Err(self.stray()),
         }
@@ -291,7 +291,7 @@ impl<'de> Pull<'de> {
             return Err(DecodeError::not_well_formed("the document is empty"));
         }
         if !self.open.is_empty() {
-            return Err(DecodeError::not_well_formed("the document ends within an element"));
+            return Err(DecodeError::not_well_formed("the document ends inside an element"));
         }
         Ok(Token::End)
     }
@@ -424,7 +424,7 @@ impl<'de> Pull<'de> {
         self.values += 1;
         if self.values > self.limits.values {
             let limit = self.limits.values;
-            return Err(DecodeError::request(format!("more than {limit} values, the limit")));
+            return Err(DecodeError::request(format!("number of values exceeds the limit of {limit}")));
         }
         if self.depth >= self.limits.depth {
             return Err(DecodeError::request(self.limits.too_deep().to_string()));
@@ -544,5 +544,5 @@ fn resolve(name: &str) -> Result<char, DecodeError> {
         .ok()
         .and_then(char::from_u32)
         .filter(|&c| is_xml_char(c))
-        .ok_or_else(|| DecodeError::character("a character reference to no character of XML"))
+        .ok_or_else(|| DecodeError::character("a reference to a character that XML does not allow"))
 }

@@ -25,7 +25,7 @@ pub(super) fn parse_int(text: &str) -> Result<i64, DecodeError> {
     trimmed.parse().map_err(|_| {
         let digits = trimmed.strip_prefix(['+', '-']).unwrap_or(trimmed);
         if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
-            DecodeError::params("an integer is beyond 64 bits")
+            DecodeError::params("an integer does not fit in 64 bits")
         } else {
             DecodeError::mismatch("an integer", clip(text))
         }
@@ -61,7 +61,7 @@ pub(super) fn parse_base64(text: &str) -> Result<Vec<u8>, DecodeError> {
         text.split(WHITE).for_each(|run| packed.extend_from_slice(run.as_bytes()));
         BASE64.decode(packed)
     };
-    BASE64.decode(text).or_else(packed).map_err(|error| DecodeError::params(format!("bad base64: {error}")))
+    BASE64.decode(text).or_else(packed).map_err(|error| DecodeError::params(format!("invalid base64: {error}")))
 }
 
 /// The beginning of a text in quotes, for messages.

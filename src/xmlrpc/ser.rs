@@ -1,5 +1,5 @@
-//! The serializers: [`Inner`] writes the content of a value, [`CallParams`] a parameter list, and [`Text`] a string
-//! that becomes something else.
+//! The serializers: [`Inner`] writes the content of a value, [`CallParams`] a parameter list, and [`Text`] a member
+//! name, a date or a fragment.
 
 use std::fmt::{self, Write as _};
 
@@ -203,7 +203,7 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
         text.out.extend_from_slice(b"<string>");
         if write!(text, "{value}").is_err() {
             text.written?;
-            return Err(ser::Error::custom("a value cannot be shown as text"));
+            return Err(ser::Error::custom("cannot format a value as a string"));
         }
         text.out.extend_from_slice(b"</string>");
         Ok(())

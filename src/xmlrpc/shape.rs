@@ -1,4 +1,4 @@
-//! The shape of a type: what a reader of this type asks for. Descriptions of the interface are made from it.
+//! The shape of a type, found by probing its `Deserialize` implementation. API descriptions are generated from it.
 
 use std::slice::IterMut;
 

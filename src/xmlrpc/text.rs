@@ -1,4 +1,5 @@
-//! Converts bytes to text, and knows what a method's name is. Only this module knows encodings, and rejects characters that XML does not allow.
+//! Decodes a body to text, rejects characters that XML does not allow, and validates method names. No other module
+//! handles character encodings.
 
 use std::borrow::Cow;
 
@@ -37,7 +38,7 @@ pub fn text<'a>(body: &'a [u8], limits: &Limits) -> Result<Cow<'a, str>, DecodeE
     match illegal_char(&text) {
         None => Ok(text),
         Some(c) => {
-            Err(DecodeError::character(format!("the body holds U+{:04X}, which is no character of XML", u32::from(c))))
+            Err(DecodeError::character(format!("the body contains U+{:04X}, which XML does not allow", u32::from(c))))
         }
     }
 }

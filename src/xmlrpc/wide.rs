@@ -1,12 +1,12 @@
 //! Integers beyond 32 bits.
 //!
-//! `<i8>` is an extension, and old clients that do not know it cannot read any part of an answer that contains one. So
-//! a server wraps its answers in [`WithI8`], which writes an integer beyond 32 bits as
+//! `<i8>` is an extension, and clients without it cannot parse a response that contains one. So a server wraps its
+//! responses in [`WithI8`], which writes an integer beyond 32 bits as
 //!
 //! - a `<double>` if that is exact, which it is up to 2⁵³: clients can calculate with it, and send it back;
 //! - else a `<string>` of its digits.
 //!
-//! The reader accepts both for an `i64` or a `u64`. Behind `#[serde(flatten)]` and in untagged enums serde converts the
+//! The reader accepts both for an `i64` or a `u64`. Under `#[serde(flatten)]` and in untagged enums serde converts the
 //! values itself and accepts neither; such a field needs `deserialize_with = "any_u64"`.
 
 use std::fmt;
@@ -142,7 +142,7 @@ pub fn any_u64<'de, D: Deserializer<'de>, T: AnyU64>(deserializer: D) -> Result<
         type Value = T;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an integer that is not negative")
+            f.write_str("a non-negative integer")
         }
 
         fn visit_u64<E: de::Error>(self, number: u64) -> Result<T, E> {
@@ -151,7 +151,7 @@ pub fn any_u64<'de, D: Deserializer<'de>, T: AnyU64>(deserializer: D) -> Result<
 
         fn visit_i64<E: de::Error>(self, number: i64) -> Result<T, E> {
             let number = u64::try_from(number);
-            number.map(T::from).map_err(|_| E::custom("expected an integer that is not negative"))
+            number.map(T::from).map_err(|_| E::custom("expected a non-negative integer"))
         }
 
         fn visit_f64<E: de::Error>(self, number: f64) -> Result<T, E> {

@@ -128,9 +128,9 @@ fn dates() {
 #[test]
 fn a_fault_about_a_date_names_only_what_is_read() {
     let fault = "yesterday".parse::<DateTime>().unwrap_err();
-    let mut forms = fault.message().strip_prefix("bad date: read are ").unwrap().split("; ");
+    let mut forms = fault.message().strip_prefix("invalid date: expected ").unwrap().split("; ");
     let mut next = |before: &str| forms.next().unwrap().strip_prefix(before).unwrap().split(", ").collect::<Vec<_>>();
-    let (dates, fractions, zones) = (next(""), next("after the seconds: "), next("at the end: "));
+    let (dates, fractions, zones) = (next(""), next("optional fraction: "), next("optional zone: "));
     assert_eq!((dates.len(), fractions.len(), zones.len()), (6, 2, 4));
     for date in dates {
         for zone in &zones {
@@ -156,10 +156,10 @@ fn types_of_vendors() {
         assert_eq!(error.kind(), DecodeErrorKind::InvalidRequest);
         let (named, found) = error.message().split_once("), found ").unwrap();
         assert_eq!(found, format!("<{tag}>"));
-        let types = named.strip_prefix("expected the type of a value (").unwrap();
+        let types = named.strip_prefix("expected a value type (").unwrap();
         for name in types.split(", ") {
             let error = decode::<(Value,)>(&call_with(&format!("<value><{name}>?</{name}></value>")));
-            let is_type = error.map_or_else(|error| !error.message().contains("the type of a value"), |_| true);
+            let is_type = error.map_or_else(|error| !error.message().contains("a value type"), |_| true);
             assert!(is_type, "{name}");
         }
     }

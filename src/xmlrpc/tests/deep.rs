@@ -45,7 +45,7 @@ fn deep_documents_are_refused_at_once() {
                     call().params::<(IgnoredAny,)>().unwrap_err(),
                     call().skip().unwrap_err(),
                 ] {
-                    assert_eq!(Fault::from(error).string, "values nest deeper than 64, the limit");
+                    assert_eq!(Fault::from(error).string, "nesting depth exceeds the limit of 64");
                 }
                 // This takes milliseconds when optimized; the bound allows for a test build on a busy machine.
                 assert!(began.elapsed() < Duration::from_secs(10));
@@ -85,7 +85,7 @@ fn deep_values_drop_and_are_not_written() {
             assert_eq!(to_call("m", &(&value,), &mut out), Err(EncodeError::Depth(64)));
             assert_eq!(to_value(&value), Err(EncodeError::Depth(64)));
             let error = to_fragment(&value).unwrap_err();
-            assert_eq!(error.to_string(), "values nest deeper than 64, the limit");
+            assert_eq!(error.to_string(), "nesting depth exceeds the limit of 64");
             assert_eq!(out, b"");
             // Skipped, and read in part.
             IgnoredAny::deserialize(value).unwrap();

@@ -262,10 +262,10 @@ fn limits_have_their_own_texts() {
         call_with(&format!("{}{}", "<value><array><data>".repeat(depth), "</data></array></value>".repeat(depth)))
     };
     assert!(decode_bytes::<Vec<Value>>(nested(3).as_bytes(), &limits).is_ok());
-    assert_eq!(fault(&nested(4)), "values nest deeper than 3, the limit");
+    assert_eq!(fault(&nested(4)), "nesting depth exceeds the limit of 3");
     let five = "<param><value/></param>".repeat(5);
     assert!(decode_bytes::<Vec<Value>>(call(&five).as_bytes(), &limits).is_ok());
-    assert_eq!(fault(&call(&format!("{five}<param><value/></param>"))), "more than 5 values, the limit");
+    assert_eq!(fault(&call(&format!("{five}<param><value/></param>"))), "number of values exceeds the limit of 5");
     assert_eq!(fault(&" ".repeat(2001)), "the body has 2001 bytes; the limit is 2000");
 }
 

@@ -38,12 +38,12 @@ fn missing_and_extra() {
     check::<(i32, Option<String>)>(&[ONE, "<nil/>"], Ok((1, None)));
     check::<(Option<i32>, Option<i32>)>(&[], Ok((None, None)));
     check::<(i32, Wrapped)>(&[ONE], Ok((1, Wrapped(None))));
-    check::<(i32, String)>(&[ONE], Err("parameter 2 (a string) is missing: 1 came"));
-    check::<(i32, Option<i32>, i32)>(&[ONE], Err("parameter 3 (i32) is missing: 1 came"));
-    check::<(i32,)>(&[], Err("parameter 1 (i32) is missing: 0 came"));
-    check::<(i32,)>(&[ONE, ONE, ONE], Err("too many parameters: at most 1 expected, 3 came"));
+    check::<(i32, String)>(&[ONE], Err("parameter 2 (a string) is missing: 1 given"));
+    check::<(i32, Option<i32>, i32)>(&[ONE], Err("parameter 3 (i32) is missing: 1 given"));
+    check::<(i32,)>(&[], Err("parameter 1 (i32) is missing: 0 given"));
+    check::<(i32,)>(&[ONE, ONE, ONE], Err("too many parameters: expected at most 1, got 3"));
     check::<()>(&[], Ok(()));
-    check::<()>(&[ONE], Err("too many parameters: at most 0 expected, 1 came"));
+    check::<()>(&[ONE], Err("too many parameters: expected at most 0, got 1"));
     check::<Vec<i32>>(&[], Ok(vec![]));
     check::<Vec<Value>>(&[ONE, "x"], Ok(vec![Value::Int(1), string("x")]));
     check::<Named>(&[ONE], Ok(Named { id: 1, note: None }));
