@@ -10,9 +10,9 @@ pub(crate) fn to_called_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     match text.strip_prefix(UNIX) {
         None => to_address(text),
-        Some("") => Err("the path is missing, as in unix:/run/synod/synod.sock".to_owned()),
+        Some("") => Err("missing socket path; expected e.g. unix:/run/synod/synod.sock".to_owned()),
         Some(path) if path.len() > MAX_SOCKET_PATH => {
-            Err(format!("the path of a socket has at most {MAX_SOCKET_PATH} bytes, and this one has {}", path.len()))
+            Err(format!("socket path too long: {} bytes, at most {MAX_SOCKET_PATH} allowed", path.len()))
         }
         Some(_) => Ok(text.to_owned()),
     }
@@ -21,7 +21,7 @@ pub(crate) fn to_called_address(text: &str) -> Result<String, String> {
 /// An address that a node can be called at.
 pub(crate) fn to_address(text: &str) -> Result<String, String> {
     match to_listen_address(text)? {
-        address if address.ends_with(":0") => Err("port 0 is only good for listening".to_owned()),
+        address if address.ends_with(":0") => Err("port 0 is only valid for listening".to_owned()),
         address => Ok(address),
     }
 }
@@ -31,15 +31,15 @@ pub(crate) fn to_address(text: &str) -> Result<String, String> {
 pub(crate) fn to_listen_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     if let Some((scheme, _)) = text.split_once("://") {
-        let tls = if scheme == "https" { "; --tls-ca has the nodes called with TLS" } else { "" };
-        return Err(format!("leave out '{scheme}://': an address looks like HOST:PORT, as in 127.0.0.1:8000{tls}"));
+        let tls = if scheme == "https" { "; use --tls-ca to connect with TLS" } else { "" };
+        return Err(format!("remove '{scheme}://': expected HOST:PORT, e.g. 127.0.0.1:8000{tls}"));
     }
-    let (host, port) = text.rsplit_once(':').ok_or("an address looks like HOST:PORT, as in 127.0.0.1:8000")?;
+    let (host, port) = text.rsplit_once(':').ok_or("expected HOST:PORT, e.g. 127.0.0.1:8000")?;
     if host.is_empty() {
-        return Err("the host is missing; an address looks like 127.0.0.1:8000".to_owned());
+        return Err("missing host; expected HOST:PORT, e.g. 127.0.0.1:8000".to_owned());
     }
     if host.contains(char::is_whitespace) {
-        return Err(format!("a host has no spaces, and this one is '{host}'; commas stand between addresses"));
+        return Err(format!("host '{host}' contains a space; separate addresses with commas"));
     }
     if host.contains(':') && !(host.starts_with('[') && host.ends_with(']')) {
         return Err("an IPv6 host needs brackets, as in [::1]:8000".to_owned());

@@ -51,10 +51,10 @@ fn version() -> String {
     format!("{} with formats: {}", env!("CARGO_PKG_VERSION"), formats.join(", "))
 }
 
-/// A small cluster that agrees, and shows how: five Paxos nodes and a shell to drive them.
+/// A Paxos cluster over XML-RPC: a replicated coordination store, a shell and teaching tools.
 ///
-/// Without a subcommand it opens the shell. If no nodes listen on the ports yet, the shell starts them and stops them
-/// when it leaves; their state stays on disk. If nodes answer there, it uses them.
+/// Without a subcommand, synod opens the shell. The shell uses the nodes already listening on its ports. If there are
+/// none, it starts them and stops them on exit; their state stays on disk.
 #[derive(Debug, Parser)]
 #[command(name = "synod", version = version(), disable_help_subcommand = true)]
 #[command(mut_args(variables::of_program), mut_subcommands(variables::of_subcommand))]
@@ -68,7 +68,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     pub(crate) shell: ShellArgs,
 
-    /// Log more to stderr: -v what happens, -vv how, -vvv every detail; RUST_LOG does without it.
+    /// Log more to stderr: -v info, -vv debug, -vvv trace. Overrides RUST_LOG.
     #[arg(short, long, action = ArgAction::Count, global = true)]
     pub(crate) verbose: u8,
 }
@@ -79,87 +79,86 @@ pub(crate) enum Action {
     /// Run one node in the foreground, until Ctrl-C or SIGTERM.
     #[command(after_help = serve::args::EXAMPLES)]
     Serve(ServeArgs),
-    /// Show how a running cluster is, once or again and again.
+    /// Show cluster status (--watch to refresh).
     #[command(after_help = status::EXAMPLES)]
     Status(StatusArgs),
-    /// Look at a running cluster, and say what is wrong and what to do.
+    /// Diagnose a running cluster and suggest fixes.
     #[command(after_help = doctor::EXAMPLES)]
     Doctor(DoctorArgs),
-    /// Pack what is known of a running cluster into a file for people who help, without values and secrets.
+    /// Create a redacted support bundle.
     #[command(after_help = report::EXAMPLES)]
     Report(ReportArgs),
-    /// Show which running cluster options, environment and context file name, and where each setting comes from.
+    /// Show the effective settings and the origin of each.
     #[command(after_help = config::EXAMPLES)]
     Config(Box<ConfigArgs>),
-    /// Run a local cluster without a shell, for other programs to call, until Ctrl-C or SIGTERM.
+    /// Run a local cluster without a shell, until Ctrl-C or SIGTERM.
     #[command(after_help = serve::args::UP_EXAMPLES)]
     Up(LocalArgs),
-    /// Run simulated clusters in which everything fails, and check what must hold all the same.
+    /// Run deterministic simulations with fault injection, and check invariants.
     #[command(after_help = simulate::args::EXAMPLES)]
     Sim(SimArgs),
-    /// Drive a simulated cluster by hand in a browser: deliver or drop each message, crash nodes, undo, and search.
+    /// Step through a simulated cluster in a browser: deliver or drop messages, crash nodes, undo and search.
     #[command(after_help = explore::EXAMPLES)]
     Explore(ExploreArgs),
-    /// Show mistakes that people make in these protocols, each with a short run in which it does harm.
+    /// Show common implementation mistakes, each with a short counterexample.
     #[command(after_help = explore::MUSEUM_EXAMPLES)]
     Museum(MuseumArgs),
-    /// Check whether a recorded history is linearizable: whether some order explains all that clients saw.
+    /// Check whether a recorded history is linearizable.
     #[command(after_help = check::EXAMPLES)]
     Check(CheckArgs),
-    /// Give up what a stopped node cannot recover: the last resort. Says first what will be lost.
+    /// Force recovery of a stopped node, accepting data loss (dry run without --yes).
     Recover(RecoverArgs),
-    /// Check what a stopped node keeps on disk, and change nothing.
+    /// Check the integrity of a stopped node's data directory (read-only).
     #[command(after_help = verify::EXAMPLES)]
     Verify(VerifyArgs),
-    /// Make and remove the credentials by which callers and nodes are known.
+    /// Manage users, access rules and the cluster secret.
     #[command(after_help = credentials::EXAMPLES)]
     Credentials {
         /// What to do.
         #[command(subcommand)]
         action: CredentialsAction,
     },
-    /// Make the certificates with which nodes speak TLS.
+    /// Create TLS certificates.
     #[command(after_help = certs::EXAMPLES)]
     Certs {
         /// What to make.
         #[command(subcommand)]
         action: CertsAction,
     },
-    /// Write the keys, files, board and locks of a running cluster to a file, as they are at one moment; or check such
-    /// a file.
+    /// Back up a consistent snapshot of keys, files, board and locks, or verify a backup.
     #[command(after_help = backup::EXAMPLES)]
     Backup(BackupArgs),
-    /// Make the directories of a new cluster from a backup.
+    /// Create the data directories of a new cluster from a backup.
     #[command(after_help = backup::RESTORE_EXAMPLES)]
     Restore(RestoreArgs),
-    /// Write the keys, files and posts of a running cluster to stdout, as lines of JSON.
+    /// Export keys, files and posts to stdout as JSON lines.
     Export(ExportArgs),
-    /// Write what 'export' wrote into a running cluster. What is there already stays; done again, it changes nothing.
+    /// Import the output of 'export' into a running cluster (idempotent; keeps existing data).
     Import(ImportArgs),
-    /// Measure operations a second and latency under load, or how long writes stand still when the leader dies.
+    /// Measure throughput, latency and failover time.
     #[command(after_help = bench::args::EXAMPLES)]
     Bench(BenchArgs),
-    /// Grade students' servers, in any language, by holding and losing their messages.
+    /// Grade students' servers, in any language, by delaying and dropping their messages.
     Grade(Box<GradeArgs>),
-    /// Make a Paxos lab for a course: a handout, a starter server, and the file for 'grade'.
+    /// Create a Paxos lab for a course: a handout, a starter server and a lab file for 'grade'.
     Lab {
         /// What to do.
         #[command(subcommand)]
         action: LabAction,
     },
-    /// Write the manual pages, for 'man'.
+    /// Generate man pages.
     #[command(after_help = manual::MAN_EXAMPLES)]
     Man(ManArgs),
-    /// Write to stdout what a shell of the system needs to complete the arguments of this program.
+    /// Print a shell completion script.
     #[command(after_help = manual::COMPLETIONS_EXAMPLES)]
     Completions {
-        /// The shell that is to complete them.
+        /// The shell to generate the script for.
         #[arg(value_enum)]
         shell: Shell,
     },
-    /// Explain a subcommand, a command of the shell, or a chapter of the guide.
+    /// Show help for a subcommand or shell command, or a chapter of the manual.
     Help {
-        /// What to explain; without it, this program.
+        /// The subcommand, shell command or chapter [default: general help].
         #[arg(value_name = "TOPIC")]
         topic: Vec<String>,
     },
@@ -266,16 +265,18 @@ fn check_no_shell_arguments(matches: &ArgMatches) -> Result<(), clap::Error> {
         arg.get_id() != "verbose" && matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
     });
     match given.and_then(Arg::get_long) {
-        Some(name) => Err(mistake(format!("--{name} is for the shell; what is meant for a subcommand goes behind it"))),
+        Some(name) => {
+            Err(mistake(format!("--{name} is a shell option; put a subcommand's options after the subcommand")))
+        }
         None => Ok(()),
     }
 }
 
-/// `synod status` is an easy mistake, so its message says how it is meant.
+/// A shell command given as a subcommand is an easy mistake, so the error shows the correct form.
 fn explain_shell_command(error: clap::Error) -> clap::Error {
     match error.get(ContextKind::InvalidSubcommand) {
         Some(ContextValue::String(word)) if find(word).is_some() => {
-            mistake(format!("'{word}' is a command of the shell; to run it from here: synod -c '{word} ...'"))
+            mistake(format!("'{word}' is a shell command; run it with: synod -c '{word} ...'"))
         }
         _ => error,
     }
@@ -286,9 +287,7 @@ fn check_ports(base_port: u32, nodes: u32) -> Result<(), clap::Error> {
     if last <= u32::from(u16::MAX) {
         return Ok(());
     }
-    Err(mistake(format!(
-        "the last of {nodes} nodes from port {base_port} would need the port {last}, but ports end at 65535"
-    )))
+    Err(mistake(format!("{nodes} nodes from port {base_port} need ports up to {last}, but the maximum is 65535")))
 }
 
 fn mistake(message: String) -> clap::Error {
@@ -298,11 +297,11 @@ fn mistake(message: String) -> clap::Error {
 const EXAMPLES: &str = "\
 Examples:
   synod                                       open the shell on nodes 8000 to 8004
-  synod -c 'set value 5 on 8000' -c status    run two commands and leave
-  synod -f demo.synod --keep-going            run a script to its end
-  echo status | synod --output json           take commands from a pipe
+  synod -c 'set value 5 on 8000' -c status    run two commands and exit
+  synod -f demo.synod --keep-going            run a script, ignoring errors
+  echo status | synod --output json           read commands from a pipe
   synod --nodes 3 --base-port 9000            a smaller cluster on other ports
-  synod --connect 10.0.0.1:7001,10.0.0.2:7001 use a cluster that runs elsewhere
+  synod --connect 10.0.0.1:7001,10.0.0.2:7001 connect to a running cluster
 
 Type 'help' in the shell for its commands.";
 

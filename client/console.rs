@@ -1,4 +1,4 @@
-//! What the shell says: lines for people, or one JSON object a command for programs.
+//! Shell output: lines of text, or one JSON object per command.
 
 use std::fmt;
 use std::io::{self, Write};

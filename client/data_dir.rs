@@ -40,7 +40,7 @@ impl DataDir {
         }
         let shown = default.display();
         let (path, notice) = if has_state(&default) {
-            (&*default, format!("using the state in {shown} and ignoring that in ./data; --data selects another"))
+            (&*default, format!("using the state in {shown} and ignoring that in ./data; override with --data"))
         } else {
             (local, format!("using the state in ./data, because the default directory {shown} has none"))
         };
@@ -105,9 +105,7 @@ pub(crate) fn keep_private() {
 pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
     let made = made.and_then(|()| access(dir, Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from));
-    made.map_err(|error| {
-        format!("no state can be kept in {}: {error}; name another directory with {option}", dir.display())
-    })?;
+    made.map_err(|error| format!("cannot use directory {}: {error}; choose another with {option}", dir.display()))?;
     if dir.join("node.db").exists() {
         tighten(dir);
     }
@@ -138,7 +136,7 @@ fn tighten(dir: &Path) {
         }
         let changed = match mode & STICKY {
             0 => fs::set_permissions(&path, Permissions::from_mode(mode & !OTHERS)),
-            _ => Err(io::Error::other("it is a directory for all users")),
+            _ => Err(io::Error::other("shared directory with the sticky bit")),
         };
         match changed {
             Ok(()) => is_changed = true,
@@ -146,13 +144,9 @@ fn tighten(dir: &Path) {
         }
     }
     if !failures.is_empty() {
-        warn!(
-            "other users can open {}, and this cannot be changed; keep the state in a directory that belongs to the user \
-             of the node",
-            failures.join(", ")
-        );
+        warn!("cannot restrict access to {}; use a data directory owned by the node's user", failures.join(", "));
     } else if is_changed {
-        warn!("other users could open {} or files in it; now only its own user can", dir.display());
+        warn!("{} or files in it were accessible to other users; restricted them to the owner", dir.display());
     }
 }
 

@@ -5,10 +5,9 @@ use std::io::Read;
 use std::path::Path;
 
 /// What to say of a file that [`is_utf16`].
-pub(crate) const UTF16: &str =
-    "this is text in UTF-16, and Synod reads UTF-8: save it as UTF-8, without a byte order mark";
+pub(crate) const UTF16: &str = "the file is encoded in UTF-16; save it as UTF-8 without a byte order mark";
 
-const MARKED: &str = "it begins with a byte order mark, which is no part of it: save it as UTF-8 without that mark";
+const MARKED: &str = "the file starts with a byte order mark; save it as UTF-8 without one";
 
 /// What a file is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! `synod`: the shell, the nodes and their tools.
 //!
-//! | Folder | Job |
+//! | Module | Purpose |
 //! |---|---|
 //! | [`repl`] | the shell and its commands |
 //! | [`serve`] | `serve` and `up` |
@@ -8,8 +8,8 @@
 //! | [`mod@bench`] | benchmarks |
 //! | [`simulate`] | `sim`, `explore` and `museum` |
 //!
-//! Each job defines its own arguments, and [`args`] lists them. The other modules are shared and import no job:
-//! [`connection`] finds the running cluster that options name, and [`cluster`] starts and calls nodes.
+//! Each of these defines its own arguments, and [`args`] lists them. The other modules are shared and import none of
+//! them: [`connection`] finds the running cluster that options name, and [`cluster`] starts and calls nodes.
 
 mod address;
 mod admin;

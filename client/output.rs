@@ -1,9 +1,8 @@
-//! What subcommands print, and what happens when it cannot be written.
+//! Output of subcommands, and the handling of write errors.
 //!
-//! A pipe that no program reads any more is no failure: the reader that closed it has had enough. A full disk is one, and a program
-//! that reads only the exit code must learn of it.
+//! A closed pipe is not a failure: its reader needs no more. A full disk is one, and must show in the exit code.
 //!
-//! Output goes through [`stdout`] and [`stderr`]. On a terminal they escape control characters, so that users' text
+//! Output goes through [`stdout`] and [`stderr`]. On a terminal they escape control characters, so that user data
 //! cannot move the cursor or reorder a line. Pipes and files get the bytes unchanged.
 
 use std::borrow::Cow;
@@ -21,9 +20,9 @@ use crate::status::Status;
 /// How results are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One JSON object on a line for each result.
+    /// One line of JSON per result.
     Json,
 }
 
@@ -86,12 +85,12 @@ pub(crate) fn write(text: &str) -> io::Result<()> {
 /// It cannot be written.
 pub(crate) fn write_strictly(text: &str) -> io::Result<()> {
     if is_nowhere()? {
-        return Err(io::Error::other("it is closed, or /dev/null"));
+        return Err(io::Error::other("it is closed or redirected to /dev/null"));
     }
     write_all(text)
 }
 
-/// Whether stdout is `/dev/null`. It is, too, if it was closed when the program began: Rust opens that in its place.
+/// Whether stdout is `/dev/null`. Rust also opens that if stdout was closed at startup.
 fn is_nowhere() -> io::Result<bool> {
     let nowhere = rustix::fs::stat("/dev/null").map(|found| found.st_rdev);
     Ok(nowhere.is_ok_and(|device| device != 0) && rustix::fs::fstat(io::stdout())?.st_rdev == nowhere?)
@@ -120,7 +119,7 @@ pub(crate) fn print_styled(text: &str) -> Status {
     }
 }
 
-/// Says that stdout takes nothing, and how the program ends then. `what` is what else there is to say.
+/// Logs a failed write to stdout, followed by `what`, and returns the exit status.
 pub(crate) fn failed(error: &io::Error, what: &str) -> Status {
     error!("cannot write to stdout: {error}{what}");
     Status::Unwritten

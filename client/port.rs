@@ -1,4 +1,4 @@
-//! The port by which the shell names a node.
+//! The port by which the shell identifies a node.
 
 use std::fmt;
 

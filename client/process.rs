@@ -143,7 +143,7 @@ fn ps(args: &[&str]) -> io::Result<(u32, String)> {
     let child = command.spawn()?;
     let (id, output) = (child.id(), child.wait_with_output()?);
     if !output.status.success() {
-        return Err(io::Error::other(format!("ps ended with {}", output.status)));
+        return Err(io::Error::other(format!("ps exited with {}", output.status)));
     }
     Ok((id, String::from_utf8_lossy(&output.stdout).into_owned()))
 }

@@ -1,6 +1,5 @@
-//! What the program says about itself, as `tests/record/help.txt` has it: `--help` of every subcommand, and the shell's
-//! `help` of every command; and the tables of the README and the guide that repeat its definitions. How to write all of
-//! it again is described in `src/server/record/mod.rs`.
+//! Golden tests: `--help` of every subcommand and the shell's `help` of every command (`tests/record/help.txt`), and
+//! the generated tables of the README and the manual. `src/server/record/mod.rs` describes how to regenerate them.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +16,7 @@ use crate::status::Status;
 /// The width of the terminal: by itself the help would be as wide as the one in which the test runs.
 const COLUMNS: usize = 100;
 
-/// What `synod` says to these words, which ask for help.
+/// The help that `synod` prints for these arguments.
 fn answer(words: &[&str]) -> String {
     let command = Args::command().term_width(COLUMNS);
     let help = command.try_get_matches_from([&["synod"], words].concat()).expect_err("help ends the program");
@@ -91,7 +90,7 @@ fn variables() -> String {
         format!("| `{name}` | `--{option}` | {commands} |\n")
     };
     let rows: String = rows.into_iter().map(row).collect();
-    format!("| variable | option | of |\n|---|---|---|\n{rows}")
+    format!("| variable | option | commands |\n|---|---|---|\n{rows}")
 }
 
 /// The commands that give their result in the first line of their help.
@@ -106,7 +105,7 @@ fn races() -> String {
 
 fn findings() -> String {
     let rows = RULES.iter().map(|rule| format!("| `{}` | {} | {} |\n", rule.name, rule.severity, rule.meaning));
-    format!("| finding | severity | what is so |\n|---|---|---|\n{}", rows.collect::<String>())
+    format!("| finding | severity | condition |\n|---|---|---|\n{}", rows.collect::<String>())
 }
 
 fn exit_codes() -> String {

@@ -1,4 +1,4 @@
-//! The terminal behind stdout: its size, lines wrapped by words, and a pager for long texts.
+//! The terminal on stdout: its size, word wrapping and the pager.
 
 use std::env;
 use std::io::{self, IsTerminal, Write};

@@ -24,12 +24,12 @@ pub(crate) enum Status {
 impl Status {
     /// What the exit codes mean; beside these there are those of programs.
     pub(crate) const MEANINGS: [(Self, &'static str); 6] = [
-        (Self::Done, "done"),
-        (Self::Refused, "refused, or not chosen as asked"),
-        (Self::Usage, "the command was not understood"),
-        (Self::Unavailable, "unavailable: no majority answered, and nothing was done"),
-        (Self::Unknown, "unknown: it may have been done"),
-        (Self::Unwritten, "done, but the output could not be written"),
+        (Self::Done, "success"),
+        (Self::Refused, "rejected, or another value was chosen"),
+        (Self::Usage, "usage error"),
+        (Self::Unavailable, "unavailable: no majority reachable; the command had no effect"),
+        (Self::Unknown, "outcome unknown: the command may have taken effect"),
+        (Self::Unwritten, "success, but the output could not be written"),
     ];
 
     /// The exit code.

@@ -1,4 +1,4 @@
-//! `synod backup` and `synod restore`: the replicated state of a cluster as a file, and a new cluster from it.
+//! `synod backup` and `synod restore`: save the replicated state to a file, and create a new cluster from that file.
 
 use std::path::{Path, PathBuf};
 
@@ -30,7 +30,7 @@ pub(crate) struct BackupArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// The file to write; one that is there is replaced once the new one is complete.
+    /// The backup file; an existing one is replaced only once the new one is complete.
     #[arg(value_name = "FILE", required = true)]
     pub(crate) file: Option<PathBuf>,
 }
@@ -38,14 +38,14 @@ pub(crate) struct BackupArgs {
 /// What can be done with a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 pub(crate) enum BackupAction {
-    /// Say what a file is a backup of, and when it was made.
+    /// Show a backup's revision, generation and creation time.
     Info {
-        /// The backup.
+        /// The backup file.
         file: PathBuf,
     },
-    /// Read all of a file, and check that it is what was written.
+    /// Read a whole backup and verify its integrity.
     Verify {
-        /// The backup.
+        /// The backup file.
         file: PathBuf,
     },
 }
@@ -53,11 +53,11 @@ pub(crate) enum BackupAction {
 /// What to make of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct RestoreArgs {
-    /// The backup.
+    /// The backup file.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
 
-    /// The directories to make, one for each node, each named after its node's id.
+    /// The data directories to create, one per node, each named after its node ID.
     #[arg(long, value_name = "DIR", required = true, num_args = 1..)]
     pub(crate) data: Vec<PathBuf>,
 }
@@ -69,9 +69,9 @@ enum Failure {
     File(#[from] BackupError),
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    #[error("{node} does not give its state: {source}; no backup was written")]
+    #[error("cannot fetch the state from {node}: {source}; no backup was written")]
     Call { node: String, source: CallError },
-    #[error("asking for a random number: {0}")]
+    #[error("cannot generate a random number: {0}")]
     Random(getrandom::Error),
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn run(args: &BackupArgs) -> Status {
     })
 }
 
-/// Makes the directories, and says how to start their nodes.
+/// Creates the data directories, and prints how to start their nodes.
 pub(crate) fn restore(args: &RestoreArgs) -> Status {
     data_dir::keep_private();
     let restore = || {
@@ -95,9 +95,9 @@ pub(crate) fn restore(args: &RestoreArgs) -> Status {
             format!("  synod serve --id {id} --cluster cluster.toml --generation {generation} --data {dir}\n")
         };
         Ok(format!(
-            "The directories of a new cluster are made; its generation is {generation}. Copy them to their machines, write \
-             into cluster.toml where the nodes listen, and start all:\n{}A node that joins later needs --generation \
-             {generation}, too. For nodes of the Debian package see 'synod help machines'.\n",
+            "Created the data directories of a new cluster; its generation is {generation}. Copy them to their \
+             machines, list the nodes' addresses in cluster.toml, and start all nodes:\n{}A node that joins later \
+             also needs --generation {generation}. With the Debian package, see 'synod help machines'.\n",
             ids.iter().zip(&args.data).map(command).collect::<String>()
         ))
     };
@@ -118,7 +118,7 @@ fn conclude(done: Result<String, Failure>) -> Status {
     }
 }
 
-/// Writes the pieces of a node's state to a file as they come.
+/// Writes the chunks of a node's state to a file as they arrive.
 fn take(connection: &ConnectArgs, file: &Path) -> Result<Head, Failure> {
     let connection = Connection::find_or_local(connection)?;
     let mut writer = Writer::create(file)?;
@@ -132,7 +132,7 @@ fn take(connection: &ConnectArgs, file: &Path) -> Result<Head, Failure> {
     }
 }
 
-/// The first piece, of the first node that gives it. That node keeps the others.
+/// The first chunk, from the first node that returns one. That node holds the remaining chunks.
 fn begin(addresses: &[String], calling: &Calling) -> Result<(String, Client, BackupChunk), Failure> {
     let mut whys = Vec::new();
     for node in addresses {
@@ -140,7 +140,7 @@ fn begin(addresses: &[String], calling: &Calling) -> Result<(String, Client, Bac
         match client.call("cluster.backup", &()) {
             Ok(piece) => return Ok((node.clone(), client, piece)),
             // A node that is cut off from the others refuses, and another one may not.
-            Err(CallError::Fault(fault)) => whys.push(format!("{node} does not give its state: {fault}")),
+            Err(CallError::Fault(fault)) => whys.push(format!("cannot fetch the state from {node}: {fault}")),
             Err(error) => whys.push(why(node, &error, calling)),
         }
     }
@@ -150,14 +150,14 @@ fn begin(addresses: &[String], calling: &Calling) -> Result<(String, Client, Bac
 fn verify(file: &Path) -> Result<String, BackupError> {
     let (head, state) = backup::read(file)?;
     let (keys, files, hash) = (state.keys(), state.files_list().len(), state.state_hash());
-    Ok(format!("{}It is whole: {keys} keys and {files} files; state hash {hash:016x}\n", about(file, &head)))
+    Ok(format!("{}Backup intact: {keys} keys and {files} files; state hash {hash:016x}\n", about(file, &head)))
 }
 
 fn about(file: &Path, head: &Head) -> String {
     let Position { epoch, counter } = head.at;
     let time = head.time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S");
     format!(
-        "{}: the state after the entry with epoch {epoch} and counter {counter}, of {time}; cluster generation {}; {} bytes\n",
+        "{}: state at revision {counter} (epoch {epoch}), taken {time}; cluster generation {}; {} bytes\n",
         file.display(),
         head.generation,
         head.bytes()
@@ -170,11 +170,11 @@ Examples:
   synod backup --connect 10.0.0.1:7001 --user root monday.backup
   synod backup verify monday.backup
 
-Exit codes: 0 done, 1 not a backup or a damaged one, 3 the node does not give it.";
+Exit codes: 0 success, 1 not a backup or corrupt, 3 cannot fetch the state.";
 
 pub(crate) const RESTORE_EXAMPLES: &str = "\
 Run it once for all nodes, then copy each directory to its node's machine. Each
-run makes another cluster, and nodes of two clusters ignore each other.
+run creates a distinct cluster; nodes of different clusters ignore each other.
 
 Example, for a new cluster of three nodes:
   synod restore monday.backup --data new/1 new/2 new/3";

@@ -1,4 +1,4 @@
-//! `synod certs`: makes the certificates with which nodes speak TLS.
+//! `synod certs`: creates a certificate authority (CA), and TLS certificates for nodes and clients.
 
 use std::fs::{self, Permissions};
 use std::io::{self, Write as _};
@@ -26,18 +26,18 @@ use crate::status::Status;
 /// The certificates that can be made.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertsAction {
-    /// Make a certificate authority: programs that trust it trust the certificates that it signs.
+    /// Create a certificate authority (CA).
     Init(AuthorityArgs),
-    /// Make a certificate for a node, signed by the authority.
+    /// Create a node certificate, signed by the CA.
     Node(NodeCertArgs),
-    /// Make a certificate for a caller, signed by the authority: nodes with --tls-clients take it in place of a secret.
+    /// Create a client certificate, signed by the CA; nodes with --tls-clients accept it instead of a secret.
     Client(ClientCertArgs),
 }
 
 /// A certificate authority to make.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct AuthorityArgs {
-    /// How many days the authority is valid.
+    /// Validity of the CA, in days.
     #[arg(long, value_name = "N", default_value_t = 3650, value_parser = clap::value_parser!(u32).range(1..=36500))]
     pub(crate) days: u32,
 
@@ -49,11 +49,11 @@ pub(crate) struct AuthorityArgs {
 /// A node's certificate to make.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct NodeCertArgs {
-    /// The name of the files, and in the certificate: letters, digits, '-', '_' and '.'.
+    /// The file name and the certificate's common name: letters, digits, '-', '_' and '.'.
     #[arg(value_parser = to_file_name)]
     pub(crate) name: String,
 
-    /// A host name or IP address by which the node is called, without port; may be given several times.
+    /// A host name or IP address of the node, without port; repeatable.
     #[arg(long = "address", value_name = "HOST|IP", required = true, num_args = 1.., value_parser = to_host)]
     pub(crate) addresses: Vec<String>,
 
@@ -65,7 +65,7 @@ pub(crate) struct NodeCertArgs {
 /// A caller's certificate to make.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct ClientCertArgs {
-    /// The caller's name, as in the credentials file, and the name of the files.
+    /// The user name, as in the credentials file; also the file name.
     #[arg(value_parser = to_file_name)]
     pub(crate) name: String,
 
@@ -77,7 +77,7 @@ pub(crate) struct ClientCertArgs {
 /// What all certificates have that the authority signs.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct SignedArgs {
-    /// How many days the certificate is valid, but no longer than the authority.
+    /// Validity in days, capped at the CA's expiry.
     #[arg(long, value_name = "N", default_value_t = 397, value_parser = clap::value_parser!(u32).range(1..=36500))]
     pub(crate) days: u32,
 
@@ -89,11 +89,11 @@ pub(crate) struct SignedArgs {
 /// Where certificates and keys are written.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct WriteArgs {
-    /// The directory of the authority and of all that it signs.
+    /// The directory for the CA and the certificates it signs.
     #[arg(long, value_name = "DIR", default_value = "certs")]
     pub(crate) dir: PathBuf,
 
-    /// Replace files that exist.
+    /// Overwrite existing files.
     #[arg(long)]
     pub(crate) replace: bool,
 }
@@ -102,7 +102,7 @@ pub(crate) struct WriteArgs {
 fn to_file_name(text: &str) -> Result<String, String> {
     let is_good = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     match text {
-        "ca" => Err("'ca' is the name of the authority's own files".to_owned()),
+        "ca" => Err("'ca' is reserved for the CA's files".to_owned()),
         _ if text.is_empty() || text.starts_with(['.', '-']) || !text.bytes().all(is_good) => {
             Err("use letters, digits, '-', '_' and '.', with a letter or digit first".to_owned())
         }
@@ -110,12 +110,12 @@ fn to_file_name(text: &str) -> Result<String, String> {
     }
 }
 
-/// A host as it stands in a certificate.
+/// Parses a host for a certificate.
 fn to_host(text: &str) -> Result<String, String> {
     if text.parse::<IpAddr>().is_ok() || ServerName::try_from(text).is_ok() {
         return Ok(text.to_owned());
     }
-    Err("a host name or an IP address is wanted, without port and brackets".to_owned())
+    Err("expected a host name or IP address, without port or brackets".to_owned())
 }
 
 /// The name of the authority's files.
@@ -126,13 +126,13 @@ const AUTHORITY: &str = "ca";
 enum CertsError {
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
-    #[error("{} exists; give --replace if you want a new one; nothing was changed", .0.display())]
+    #[error("{} already exists; use --replace to overwrite it; nothing was changed", .0.display())]
     Exists(PathBuf),
-    #[error("{} cannot be read: {source}; 'synod certs init' makes an authority", path.display())]
+    #[error("cannot read {}: {source}; create a CA with 'synod certs init'", path.display())]
     NoAuthority { path: PathBuf, source: io::Error },
     #[error("{}: {what}; nothing was changed", path.display())]
     Authority { path: PathBuf, what: String },
-    #[error("the certificate cannot be made: {0}")]
+    #[error("cannot create the certificate: {0}")]
     Unmade(#[from] rcgen::Error),
 }
 
@@ -161,9 +161,9 @@ fn make_authority(args: &AuthorityArgs) -> Result<String, CertsError> {
     let key = KeyPair::generate()?;
     files.write(&params.self_signed(&key)?, &key)?;
     Ok(format!(
-        "{} is the certificate of a new authority, valid until {until}.\n{} is its key: who has it can make \
-         certificates that your nodes trust, so keep it off their machines.\n\nNext, for each node:\n  \
-         synod certs node NAME --address HOST --dir {}\n",
+        "{} is the new CA certificate, valid until {until}.\n{} is its private key: anyone who has it can issue \
+         certificates that your nodes trust, so keep it off their machines.\n\nNext, for each node:\n  synod certs \
+         node NAME --address HOST --dir {}\n",
         files.certificate.display(),
         files.key.display(),
         quoted(&args.write.dir)
@@ -176,8 +176,9 @@ fn certify_node(args: &NodeCertArgs) -> Result<String, CertsError> {
     let (files, authority, until) = certify(&args.signed, &args.name, args.addresses.clone(), usages)?;
     let (certificate, key) = (files.certificate.display(), files.key.display());
     Ok(format!(
-        "{certificate} is a certificate for {}, valid until {until}.\n{key} is its key: only this node may have it.\n\n\
-         Next, with these files on the node's machine:\n  synod serve ... --tls-cert {} --tls-key {} --tls-ca {}\n",
+        "{certificate} is a certificate for {}, valid until {until}.\n{key} is its private key: give it to this node \
+         only.\n\nNext, with these files on the node's machine:\n  synod serve ... --tls-cert {} --tls-key {} \
+         --tls-ca {}\n",
         args.addresses.join(" and "),
         quoted(&files.certificate),
         quoted(&files.key),
@@ -191,9 +192,9 @@ fn certify_client(args: &ClientCertArgs) -> Result<String, CertsError> {
     let (files, authority, until) = certify(signed, name, Vec::new(), vec![ExtendedKeyUsagePurpose::ClientAuth])?;
     let (certificate, key, authority) = (files.certificate.display(), files.key.display(), quoted(&authority.path));
     Ok(format!(
-        "{certificate} is a certificate for the caller {name}, valid until {until}.\n{key} is its key: only {name} may \
-         have it.\n\nNext, where the nodes run with --tls-clients {authority}:\n  synod credentials add {}\nand \
-         where {name} is:\n  synod --connect HOST:PORT --tls-ca {authority} --client-cert {}\n",
+        "{certificate} is a certificate for user {name}, valid until {until}.\n{key} is its private key: give it to \
+         {name} only.\n\nNext, on the nodes, which must run with --tls-clients {authority}:\n  synod credentials add \
+         {}\nand on the client:\n  synod --connect HOST:PORT --tls-ca {authority} --client-cert {}\n",
         shell_word(name),
         quoted(&files.certificate)
     ))
@@ -253,20 +254,21 @@ impl Authority {
         };
         let (certificate, key) = (read(&path)?, read(&key_path)?);
         let unusable = |path: &Path, what: String| CertsError::Authority { path: path.to_owned(), what };
-        let key = KeyPair::from_pem(&key).map_err(|error| unusable(&key_path, format!("not a usable key: {error}")))?;
-        let damaged = |what: String| unusable(&path, format!("not a usable certificate: {what}"));
+        let key = KeyPair::from_pem(&key).map_err(|error| unusable(&key_path, format!("invalid key: {error}")))?;
+        let damaged = |what: String| unusable(&path, format!("invalid certificate: {what}"));
         let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(|error| damaged(error.to_string()))?;
         let parsed = pem.parse_x509().map_err(|error| damaged(error.to_string()))?;
         if !parsed.is_ca() {
-            return Err(unusable(&path, "this is the certificate of a node, and no authority".to_owned()));
+            return Err(unusable(&path, "not a CA certificate".to_owned()));
         }
         if parsed.public_key().raw != key.subject_public_key_info() {
-            return Err(unusable(&key_path, format!("this key does not belong to {}", path.display())));
+            return Err(unusable(&key_path, format!("this key does not match {}", path.display())));
         }
         let until = Timestamp::from_second(parsed.validity().not_after.timestamp()).unwrap_or(Timestamp::MAX);
         let until = until.to_zoned(TimeZone::UTC).date();
         if until <= today() {
-            let what = format!("this authority expires on {until}; 'synod certs init --replace' makes a new one");
+            let what =
+                format!("this CA is only valid until {until}; create a new one with 'synod certs init --replace'");
             return Err(unusable(&path, what));
         }
         let issuer = Issuer::from_ca_cert_pem(&certificate, key).map_err(|error| damaged(error.to_string()))?;
@@ -300,7 +302,7 @@ impl Files {
         self.keep(certificate, &self.certificate)
     }
 
-    /// A complete file beside its place, without a name of its own yet.
+    /// Writes and syncs a temporary file in the target's directory.
     fn prepare(path: &Path, text: &str, mode: u32) -> Result<NamedTempFile, CertsError> {
         let dir = path.parent().unwrap_or_else(|| Path::new("."));
         let write = || -> io::Result<NamedTempFile> {
@@ -323,10 +325,10 @@ impl Files {
 }
 
 pub(crate) const EXAMPLES: &str = "\
-Example, a cluster of three machines, at one place:
+Example for three machines, run on one of them or on your own:
   synod certs init
   synod certs node node1 --address 10.0.0.1
   synod certs node node2 --address 10.0.0.2 node2.example.org
   synod certs node node3 --address 10.0.0.3
-then copy ca.pem and the two files of each node to its machine, and give them to 'synod serve'.
-The authority's own key, ca.key, stays where it is.";
+Then copy ca.pem and each node's two files to its machine, and pass them to 'synod serve'.
+Do not copy the CA's private key, ca.key.";

@@ -1,4 +1,4 @@
-//! `synod check`: says whether a recorded history is linearizable.
+//! `synod check`: checks a recorded history for linearizability.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -13,11 +13,11 @@ use crate::output;
 /// A history to check.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct CheckArgs {
-    /// The recording, as JSON lines; `-` is stdin.
+    /// The recorded history, as JSON lines; `-` is stdin.
     #[arg(value_name = "HISTORY.jsonl")]
     pub(crate) file: PathBuf,
 
-    /// How many steps to search for each object before it counts as undecided.
+    /// Search steps per object before it is reported as undecided.
     #[arg(long, value_name = "STEPS", default_value_t = Options::BUDGET, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) budget: u64,
 }
@@ -27,7 +27,7 @@ pub(crate) struct CheckArgs {
 enum Outcome {
     Valid = 0,
     Invalid = 1,
-    /// Undecided, or there was nothing to check; what is printed tells them apart.
+    /// Undecided or not checked; the output distinguishes them.
     Undecided = 2,
 }
 
@@ -61,7 +61,7 @@ fn read(path: &Path) -> Result<History, ReadError> {
     History::read(lines)
 }
 
-/// The witnesses first, then one line that says how it ended.
+/// The witnesses first, then a summary line.
 fn tell(history: &History, report: &Report, budget: u64) -> (String, Outcome) {
     let mut text = String::new();
     for witness in report.witnesses() {
@@ -79,21 +79,21 @@ fn tell(history: &History, report: &Report, budget: u64) -> (String, Outcome) {
         _ => Outcome::Invalid,
     };
     _ = match outcome {
-        Outcome::Valid => write!(text, "valid: some order explains each object"),
+        Outcome::Valid => write!(text, "valid: every object is linearizable"),
         Outcome::Invalid => write!(text, "invalid: {invalid} of {} objects", report.trials.len()),
         Outcome::Undecided => write!(text, "undecided: {undecided} of {} objects", report.trials.len()),
     };
     let (count, open, failed) = (history.count(), history.open(), history.failed());
     _ = writeln!(
         text,
-        " ({} objects, {count} operations, {open} of them with an unknown outcome; {failed} others failed)",
+        " ({} objects, {count} operations, {open} of them indefinite; {failed} others failed)",
         report.trials.len()
     );
     (text, outcome)
 }
 
 pub(crate) const EXAMPLES: &str = "\
-Exit codes: 0 valid, 1 invalid, 2 undecided, or there was nothing to check; the last line says which.
+Exit codes: 0 valid, 1 invalid, 2 undecided or not checked (see the last line).
 
 Examples:
   synod check history.jsonl

@@ -34,7 +34,7 @@ pub(crate) struct ConfigArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// How it is written to stdout.
+    /// The output format.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub(crate) output: Output,
 
@@ -46,14 +46,14 @@ pub(crate) struct ConfigArgs {
 /// What else has settings.
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 pub(crate) enum ConfigAction {
-    /// Show what 'synod serve' with these options would use, and where each setting comes from. It starts no node.
+    /// Show the effective settings of 'synod serve' and their origins, without starting a node.
     Serve(Box<NodeConfigArgs>),
 }
 
 /// The options of `synod serve`, none of which must be there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeConfigArgs {
-    /// What the node would be told, if that is enough to start it.
+    /// The node's arguments, if they are enough to start it.
     pub(crate) node: Option<ServeArgs>,
     /// All of its options.
     pub(crate) settings: Vec<Setting>,
@@ -63,7 +63,7 @@ pub(crate) struct NodeConfigArgs {
 /// What clap reads of it beside the options of `synod serve`.
 #[derive(clap::Args)]
 struct Written {
-    /// How it is written to stdout.
+    /// The output format.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     output: Output,
 }
@@ -187,7 +187,7 @@ fn show(args: &ConfigArgs, console: &mut Console) -> Result<(), ClusterError> {
     print(&settings, console);
     console.put("data", json!(data));
     console.tell(
-        "Where no running cluster is named, a shell starts these nodes, and keeps their state in that data. 'synod config \
+        "Unless a running cluster is specified, the shell starts these nodes in this data directory. 'synod config \
          serve' shows the settings of a single node.",
     );
 
@@ -206,15 +206,10 @@ fn show(args: &ConfigArgs, console: &mut Console) -> Result<(), ClusterError> {
         [name.clone(), context.connect.join(","), or_dash(context.user.clone()), or_dash(tls_ca)]
     });
     let file_path = or_dash(file_path);
-    console.table(
-        ["context", "connect", "user", "tls_ca"],
-        &[],
-        rows,
-        &format!("There are no contexts in {file_path}."),
-    );
+    console.table(["context", "connect", "user", "tls_ca"], &[], rows, &format!("No contexts in {file_path}."));
     if !contexts.is_empty() {
         let default = file.default_context().map_or_else(|| "none".to_owned(), |name| format!("'{name}'"));
-        console.tell(format!("The contexts stand in {file_path}; the default one is {default}."));
+        console.tell(format!("Contexts are defined in {file_path}; the default is {default}."));
     }
     Ok(())
 }
@@ -222,7 +217,7 @@ fn show(args: &ConfigArgs, console: &mut Console) -> Result<(), ClusterError> {
 /// Prints the settings of a node. Of secrets it prints the names of their files.
 ///
 /// # Errors
-/// The cluster file cannot be read, or `--listen` says too much.
+/// The cluster file cannot be read, or `--listen` has too many values.
 fn show_node(args: &NodeConfigArgs, console: &mut Console) -> Result<(), String> {
     let mut settings = args.settings.clone();
     if let Some(node) = &args.node {
@@ -235,14 +230,14 @@ fn show_node(args: &NodeConfigArgs, console: &mut Console) -> Result<(), String>
     let missing: Vec<&str> = ["id", "listen", "member"].into_iter().filter(is_open).collect();
     if !missing.is_empty() {
         console.tell(format!(
-            "'synod serve' also needs --{}; a file that --cluster names can say where nodes listen.",
+            "'synod serve' also needs --{}; the addresses can also come from a --cluster file.",
             missing.join(", --")
         ));
     }
     Ok(())
 }
 
-/// Adds what the cluster file says, and the defaults that depend on other settings.
+/// Adds the values from the cluster file, and the defaults that depend on other settings.
 fn complete(node: &ServeArgs, settings: &mut Vec<Setting>) -> Result<(), String> {
     node.check_listen()?;
     let mut listed = node.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
@@ -306,16 +301,16 @@ fn print(settings: &[Setting], console: &mut Console) {
 }
 
 pub(crate) const EXAMPLES: &str = "\
-Clusters that you use often may have names, in ~/.config/synod/config.toml
+Define named contexts for your clusters in ~/.config/synod/config.toml
 (or $XDG_CONFIG_HOME/synod/config.toml):
-  context = \"prod\"          # for commands without an address; may be left out
+  context = \"prod\"          # optional: used when no address is given
   [contexts.prod]
   connect = [\"10.0.0.1:7001\", \"10.0.0.2:7001\"]
-  user = \"alice\"            # its secret stands in SYNOD_SECRET, never here
-  tls_ca = \"prod-ca.pem\"    # a relative path begins at this file's directory
+  user = \"alice\"            # the secret goes in SYNOD_SECRET, never here
+  tls_ca = \"prod-ca.pem\"    # relative to this file's directory
 
 Examples:
   synod --context prod                        a shell on that cluster
   synod --connect unix:/run/synod/synod.sock  the node on this machine
-  synod config --context prod --output json   what that comes to
-  synod config serve --cluster /etc/synod/synod.toml  what a node would use";
+  synod config --context prod --output json   the effective settings
+  synod config serve --cluster /etc/synod/synod.toml  a node's settings";

@@ -1,4 +1,4 @@
-//! `synod credentials`: makes and removes what callers and nodes are known by.
+//! `synod credentials`: manages users, their access rules, and the cluster secret.
 
 use std::path::{Path, PathBuf};
 
@@ -15,54 +15,54 @@ use crate::status::Status;
 /// What can be done about credentials.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CredentialsAction {
-    /// Add a caller; prints its secret, which stands nowhere else.
+    /// Add a user and print its secret, which is not stored anywhere.
     Add {
-        /// The caller's name: letters, digits, '-', '_' and '.'. 'node:NAME' is who shows the certificate of a server
-        /// with that name.
+        /// The user name: letters, digits, '-', '_' and '.'. 'node:NAME' matches a client that presents a node
+        /// certificate with that name.
         name: String,
-        /// What it may do [default: client].
+        /// The user's role [default: client].
         #[arg(long, value_enum)]
         role: Option<RoleArg>,
-        /// Let it use only these names, as in 'kv:app/* read,write'; may be given several times. There are kv, files,
+        /// Restrict the user with an access rule, such as 'kv:app/* read,write'; repeatable. Namespaces: kv, files,
         /// lock, board, instance, register, dht, flood and index.
         #[arg(long, value_name = "RULE")]
         allow: Vec<Rule>,
-        /// Give a caller who is in the file already a new secret. It keeps its role and its rules, unless --role or --allow
-        /// says otherwise.
+        /// Issue a new secret to an existing user. Its role and access rules are kept unless --role or --allow is
+        /// given.
         #[arg(long)]
         replace: bool,
         /// The credentials file.
         #[arg(long, default_value = "credentials.toml")]
         file: PathBuf,
     },
-    /// Remove a caller.
+    /// Remove a user.
     Remove {
-        /// The caller's name.
+        /// The user name.
         name: String,
         /// The credentials file.
         #[arg(long, default_value = "credentials.toml")]
         file: PathBuf,
     },
-    /// Let a caller who may use only some names use further ones; its secret stays the same.
+    /// Add access rules to a restricted user; its secret does not change.
     Allow {
-        /// The caller's name.
+        /// The user name.
         name: String,
-        /// Such as 'kv:app/* read,write' or 'files:log read'.
+        /// An access rule, such as 'kv:app/* read,write' or 'files:log read'.
         #[arg(value_name = "RULE", required = true)]
         rules: Vec<Rule>,
         /// The credentials file.
         #[arg(long, default_value = "credentials.toml")]
         file: PathBuf,
     },
-    /// List the callers with their roles, and with the names that they may use if that is not all.
+    /// List users with their roles and access rules.
     List {
         /// The credentials file.
         #[arg(long, default_value = "credentials.toml")]
         file: PathBuf,
     },
-    /// Make the secret by which the nodes of a cluster know each other.
+    /// Create the cluster secret, with which nodes authenticate each other.
     Cluster {
-        /// The file to make; copy it to every node.
+        /// The file to create; copy it to every node.
         #[arg(default_value = "cluster.secret")]
         file: PathBuf,
     },
@@ -71,11 +71,11 @@ pub(crate) enum CredentialsAction {
 /// The roles that callers can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RoleArg {
-    /// Call what changes nothing.
+    /// Read-only methods.
     Reader,
-    /// Propose, write and ask.
+    /// Read, write and propose.
     Client,
-    /// Everything.
+    /// All methods.
     Admin,
 }
 
@@ -101,7 +101,7 @@ fn row((name, role, rules): (String, Role, Rules)) -> String {
     let role = format!("{role:?}").to_lowercase();
     let rules = rules.map_or_else(String::new, |rules| {
         let rules: Vec<String> = rules.iter().map(ToString::to_string).collect();
-        format!("  {}", if rules.is_empty() { "no names".to_owned() } else { rules.join("; ") })
+        format!("  {}", if rules.is_empty() { "no access".to_owned() } else { rules.join("; ") })
     });
     format!("{name}  {role}{rules}\n")
 }
@@ -119,9 +119,8 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
                 let file = file.display();
                 // A pipe without a reader will not do here: the secret stands nowhere else.
                 output::write_strictly(&format!(
-                    "{secret}\n{name} is in {file} now; only the hash of the secret is. The nodes read it when they \
-                     start, and when they get a SIGHUP; then call http://{name}:{secret}@HOST:PORT, or https:// where they \
-                     speak TLS.\n"
+                    "{secret}\nAdded {name} to {file}, which stores only a hash of the secret. Nodes read the file at \
+                     startup and on SIGHUP; then connect to http://{name}:{secret}@HOST:PORT (https:// with TLS).\n"
                 ))
             };
             let rules = Some(allow.clone()).filter(|rules| !rules.is_empty());
@@ -133,8 +132,7 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             let tell = || {
                 let file = file.display();
                 output::write(&format!(
-                    "{name} has these rules in {file} now. The nodes read it when they start, and when they get a \
-                     SIGHUP.\n"
+                    "Added the access rules for {name} to {file}. Nodes read the file at startup and on SIGHUP.\n"
                 ))
             };
             access::allow(file, name, rules.clone(), tell)?;
@@ -142,11 +140,11 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
         }
         CredentialsAction::Remove { name, file } => {
             check(file)?;
-            let tell = || output::write(&format!("{name} is no longer in {}.\n", file.display()));
+            let tell = || output::write(&format!("Removed {name} from {}.\n", file.display()));
             if access::remove(file, name, tell)? {
                 return Ok(Status::Done);
             }
-            let text = format!("{name} was not in {}.\n", file.display());
+            let text = format!("User {name} not found in {}.\n", file.display());
             output::write(&text).map_err(AccessError::Untold).map(|()| Status::Refused)
         }
         CredentialsAction::List { file } => {
@@ -155,7 +153,9 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             output::write(&text).map_err(AccessError::Untold).map(|()| Status::Done)
         }
         CredentialsAction::Cluster { file } => {
-            let tell = || output::write(&format!("{} holds a new secret; copy it to every node.\n", file.display()));
+            let tell = || {
+                output::write(&format!("Wrote a new cluster secret to {}; copy it to every node.\n", file.display()))
+            };
             access::make_cluster_secret(file, tell)?;
             Ok(Status::Done)
         }
@@ -163,7 +163,7 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
 }
 
 pub(crate) const EXAMPLES: &str = "\
-Example, a cluster that other machines may call:
+Example for a cluster with remote clients:
   synod credentials cluster cluster.secret
   synod credentials add alice --role client
   synod credentials add app --allow 'kv:app/* read,write' --allow 'lock:app read,write'

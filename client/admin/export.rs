@@ -1,8 +1,8 @@
-//! `synod export` and `synod import`: keys, files and posts as lines of JSON, for people and other programs.
+//! `synod export` and `synod import`: keys, files and posts as JSON lines.
 //!
-//! An export reads page by page while the cluster works, so it is no single moment; a backup is. An import adds
-//! what is not there yet, and deletes nothing: where a key or a file has other content it stops, unless it is told to
-//! replace that. So it can be repeated.
+//! An export reads page by page from a live cluster, so unlike a backup it is not a consistent snapshot. An import adds
+//! what is missing and is idempotent. It stops at the first key or file that exists with different content, unless
+//! `--replace` is given, and deletes nothing else.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -30,7 +30,7 @@ pub(crate) struct ExportArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// Only keys and files whose names begin so.
+    /// Export only keys and files with this prefix, and no posts.
     #[arg(long, value_name = "TEXT")]
     pub(crate) prefix: Option<String>,
 }
@@ -42,11 +42,11 @@ pub(crate) struct ImportArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// Replace keys and files that are there with other content. Without this the first of them ends the import.
+    /// Overwrite keys and files that exist with different content, instead of stopping at the first one.
     #[arg(long)]
     pub(crate) replace: bool,
 
-    /// The lines; `-` is stdin.
+    /// The output of 'synod export'; `-` is stdin.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
 }
@@ -68,21 +68,21 @@ impl Line {
         // A line is as long as the value or the file in it.
         let limits = Limits { body_bytes: usize::MAX, ..Limits::RESPONSE };
         let line = from_json(text.as_bytes(), &limits).map_err(|error| error.to_string())?;
-        let Value::Struct(members) = &line else { return Err("it is no object".to_owned()) };
+        let Value::Struct(members) = &line else { return Err("expected a JSON object".to_owned()) };
         let members: Vec<(&str, &Value)> = members.iter().map(|(name, value)| (&**name, value)).collect();
         match members[..] {
             [("key", Value::String(key)), ("value", value)] => Ok(Self::Key { key: key.clone(), value: value.clone() }),
             [("key", Value::String(key)), ("xml", Value::String(xml))] => {
-                let value = from_fragment(xml).map_err(|error| format!("the value is no XML-RPC: {error}"))?;
+                let value = from_fragment(xml).map_err(|error| format!("invalid XML-RPC value: {error}"))?;
                 Ok(Self::Key { key: key.clone(), value })
             }
             [("file", Value::String(file)), ("lines", Value::Array(lines))] => {
                 let text = |line: &Value| if let Value::String(line) = line { Some(line.clone()) } else { None };
                 let lines: Option<Vec<String>> = lines.iter().map(text).collect();
-                Ok(Self::File { file: file.clone(), lines: lines.ok_or("a line of the file is no text")? })
+                Ok(Self::File { file: file.clone(), lines: lines.ok_or("'lines' must be an array of strings")? })
             }
             [("post", Value::String(post))] => Ok(Self::Post { post: post.clone() }),
-            _ => Err("it has neither key and value, nor file and lines, nor post".to_owned()),
+            _ => Err("expected 'key' and 'value', 'file' and 'lines', or 'post'".to_owned()),
         }
     }
 }
@@ -235,7 +235,7 @@ impl Import {
         })
     }
 
-    /// Imports a file, and says so.
+    /// Imports a file, and returns the summary.
     fn read(mut self, path: &Path) -> Result<String, Failed> {
         let cannot = |error: io::Error| Failed::usage(format!("{}: {error}", path.display()));
         let from: Box<dyn BufRead> = if path == Path::new("-") {
@@ -245,7 +245,7 @@ impl Import {
         };
         let stopped = |count: u64, failed: Failed| {
             let text = format!(
-                "{}, read up to line {count}: {}; what stands before may be imported",
+                "{}, stopped at line {count}: {}; earlier lines may have been imported",
                 path.display(),
                 failed.text
             );
@@ -257,12 +257,12 @@ impl Import {
             self.take(&line.map_err(cannot)?).map_err(|failed| stopped(count, failed))?;
         }
         self.put_batch().and_then(|()| self.write_appends()).map_err(|failed| stopped(count, failed))?;
-        Ok(format!("{count} lines are imported.\n"))
+        Ok(format!("Imported {count} lines.\n"))
     }
 
     fn take(&mut self, text: &str) -> Result<(), Failed> {
         let line = Line::read(text);
-        let line = line.map_err(|why| Failed::usage(format!("this is no line of 'synod export': {why}")))?;
+        let line = line.map_err(|why| Failed::usage(format!("invalid export line: {why}")))?;
         let (key, value) = match line {
             Line::Key { key, value } => (key, value),
             Line::File { file, lines } => return self.write_file(&file, &lines),
@@ -296,7 +296,9 @@ impl Import {
                 continue;
             }
             if held.is_some() && !self.replaces {
-                return Err(Failed::refused(format!("the key '{key}' has another value; --replace replaces it")));
+                return Err(Failed::refused(format!(
+                    "key '{key}' exists with a different value; use --replace to overwrite it"
+                )));
             }
             // With the version, this does not overwrite what another client writes meanwhile.
             let version = found.get("version").cloned().unwrap_or(Value::Int(0));
@@ -322,7 +324,11 @@ impl Import {
                 is_there = false;
                 lines
             }
-            None => return Err(Failed::refused(format!("the file '{file}' has other lines; --replace replaces it"))),
+            None => {
+                return Err(Failed::refused(format!(
+                    "file '{file}' exists with different content; use --replace to overwrite it"
+                )));
+            }
         };
         if !is_there {
             let _: Wrote = caller.write("files.create", |options| (file, options))?.answer;
@@ -337,7 +343,7 @@ impl Import {
         self.write_appends()
     }
 
-    /// Posts a text, unless it is there.
+    /// Adds a post, unless it exists.
     fn post(&mut self, post: String) -> Result<(), Failed> {
         if let Some(count) = self.posts.get_mut(&post).filter(|count| **count > 0) {
             *count -= 1;
@@ -379,7 +385,7 @@ impl Import {
 
 /// A key's value in its stored form, in which it does not count towards the depth of a call.
 fn encoded(key: &str, value: &Value) -> Result<types::Value, Failed> {
-    let fragment = to_fragment(value).map_err(|error| Failed::usage(format!("the key '{key}': {error}")))?;
+    let fragment = to_fragment(value).map_err(|error| Failed::usage(format!("key '{key}': {error}")))?;
     Ok(types::Value::new(&fragment))
 }
 
@@ -407,8 +413,8 @@ fn result<'a>(key: &str, answer: &'a Value) -> Result<&'a BTreeMap<String, Value
         Value::Struct(fault) => fault.get("faultString"),
         _ => None,
     };
-    let why = if let Some(Value::String(why)) = why { why.as_str() } else { "the node answers strangely" };
-    Err(Failed::refused(format!("the key '{key}': {why}")))
+    let why = if let Some(Value::String(why)) = why { why.as_str() } else { "unexpected response from the node" };
+    Err(Failed::refused(format!("key '{key}': {why}")))
 }
 
 #[cfg(test)]
@@ -450,13 +456,13 @@ mod tests {
             assert_eq!(Line::read(text), Ok(line));
         }
         for (wrong, why) in [
-            (r#"{"key":"k"}"#, "neither"),
-            (r#"{"key":"k","value":5,"xml":"5"}"#, "neither"),
-            (r#"{"file":"f"}"#, "neither"),
-            (r#"{"file":"f","lines":[5]}"#, "no text"),
+            (r#"{"key":"k"}"#, "expected 'key' and 'value'"),
+            (r#"{"key":"k","value":5,"xml":"5"}"#, "expected 'key' and 'value'"),
+            (r#"{"file":"f"}"#, "expected 'key' and 'value'"),
+            (r#"{"file":"f","lines":[5]}"#, "array of strings"),
             (r#"{"key":"k","value":{"base64":"?"}}"#, "no base64"),
-            (r#"{"key":"k","xml":"<a/>"}"#, "no XML-RPC"),
-            ("5", "no object"),
+            (r#"{"key":"k","xml":"<a/>"}"#, "invalid XML-RPC value"),
+            ("5", "expected a JSON object"),
             ("{", "no JSON"),
         ] {
             let error = Line::read(wrong).unwrap_err();

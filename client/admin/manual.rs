@@ -1,5 +1,5 @@
-//! `synod man` and `synod completions`: what a package installs beside the program. Both are made from the definitions
-//! of the command line, as `--help` is.
+//! `synod man` and `synod completions`: man pages and shell completions, generated from the same definitions as
+//! `--help`.
 
 use std::fs;
 use std::io;
@@ -16,7 +16,7 @@ use crate::status::Status;
 /// Where manual pages go.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct ManArgs {
-    /// Write a page for each subcommand into this directory; without it, the page of the program goes to stdout.
+    /// Write one page per subcommand into this directory, instead of the main page to stdout.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
 }
@@ -27,7 +27,7 @@ pub(crate) fn write_pages(program: Command, args: &ManArgs) -> Status {
         Some(dir) => match write_all_pages(program, dir) {
             Ok(()) => Status::Done,
             Err(error) => {
-                error!("the manual pages cannot be written into {}: {error}", dir.display());
+                error!("cannot write man pages to {}: {error}", dir.display());
                 Status::Refused
             }
         },

@@ -1,4 +1,5 @@
-//! `synod recover`: a person gives up what a stopped node cannot recover. Without `--yes` it only says what that would be.
+//! `synod recover`: forced recovery of a stopped node, which abandons state that cannot be recovered. Without `--yes`
+//! it is a dry run.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,18 +10,18 @@ use synod::store::recover::{Plan, Preview, RecoverError, look};
 use crate::data_dir;
 use crate::output::{self, quoted};
 
-/// A stopped node whose memory cannot be recovered.
+/// A stopped node whose persistent state cannot be recovered.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct RecoverArgs {
-    /// The node's directory.
+    /// The node's data directory.
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
 
-    /// Where its seal is, if it is kept elsewhere.
+    /// The seal directory, if the node runs with --seal.
     #[arg(long, value_name = "DIR")]
     pub(crate) seal: Option<PathBuf>,
 
-    /// Do it. Without this nothing is changed.
+    /// Force the recovery; without this, only show what would be lost.
     #[arg(long)]
     pub(crate) yes: bool,
 }
@@ -49,24 +50,24 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
     }
 }
 
-/// Says what would be given up, and changes nothing.
+/// The dry run: describes what would be lost.
 fn ask(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let Preview { id, losses } = look_quietly(args)?;
     let dir = args.dir.display();
     if losses.is_empty() {
-        return Ok((format!("{dir}: node {id} has nothing that would have to be given up\n"), Outcome::Done));
+        return Ok((format!("{dir}: node {id} does not need forced recovery\n"), Outcome::Done));
     }
     let text = format!(
-        "{dir}: node {id} does not remember all it should. As long as the other members can tell it the rest, start it \
-         with them, and it recovers by itself.\nIf they cannot, it can be told to go on with what it has. Lost for \
-         good then, or wrong afterwards:\n{}Nothing was changed. To do it: {}\n",
+        "{dir}: node {id} has lost state. If the other members can supply it, start the node with them and it \
+         recovers automatically.\nOtherwise, forced recovery makes it continue with the state it has. The following \
+         would be permanently lost or incorrect:\n{}Nothing was changed. To force recovery: {}\n",
         listed(&losses),
         command(args)
     );
     Ok((text, Outcome::Asked))
 }
 
-/// What a store warns of is that it has noted damage, or made a file anew. Here that was a copy, which is gone.
+/// Suppresses the store's warnings about corrupt or recreated files: they concern a temporary copy.
 fn look_quietly(args: &RecoverArgs) -> Result<Preview, RecoverError> {
     let level = log::max_level();
     if level == LevelFilter::Warn {
@@ -82,12 +83,12 @@ fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let plan = Plan::of(&args.dir, args.seal.as_deref())?;
     let (dir, id, losses) = (args.dir.display(), plan.id(), listed(plan.losses()));
     if losses.is_empty() {
-        return Ok((format!("{dir}: node {id} has nothing that would have to be given up\n"), Outcome::Done));
+        return Ok((format!("{dir}: node {id} does not need forced recovery\n"), Outcome::Done));
     }
     plan.carry_out()?;
     let text = format!(
-        "{dir}: node {id} goes on with what it has. Given up:\n{losses}That this was done is noted in its directory, and in \
-         its status.\n"
+        "{dir}: node {id} will continue with the state it has. Abandoned:\n{losses}The forced recovery is recorded in \
+         its data directory and shown in its status.\n"
     );
     Ok((text, Outcome::Done))
 }

@@ -21,11 +21,11 @@ pub(crate) struct StatusArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// Show it again every so many seconds, until Ctrl-C.
+    /// Refresh at this interval until Ctrl-C.
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "1", value_parser = to_pause)]
     pub(crate) watch: Option<f64>,
 
-    /// How it is written to stdout.
+    /// The output format.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub(crate) output: Output,
 }
@@ -34,7 +34,7 @@ pub(crate) struct StatusArgs {
 fn to_pause(text: &str) -> Result<f64, String> {
     match text.parse() {
         Ok(seconds) if (0.1..=3600.0).contains(&seconds) => Ok(seconds),
-        _ => Err("a number of seconds from 0.1 to 3600 is wanted".to_owned()),
+        _ => Err("expected a number of seconds from 0.1 to 3600".to_owned()),
     }
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &StatusArgs) -> Status {
     const CLEAR: &str = "\x1b[H\x1b[2J";
     let interrupted = Arc::new(AtomicBool::new(false));
     if let Err(error) = signal_hook::flag::register(signal_hook::consts::SIGINT, interrupted.clone()) {
-        log::warn!("Ctrl-C will end this at once: {error}");
+        log::warn!("cannot install the SIGINT handler, so Ctrl-C will exit immediately: {error}");
     }
     let mut lab =
         match Lab::open(Connection::open(&args.connection), Console::new(args.output), interrupted.clone(), false) {
@@ -68,6 +68,6 @@ pub(crate) fn run(args: &StatusArgs) -> Status {
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  synod status                                       the cluster of the shell on this machine
+  synod status                                       the shell's local cluster
   synod status --watch                               every second, until Ctrl-C
   synod status --connect 10.0.0.1:7001 --user alice --output json";

@@ -1,4 +1,4 @@
-//! `synod verify`: says whether what a stopped node keeps on disk is what was written.
+//! `synod verify`: checks the integrity of a stopped node's data directory.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -11,11 +11,11 @@ use crate::output;
 /// A directory to check.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct VerifyArgs {
-    /// Where the node keeps its state.
+    /// The node's data directory.
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
 
-    /// The directory where its seal is kept, if that is another one.
+    /// The seal directory, if the node runs with --seal.
     #[arg(long, value_name = "DIR")]
     pub(crate) seal: Option<PathBuf>,
 }
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &VerifyArgs) -> ExitCode {
 }
 
 pub(crate) const EXAMPLES: &str = "\
-Exit codes: 0 whole, 1 damaged, 2 not a node's directory, or one that cannot be read or is in use.
+Exit codes: 0 intact, 1 corrupt, 2 not a data directory, unreadable or in use.
 
 Examples:
   synod verify data/8000

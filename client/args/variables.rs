@@ -1,8 +1,7 @@
-//! Environment variables in place of options. Their names are made here for all commands, so that a new option has one,
-//! too.
+//! Environment variables for options. Names are derived here for all commands, so a new option gets one automatically.
 //!
-//! `--base-port` is also `SYNOD_BASE_PORT`. What only some subcommands know has their name in it, as in
-//! `SYNOD_BENCH_CLIENTS`: a variable that is meant for a node or for a shell must not change what a benchmark measures.
+//! `--base-port` is `SYNOD_BASE_PORT`. Options specific to a subcommand include its name, as in `SYNOD_BENCH_CLIENTS`,
+//! so that a variable meant for a node or a shell cannot change what a benchmark measures.
 
 use std::env;
 

@@ -6,10 +6,10 @@ use clap::{Subcommand, ValueEnum};
 
 use crate::connection::ConnectArgs;
 
-const CONNECT: &str = "Load a running cluster instead: addresses of some of its nodes, with commas between. What is written there (kv \
-                       keys, files and instances whose names begin with 'bench') stays";
+const CONNECT: &str = "Benchmark a running cluster instead: comma-separated addresses of some of its nodes. The keys, \
+                       files and instances written (names starting with 'bench') are not removed";
 
-/// A benchmark: load, unless a subcommand says otherwise.
+/// A benchmark: load, unless a subcommand selects another.
 #[derive(Clone, Debug, PartialEq, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct BenchArgs {
@@ -36,26 +36,25 @@ impl BenchArgs {
 /// What else can be measured.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
 pub(crate) enum BenchAction {
-    /// Take the leader away under load, again and again: how long is no write acknowledged, and is any lost or doubled?
+    /// Fail the leader repeatedly under load; measure write unavailability and check for lost or duplicated writes.
     Failover(FailoverArgs),
-    /// Crowd the leader with connections, one kind after the other: what do honest clients get meanwhile, compared with
-    /// calm?
+    /// Flood the leader with each kind of abusive connection; compare service to legitimate clients with a baseline.
     Flood(FloodArgs),
 }
 
 /// A cluster that is started for the benchmark and gone after it.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct TestbedArgs {
-    /// How many nodes to start; every write is on the disks of a majority before it is answered.
+    /// Number of nodes to start; every write is durable on a majority before it is acknowledged.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=9))]
     pub(crate) nodes: u32,
 
-    /// The port of the first node; the others take the ports behind it.
+    /// The port of the first node; the others use the following ports.
     #[arg(long, value_name = "PORT", default_value_t = 8900, value_parser = clap::value_parser!(u32).range(1..=65535))]
     pub(crate) base_port: u32,
 
-    /// Where to make the nodes' directory, which is removed at the end: on the disk that is to be measured [default: the
-    /// system's directory for temporary files].
+    /// Where to create the temporary data directory; choose the disk to be measured [default: the system's temporary
+    /// directory].
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<PathBuf>,
 }
@@ -72,19 +71,19 @@ pub(crate) struct LoadArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// What the clients call.
+    /// The operations that clients issue.
     #[arg(long, value_enum, default_value_t = Workload::Put)]
     pub(crate) workload: Workload,
 
-    /// How many clients call at once, each on a connection of its own; a node serves 1024.
+    /// Number of concurrent clients, each with its own connection.
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) clients: u32,
 
-    /// How long to measure.
+    /// Duration of the measurement.
     #[arg(long, value_name = "S", default_value_t = 5.0, value_parser = to_positive_seconds)]
     pub(crate) seconds: f64,
 
-    /// How long the load runs before it is measured.
+    /// Duration of the warm-up.
     #[arg(long, value_name = "S", default_value_t = 1.0, value_parser = to_seconds)]
     pub(crate) warm_up: f64,
 
@@ -92,24 +91,23 @@ pub(crate) struct LoadArgs {
     #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = clap::value_parser!(u32).range(0..=65_000))]
     pub(crate) value_bytes: u32,
 
-    /// How many puts a multicall holds; each counts as an operation.
+    /// Puts per multicall; each counts as an operation.
     #[arg(long, value_name = "CALLS", default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) batch: u32,
 
-    /// Whom the clients call.
+    /// The nodes that clients send requests to.
     #[arg(long, value_enum, default_value_t = Target::Leader)]
     pub(crate) at: Target,
 
-    /// How many keys puts and gets choose from, each as likely as the other; no more than the cluster's limits allow.
+    /// Size of the key space, accessed uniformly; must fit the cluster's storage limits.
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=99_999_999))]
     pub(crate) keys: u32,
 
-    /// Measure what it costs that nodes keep what happens: in 48 slices, each a tenth of --seconds, with it and without by
-    /// turns.
+    /// Measure tracing overhead: 48 slices, each a tenth of --seconds, alternating with tracing on and off.
     #[arg(long)]
     pub(crate) trace_cost: bool,
 
-    /// Print one JSON object on a line.
+    /// Print the result as one line of JSON.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -121,11 +119,11 @@ pub(crate) struct FailoverArgs {
     #[command(flatten)]
     pub(crate) own: TestbedArgs,
 
-    /// How many leaders are taken away, one after the other.
+    /// Number of failovers.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) rounds: u32,
 
-    /// Round trips between the nodes, comma-separated; each gets a new cluster and all rounds. Without a value:
+    /// Round-trip times between nodes, comma-separated; each gets a new cluster and all rounds. Without a value:
     /// 0,20,100,300.
     #[arg(
         long,
@@ -138,11 +136,11 @@ pub(crate) struct FailoverArgs {
     )]
     pub(crate) round_trips: Vec<u32>,
 
-    /// How the leader is taken away.
+    /// How the leader is disrupted.
     #[arg(long, value_enum, default_value_t = Disruption::Kill)]
     pub(crate) how: Disruption,
 
-    /// How many clients write meanwhile.
+    /// Number of concurrent writers.
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) clients: u32,
 
@@ -150,55 +148,55 @@ pub(crate) struct FailoverArgs {
     #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = clap::value_parser!(u32).range(8..=65_000))]
     pub(crate) value_bytes: u32,
 
-    /// Whom the clients call, as long as it answers; then the next node.
+    /// The nodes that clients send requests to; on failure they try the next node.
     #[arg(long, value_enum, default_value_t = Target::Any)]
     pub(crate) at: Target,
 
-    /// How long a client waits for an answer before it calls the next node; three round trips are added.
+    /// Client timeout before trying the next node; three round trips are added.
     #[arg(long, value_name = "MS", default_value_t = 400, value_parser = clap::value_parser!(u32).range(10..=60_000))]
     pub(crate) timeout_ms: u32,
 
-    /// Print one JSON object on a line.
+    /// Print the result as one line of JSON.
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// Strangers at the leader's door.
+/// A connection flood against the leader.
 #[derive(Clone, Debug, PartialEq, clap::Args)]
 pub(crate) struct FloodArgs {
     /// The cluster to start.
     #[command(flatten)]
     pub(crate) own: TestbedArgs,
 
-    /// How many connections say nothing; with 0 this kind, or any other, is left out.
+    /// Number of idle connections; 0 skips this or any other kind.
     #[arg(long, value_name = "N", default_value_t = 5000, value_parser = clap::value_parser!(u32).range(0..=20_000))]
     pub(crate) idle: u32,
 
-    /// How many connections send a request that never ends, four bytes a second.
+    /// Number of connections that send an endless request at four bytes per second.
     #[arg(long, value_name = "N", default_value_t = 1500, value_parser = clap::value_parser!(u32).range(0..=20_000))]
     pub(crate) slow: u32,
 
-    /// How many connections try wrong secrets, each up to four a second.
+    /// Number of connections that try wrong secrets, each up to four per second.
     #[arg(long, value_name = "N", default_value_t = 400, value_parser = clap::value_parser!(u32).range(0..=20_000))]
     pub(crate) guessing: u32,
 
-    /// How many connections wait for a change that does not come.
+    /// Number of connections that watch a key that never changes.
     #[arg(long, value_name = "N", default_value_t = 3000, value_parser = clap::value_parser!(u32).range(0..=20_000))]
     pub(crate) polling: u32,
 
-    /// How many honest clients, whose secret the leader knows, call it without pause.
+    /// Number of legitimate clients with a cached secret that send requests continuously.
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) clients: u32,
 
-    /// How many honest clients, whom the leader has never seen, come and call it once, beside each kind.
+    /// Number of new legitimate clients per flood, each sending one request.
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) newcomers: u32,
 
-    /// How long to measure beside each kind.
+    /// Duration of the measurement per flood.
     #[arg(long, value_name = "S", default_value_t = 5.0, value_parser = to_positive_seconds)]
     pub(crate) seconds: f64,
 
-    /// Print one JSON object on a line.
+    /// Print the result as one line of JSON.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -210,11 +208,11 @@ pub(crate) enum Workload {
     Put,
     /// kv.get, linearizable.
     Get,
-    /// One half each of kv.put and kv.get.
+    /// 50 % kv.put, 50 % kv.get.
     Mixed,
-    /// propose, each time in a new instance of Paxos.
+    /// propose, each time in a new Paxos instance.
     Propose,
-    /// files.append, each client to files of its own.
+    /// files.append, each client to its own files.
     Append,
     /// system.multicall of kv.put.
     Multicall,
@@ -222,25 +220,25 @@ pub(crate) enum Workload {
     Txn,
 }
 
-/// Whom the clients call.
+/// The nodes that clients send requests to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Target {
-    /// The leader; they follow when it changes.
+    /// The current leader.
     Leader,
-    /// The nodes in turn, whether they lead or not.
+    /// All nodes, round-robin.
     Any,
 }
 
 /// How a leader is taken away.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Disruption {
-    /// SIGKILL; later it is started again on what it has on disk.
+    /// SIGKILL, then a restart from disk.
     Kill,
-    /// SIGSTOP: its connections stay open, but it says nothing; later SIGCONT.
+    /// SIGSTOP, which leaves its connections open, then SIGCONT.
     Stop,
-    /// cluster.transfer: it hands its place over to the next node.
+    /// cluster.transfer: leadership transfer to the next node.
     Transfer,
-    /// SIGTERM: it hands its place over and ends; later it is started again.
+    /// SIGTERM: leadership transfer and shutdown, then a restart.
     Term,
 }
 
@@ -248,26 +246,26 @@ fn to_seconds(text: &str) -> Result<f64, String> {
     const MOST: f64 = 86_400.0;
     match text.parse() {
         Ok(seconds) if (0.0..=MOST).contains(&seconds) => Ok(seconds),
-        _ => Err(format!("a number of seconds is wanted, up to {MOST}")),
+        _ => Err(format!("expected a number of seconds up to {MOST}")),
     }
 }
 
 fn to_positive_seconds(text: &str) -> Result<f64, String> {
     const LEAST: f64 = 0.01;
     to_seconds(text)
-        .and_then(|seconds| if seconds < LEAST { Err(format!("{LEAST} is the least")) } else { Ok(seconds) })
+        .and_then(|seconds| if seconds < LEAST { Err(format!("the minimum is {LEAST}")) } else { Ok(seconds) })
 }
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  synod bench                                        puts on three nodes of its own, 16 clients, 5 seconds
+  synod bench                                        puts on three temporary nodes, 16 clients, 5 seconds
   synod bench --workload get --clients 64 --nodes 5 --json
   synod bench --workload multicall --batch 100 --data /mnt/disk
-  synod bench --connect 127.0.0.1:8000 --at any      load on a cluster that runs; what it writes stays there
-  synod bench --clients 64 --trace-cost              the same load with and without the nodes' traces, and the ratio
+  synod bench --connect 127.0.0.1:8000 --at any      a running cluster; the written data is not removed
+  synod bench --clients 64 --trace-cost              the overhead of tracing
   synod bench failover --rounds 5 --how stop         stop the leader five times
   synod bench failover --rounds 5 --round-trips      the gap at round trips of 0, 20, 100 and 300 ms
-  synod bench flood --polling 0 --json               idle, slow and guessing strangers at the leader
+  synod bench flood --polling 0 --json               idle, slow and secret-guessing connections
 
-Own nodes are processes of this program, in service mode, each syncing to disk; they are gone at the end. Results go to
-stdout. Exit code 1 if a failover lost or doubled a write.";
+The benchmark starts temporary production nodes that sync to disk (lab nodes with --round-trips above 0). Results go to
+stdout. The exit code is 1 if a failover lost or duplicated a write.";

@@ -1,4 +1,4 @@
-//! One client of a load: its connection, what it asks for, and the one call that is under way.
+//! One benchmark client: its connection, its workload and its single outstanding request.
 
 use std::io;
 use std::thread;

@@ -1,10 +1,10 @@
-//! `synod bench failover`: leaders are lost under load, one after the other.
+//! `synod bench failover`: repeated leader failures under load.
 //!
-//! Every client writes to a key of its own, numbers its writes, and repeats a write under the same request id until it is
-//! acknowledged, at one node after the other. So, once a client has had its n-th acknowledgement, its key must have
-//! version n: a lower one is a lost write, a higher one a doubled one. And its value must be that of the n-th write.
+//! Each client writes numbered values to its own key, and retries a write with the same request ID, node after node,
+//! until it is acknowledged. After the n-th acknowledgement the key must therefore have version n and the n-th value: a
+//! lower version is a lost write, a higher one a duplicated write.
 //!
-//! Each round trip of `--round-trips` is measured on a new cluster. The delay applies between the nodes, not to the clients.
+//! Each value of `--round-trips` is measured on a new cluster. The delay applies between nodes, not to clients.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -78,7 +78,7 @@ impl Outcome {
 /// Loses the leader as often as it was asked to.
 pub(super) fn run(args: &FailoverArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     if args.own.nodes < 3 {
-        return Err(Failure::Usage("with less than 3 nodes, none may fail; choose --nodes 3 or more".to_owned()));
+        return Err(Failure::Usage("fewer than 3 nodes tolerate no failure; use --nodes 3 or more".to_owned()));
     }
     let mut outcomes = Vec::new();
     for &round_trip_ms in &args.round_trips {
@@ -136,7 +136,7 @@ fn one_round(
         let joined: Vec<_> = threads.into_iter().map(ScopedJoinHandle::join).collect();
         // What a client met says more than that no write was acknowledged.
         for writer in joined {
-            writer.map_err(|_| Failure::Refused("a client's thread panicked".to_owned()))??;
+            writer.map_err(|_| Failure::Refused("a client thread panicked".to_owned()))??;
         }
         ended
     })
@@ -191,7 +191,7 @@ fn transfer(nodes: &Nodes, leader: usize) -> Result<(), Failure> {
     match nodes.client(next).call::<_, StrongStatus>("cluster.transfer", &(port.number(),)) {
         // These clients wait only briefly. Whether the node leads is seen next.
         Ok(_) | Err(CallError::NoAnswer(_)) => Ok(()),
-        Err(error) => Err(Failure::Unavailable(format!("handing over to node {port}: {error}"))),
+        Err(error) => Err(Failure::Unavailable(format!("cannot transfer leadership to node {port}: {error}"))),
     }
 }
 
@@ -219,11 +219,14 @@ fn wait_until_caught_up(nodes: &Nodes, late: usize, interrupted: &AtomicBool) ->
             Some(status) if Instant::now() > deadline => {
                 let (port, applied) = (nodes.port(late), status.applied);
                 return Err(Failure::Unavailable(format!(
-                    "node {port} does not catch up: it has applied {applied} entries of {goal}"
+                    "node {port} did not catch up: applied {applied} of {goal} entries"
                 )));
             }
             None if Instant::now() > deadline => {
-                return Err(Failure::Unavailable(format!("node {} does not come back", nodes.port(late))));
+                return Err(Failure::Unavailable(format!(
+                    "node {} is still unreachable after the failover",
+                    nodes.port(late)
+                )));
             }
             _ => {}
         }
@@ -257,7 +260,7 @@ fn read_key(nodes: &Nodes, first: usize, key: &str, interrupted: &AtomicBool) ->
         match nodes.patient_client(turn % nodes.count()).call("kv.get", &(key,)) {
             Ok(got) => return Ok(got),
             Err(error) if Instant::now() > deadline => {
-                return Err(Failure::Unavailable(format!("reading '{key}': {error}")));
+                return Err(Failure::Unavailable(format!("cannot read '{key}': {error}")));
             }
             Err(_) => turn += 1,
         }
@@ -277,7 +280,7 @@ fn states_become_equal(nodes: &Nodes, interrupted: &AtomicBool) -> Result<bool, 
             return Ok(states.windows(2).all(|pair| pair[0].state_hash == pair[1].state_hash));
         }
         if Instant::now() > deadline {
-            warn!("the nodes do not come to have applied as much as each other");
+            warn!("the nodes did not converge on the same applied index");
             return Ok(false);
         }
         interrupted.check()?;

@@ -1,4 +1,4 @@
-//! Why a benchmark ends without a result.
+//! Errors that end a benchmark without a result.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,7 +20,7 @@ pub(super) enum Failure {
     /// What was asked for was not done.
     #[error("{0}")]
     Refused(String),
-    #[error("a call cannot be encoded: {0}")]
+    #[error("cannot encode a request: {0}")]
     Encode(#[from] EncodeError),
     #[error("interrupted")]
     Interrupted,

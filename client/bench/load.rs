@@ -1,4 +1,4 @@
-//! Load: many clients, each on a connection of its own and with one call under way, and what they measured.
+//! Closed-loop load: many clients, each with its own connection and one outstanding request.
 
 use std::io;
 use std::sync::OnceLock;
@@ -70,10 +70,10 @@ pub(super) fn fill(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> 
 fn fill_some(caller: &mut Caller<'_>, requests: &mut [Template; 1], count: usize) -> Result<(), Failure> {
     match call(caller, requests, Expected::Many(count)) {
         Ok(Verdict { why: None, .. }) => Ok(()),
-        Ok(Verdict { why: Some(why), .. }) => Err(Failure::Refused(format!("writing the keys: {why}"))),
+        Ok(Verdict { why: Some(why), .. }) => Err(Failure::Refused(format!("cannot write the keys: {why}"))),
         Err(error) => {
             caller.turn_away();
-            Err(Failure::Unavailable(format!("writing the keys: {error}")))
+            Err(Failure::Unavailable(format!("cannot write the keys: {error}")))
         }
     }
 }
@@ -103,12 +103,12 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
         let threads = start.collect::<io::Result<Vec<_>>>().map_err(|error| {
             // Those that were started wait for the others.
             interrupted.store(true, Ordering::Relaxed);
-            Failure::Unavailable(format!("cannot start the clients' threads: {error}"))
+            Failure::Unavailable(format!("cannot start the client threads: {error}"))
         })?;
         run.watch(&threads);
         let mut all = Measurements::new()?;
         for thread in threads {
-            let measured = thread.join().map_err(|_| Failure::Refused("a client's thread panicked".to_owned()))?;
+            let measured = thread.join().map_err(|_| Failure::Refused("a client thread panicked".to_owned()))?;
             measured?.into_iter().try_for_each(|measured| all.add(measured))?;
         }
         interrupted.check()?;

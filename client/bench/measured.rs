@@ -1,4 +1,4 @@
-//! What the clients of a load measured, and in which time.
+//! Operation counts, latency histograms and the measurement window.
 
 use std::time::{Duration, Instant};
 

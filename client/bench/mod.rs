@@ -1,7 +1,7 @@
-//! `synod bench`: load on a cluster, failover under load, and connection floods.
+//! `synod bench`: throughput and latency, failover under load, and connection floods.
 //!
-//! The clients are threads of this process that call over plain sockets, see [`synod::rpc::raw_connection`]: on a machine that clients
-//! and nodes share, every microsecond that a client takes is missing where it is measured.
+//! Clients are threads of this process that use plain sockets ([`synod::rpc::raw_connection`]), because on a shared
+//! machine their CPU time is taken from the nodes under test.
 
 pub(crate) mod args;
 mod client;
@@ -46,7 +46,7 @@ pub(crate) fn run(args: &BenchArgs) -> Status {
         let twice = signal_hook::flag::register_conditional_shutdown(signal, 1, Arc::clone(&interrupted));
         let registered = twice.and_then(|_| signal_hook::flag::register(signal, Arc::clone(&interrupted)));
         if let Err(error) = registered {
-            warn!("signals: {error}; if you stop this early, the nodes' directory stays");
+            warn!("cannot install signal handlers: {error}; an interrupt will leave the data directory behind");
         }
     }
     let ended = match &args.action {
@@ -68,7 +68,7 @@ pub(crate) fn run(args: &BenchArgs) -> Status {
 fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     if u64::from(args.batch) * u64::from(args.value_bytes) > MAX_MULTICALL {
         return Err(Failure::Usage(format!(
-            "a multicall of {} values of {} bytes is more than a node takes; choose a smaller --batch or --value-bytes",
+            "a multicall of {} values of {} bytes exceeds the request size limit; reduce --batch or --value-bytes",
             args.batch, args.value_bytes
         )));
     }
@@ -77,7 +77,10 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     let testbed = match connection.addresses()? {
         Some(addresses) => {
             if !args.connection.is_named_by_option() {
-                warn!("this loads the running cluster at {}, and what it writes stays there", addresses.join(", "));
+                warn!(
+                    "benchmarking the running cluster at {}; the written data will not be removed",
+                    addresses.join(", ")
+                );
             }
             Testbed::connect(addresses, &connection.calling()?)?
         }
@@ -93,7 +96,7 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     let measured = load::run(&testbed.nodes, &plan, interrupted)?;
     report::load(args, &plan.run, testbed.nodes.count(), &measured);
     if let Some(why) = &measured.why {
-        warn!("{} operations failed; the first: {why}", measured.errors);
+        warn!("{} operations failed; first error: {why}", measured.errors);
     }
     Ok(if measured.operations == 0 { Status::Unavailable } else { Status::Done })
 }

@@ -1,4 +1,4 @@
-//! What a benchmark says at its end, on stdout: a few lines for people, or one line of JSON.
+//! Benchmark results on stdout, as text or as one line of JSON.
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +15,7 @@ use crate::status::Status;
 
 /// What a load measured.
 pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measurements) {
-    #[allow(clippy::cast_precision_loss, reason = "so many operations nobody waits for")]
+    #[allow(clippy::cast_precision_loss, reason = "operation counts stay far below 2^53")]
     let per_second = measured.operations as f64 / args.seconds;
     let [p50, p90, p99, p999] = [50.0, 90.0, 99.0, 99.9].map(|percentile| measured.percentile_ms(percentile));
     let max = measured.max_ms();
@@ -51,7 +51,7 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measurem
         args.seconds
     ));
     line(format_args!(
-        "{per_second:.0} operations a second ({} in all), {} errors",
+        "{per_second:.0} operations per second ({} total), {} errors",
         measured.operations, measured.errors
     ));
     line(format_args!("latency in ms: p50 {p50:.2}  p90 {p90:.2}  p99 {p99:.2}  p99.9 {p999:.2}  max {max:.1}"));
@@ -90,7 +90,7 @@ pub(super) fn trace(args: &LoadArgs, slice: &LoadArgs, cost: &Cost) {
         }));
     }
     line(format_args!(
-        "{} from {} clients, {} slices of {} s with traces and {} without, by turns",
+        "{} from {} clients, {} slices of {} s with tracing and {} without, alternating",
         described(args),
         args.clients,
         cost.with.len(),
@@ -98,23 +98,23 @@ pub(super) fn trace(args: &LoadArgs, slice: &LoadArgs, cost: &Cost) {
         cost.without.len()
     ));
     line(format_args!(
-        "operations a second: {with:.0} with traces, {without:.0} without (medians); ratio {}",
+        "operations per second: {with:.0} with tracing, {without:.0} without (medians); ratio {}",
         spread_out(ratio, spread)
     ));
     match &cost.cpu {
         Some(cpu) => line(format_args!(
-            "the nodes' CPU an operation: {:.1} µs with traces, {:.1} without; ratio {}",
+            "node CPU time per operation: {:.1} µs with tracing, {:.1} without; ratio {}",
             cpu.with_us,
             cpu.without_us,
             spread_out(cpu.with_us / cpu.without_us, middle_half(&cpu.ratios))
         )),
-        None => line("the nodes' CPU an operation: unknown, for they are not on this machine"),
+        None => line("node CPU time per operation: unknown, the nodes are not on this machine"),
     }
 }
 
 /// A ratio, and between what half of those are that it is the middle of.
 fn spread_out(ratio: f64, [low, high]: [f64; 2]) -> String {
-    format!("{ratio:.3} (half of them {low:.3} to {high:.3})")
+    format!("{ratio:.3} (interquartile range {low:.3} to {high:.3})")
 }
 
 /// The heading of the rounds at one round trip.
@@ -132,17 +132,17 @@ pub(super) fn round(args: &FailoverArgs, number: usize, round: &Round) {
     let how = match args.how {
         Disruption::Kill => "killed",
         Disruption::Stop => "stopped",
-        Disruption::Term => "told to end",
+        Disruption::Term => "terminated",
         Disruption::Transfer => {
             let Round { leader, successor, gap_ms, .. } = round;
             return line(format_args!(
-                "round {number}: {leader} handed over, {successor} leads; longest gap {gap_ms:.0} ms"
+                "round {number}: leadership transferred from {leader} to {successor}; longest gap {gap_ms:.0} ms"
             ));
         }
     };
     line(format_args!(
-        "round {number}: {} was {how}, {} leads; longest gap {:.0} ms; it is back and has caught up {:.0} ms after its \
-         start (longest gap {:.0} ms)",
+        "round {number}: {} was {how}, new leader {}; longest gap {:.0} ms; rejoined and caught up in {:.0} ms \
+         (longest gap {:.0} ms)",
         round.leader, round.successor, round.gap_ms, round.back_ms, round.back_gap_ms
     ));
 }
@@ -199,8 +199,8 @@ pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
         ));
     }
     line(format_args!(
-        "{acknowledged} writes acknowledged: {lost} lost, {duplicated} doubled, {wrong} with a wrong value; the nodes' states \
-         are {}",
+        "{acknowledged} writes acknowledged: {lost} lost, {duplicated} duplicated, {wrong} with a wrong value; the \
+         nodes' states are {}",
         if states_equal { "equal" } else { "NOT EQUAL" }
     ));
 }

@@ -1,6 +1,6 @@
-//! A request that is encoded once and sent many times, each time with other numbers in it.
+//! A request that is encoded once and sent many times with different numbers.
 //!
-//! The numbers stand where the arguments had [`BLANK`]: eight digits, so that the length never changes.
+//! Each [`BLANK`] in the arguments is overwritten with eight digits, so the length never changes.
 
 use std::net::SocketAddr;
 

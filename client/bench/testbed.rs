@@ -1,4 +1,4 @@
-//! The cluster that is measured: where its nodes are, and which of them leads.
+//! The cluster under test: node addresses and the current leader.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -69,7 +69,7 @@ pub(super) fn directory(own: &TestbedArgs) -> Result<TempDir, Failure> {
     let mut directory = tempfile::Builder::new();
     directory.prefix("synod-bench-");
     let made = own.data.as_ref().map_or_else(|| directory.tempdir(), |data| directory.tempdir_in(data));
-    made.map_err(|error| Failure::Unavailable(format!("making a directory for the nodes: {error}")))
+    made.map_err(|error| Failure::Unavailable(format!("cannot create the data directory: {error}")))
 }
 
 impl Testbed {
@@ -100,9 +100,7 @@ impl Testbed {
     /// Finds the nodes of a cluster that runs already.
     pub(super) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, Failure> {
         if calling.authorities.is_some() && !addresses.iter().all(|address| address.starts_with(UNIX)) {
-            return Err(Failure::Usage(
-                "the clients of the benchmark do not speak TLS, and this cluster does".to_owned(),
-            ));
+            return Err(Failure::Usage("this cluster uses TLS, which the benchmark does not support".to_owned()));
         }
         let calling = Calling { timeout: STATUS_TIMEOUT, ..calling.clone() };
         let cluster = Cluster::connect(addresses, &calling)?;
@@ -120,7 +118,7 @@ impl Testbed {
         let (client, port) = (self.nodes.patient_client(node), self.nodes.port(node));
         for peer in (0..self.nodes.count()).filter(|&peer| peer != node) {
             let delayed = client.call::<_, IgnoredAny>("lab.link.delay", &(self.nodes.port(peer).number(), delay_ms));
-            delayed.map_err(|error| Failure::Unavailable(format!("delaying the links of node {port}: {error}")))?;
+            delayed.map_err(|error| Failure::Unavailable(format!("cannot delay the links of node {port}: {error}")))?;
         }
         Ok(())
     }
@@ -146,7 +144,7 @@ impl Nodes {
     fn of(cluster: &Cluster, calling: &Calling) -> Result<Self, Failure> {
         let node = |(port, member): (Port, &crate::cluster::Member)| {
             let mut found = member.address.to_socket_addrs().map_err(|error| (member.address.clone(), error))?;
-            let none = || (member.address.clone(), io::Error::other("it has no address"));
+            let none = || (member.address.clone(), io::Error::other("the name resolves to no address"));
             let called = cluster.socket().unwrap_or(&member.address);
             let client = Client::calling(called, calling);
             let patient_client = Client::calling(called, &Calling { timeout: PATIENT_TIMEOUT, ..calling.clone() });
@@ -201,7 +199,8 @@ impl Nodes {
     /// The cluster's limits of keys and values, from the first node that answers.
     pub(super) fn limits(&self) -> Result<KvLimits, Failure> {
         let status = (0..self.count()).find_map(|node| self.status(node));
-        let status = status.ok_or_else(|| Failure::Unavailable("no node says which limits there are".to_owned()))?;
+        let status =
+            status.ok_or_else(|| Failure::Unavailable("cannot fetch the storage limits from any node".to_owned()))?;
         Ok(status.kv.limits)
     }
 
@@ -238,7 +237,7 @@ impl Nodes {
             }
             interrupted.check()?;
             if Instant::now() > deadline {
-                return Err(Failure::Unavailable("the nodes do not elect a leader; are most of them up?".to_owned()));
+                return Err(Failure::Unavailable("no leader was elected; is a majority of the nodes up?".to_owned()));
             }
             thread::sleep(POLL);
         }

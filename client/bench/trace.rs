@@ -1,8 +1,7 @@
-//! What it costs that nodes keep what happens: the same load with it and without, in short slices by turns, on one cluster.
+//! Measures tracing overhead: the same load on one cluster, in short slices that alternate tracing on and off.
 //!
-//! Throughput on a machine that does other things, too, goes up and down by more than what is looked for. So slices are
-//! short, and compared only with their neighbours; and what the nodes' processes take of the CPU for each operation is
-//! measured beside it, which others on the machine disturb less.
+//! On a busy machine, throughput varies by more than the overhead. So slices are short and compared only with their
+//! neighbours, and the nodes' CPU time per operation, which is less noisy, is measured too.
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -110,7 +109,7 @@ fn switch(testbed: &Testbed, on: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-#[allow(clippy::cast_precision_loss, reason = "so many operations nobody waits for")]
+#[allow(clippy::cast_precision_loss, reason = "operation counts stay far below 2^53")]
 fn measure(testbed: &Testbed, args: &LoadArgs, processes: &[u32], interrupted: &AtomicBool) -> Result<Sum, Failure> {
     let before = cpu_us(processes);
     let measured = load::run(&testbed.nodes, &Plan { args, run: run_name() }, interrupted)?;

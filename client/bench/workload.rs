@@ -1,4 +1,4 @@
-//! What the clients call: requests that were encoded beforehand, and what must be in the replies.
+//! Workloads: pre-encoded requests and the responses expected for them.
 
 use std::collections::VecDeque;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -126,14 +126,14 @@ impl Plan<'_> {
         let (keys, value) = (u64::from(self.args.keys), to_fragment(&Value::String(self.value()))?.len() as u64);
         let bytes = keys * (key().len() as u64 + value);
         for (name, what, expected, most) in [
-            ("value", "bytes in a value (--value-bytes)", value, limits.value_bytes),
+            ("value", "bytes per value (--value-bytes)", value, limits.value_bytes),
             ("keys", "keys (--keys)", keys, limits.keys),
             ("bytes", "bytes of keys and values (--keys, --value-bytes)", bytes, limits.bytes),
         ] {
             if expected > most {
                 return Err(Failure::Usage(format!(
-                    "{expected} {what} are more than the cluster's limit of {most}; choose less, or raise it: 'limits {name} \
-                     {expected}' in its shell"
+                    "{expected} {what} exceed the cluster's limit of {most}; use less, or raise the limit with \
+                     'limits {name} {expected}' in the shell"
                 )));
             }
         }
@@ -288,7 +288,7 @@ impl Expected {
     fn one<T: DeserializeOwned>(self, body: &[u8], good: impl FnOnce(&T) -> bool) -> Verdict {
         match from_response(body, &Limits::default()) {
             Ok(Ok(answer)) if good(&answer) => Verdict { done: 1, ..Verdict::default() },
-            Ok(Ok(_)) => Verdict::failed(1, "the answer is not what was asked for".to_owned()),
+            Ok(Ok(_)) => Verdict::failed(1, "unexpected response".to_owned()),
             Ok(Err(fault)) => Verdict::failed(self.operations(), fault.to_string()),
             Err(error) => Verdict::failed(self.operations(), error.to_string()),
         }

@@ -11,16 +11,16 @@ use crate::port::Port;
 /// A cluster on this machine, whose nodes are named by their ports.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct LocalArgs {
-    /// How many nodes the cluster has; a majority of them must be up to agree.
+    /// Number of nodes; a majority must be up to make progress.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=9))]
     pub(crate) nodes: u32,
 
-    /// The port of the first node; the others take the ports behind it.
+    /// The port of the first node; the others use the following ports.
     #[arg(long, value_name = "PORT", default_value_t = 8000, value_parser = clap::value_parser!(u32).range(1..=65535))]
     pub(crate) base_port: u32,
 
-    /// Where the nodes keep their state, each in a directory named after its port [default: `data` in a checkout of
-    /// this project or if only `data` has their state, and else `synod` in $XDG_STATE_HOME or ~/.local/state].
+    /// The parent of the nodes' data directories, which are named after their ports [default: `data` in a checkout of
+    /// this project or if only `data` holds their state, otherwise `synod` in $XDG_STATE_HOME or ~/.local/state].
     #[arg(long, value_name = "DIR", default_value_os_t = default_data(), hide_default_value = true)]
     pub(crate) data: PathBuf,
 

@@ -1,10 +1,10 @@
-//! Calls of the services: to any node that answers, and done once however often they are sent.
+//! Service calls with failover across nodes and exactly-once writes.
 //!
-//! Any node takes any call and forwards it to the leader. So a node that is down, or that knows no leader, is no reason
-//! to give up while there is another one. A write carries a request id: after an answer that was lost it is sent again,
-//! with the same id, and the log applies it once.
+//! Any node accepts any call and forwards it to the leader, so a node that is down or has no leader is skipped. A write
+//! carries a request ID: if its response is lost, it is retried with the same ID, and the state machine applies it
+//! once.
 //!
-//! A node of another cluster is skipped like one that is down. If only such nodes answer, the call fails at once.
+//! A node of another cluster is skipped like one that is down. If only such nodes respond, the call fails immediately.
 
 use std::env;
 use std::sync::Arc;
@@ -100,7 +100,8 @@ impl Caller {
     /// A caller with a random name. Its writes carry the fencing token of the environment, if there is one.
     pub(crate) fn new(cluster: &Cluster) -> Result<Self, ClusterError> {
         let fence = fence_of_environment().map_err(ClusterError::NotOurs)?;
-        let random = getrandom::u64().map_err(|error| ClusterError::NotOurs(format!("no random numbers: {error}")))?;
+        let random = getrandom::u64()
+            .map_err(|error| ClusterError::NotOurs(format!("cannot generate a random number: {error}")))?;
         let name = format!("shell-{:012x}", random >> 16);
         let begins_with_first = cluster.socket().is_some();
         let caller = Self {
@@ -218,7 +219,7 @@ impl Caller {
     fn try_once(&mut self, on: Option<Port>, attempt: &mut Attempt<'_>) -> Result<Port, Failed> {
         if let Some(port) = on {
             let known = self.nodes.read().iter().position(|(known, _)| *known == port);
-            self.at = known.ok_or_else(|| Failed::refused(format!("{port} is no node of this cluster")))?;
+            self.at = known.ok_or_else(|| Failed::refused(format!("node {port} is not in this cluster")))?;
         }
         if on.is_none() && self.begins_with_first {
             self.at = 0;
@@ -318,7 +319,7 @@ impl Caller {
         let ports: Vec<Port> = self.nodes.read().iter().map(|(port, _)| *port).collect();
         let first = ports.first().map_or_else(|| "<port>".to_owned(), Port::to_string);
         let text = format!(
-            "unavailable: none of the nodes {} answers; nothing was {}; start them ('start {first}'), and try again",
+            "unavailable: none of the nodes {} is reachable; nothing was {}; start them ('start {first}') and retry",
             listed(&ports),
             if write { "written" } else { "read" }
         );
@@ -332,10 +333,10 @@ fn fence_of_environment() -> Result<Option<Fence>, String> {
     let of = |name| match env::var(name) {
         Ok(text) => Ok(Some(text)),
         Err(env::VarError::NotPresent) => Ok(None),
-        Err(env::VarError::NotUnicode(_)) => Err(format!("{name} is no UTF-8 text")),
+        Err(env::VarError::NotUnicode(_)) => Err(format!("{name} is not valid UTF-8")),
     };
     let Some(text) = of(TOKEN)? else { return Ok(None) };
-    let token = text.parse().map_err(|_| format!("{TOKEN} is '{}', and a token is a number", one_line(&text)))?;
+    let token = text.parse().map_err(|_| format!("invalid {TOKEN}: expected a number, got '{}'", one_line(&text)))?;
     Ok(Some(Fence { token, lock: of(LOCK)? }))
 }
 
@@ -356,7 +357,7 @@ fn answered<P: Serialize, T: DeserializeOwned>(
         });
         Ok(())
     })?;
-    Ok(Answered { node, answer: answer.expect("a retry loop succeeds only after an attempt has") })
+    Ok(Answered { node, answer: answer.expect("a retry loop succeeds only after a successful attempt") })
 }
 
 /// What is known of a call that the user gave up; `doubted` if an attempt may have had its effect.
@@ -364,10 +365,10 @@ fn interrupted(request: Option<&str>, doubted: bool) -> Failed {
     match request {
         Some(request) if doubted => Failed::new(
             Status::Unknown,
-            format!("outcome unknown: interrupted; the write is done once or not at all: 'outcome {request}' tells"),
+            format!("outcome unknown: interrupted; the write is applied at most once; check with 'outcome {request}'"),
         ),
         Some(_) => Failed::new(Status::Unavailable, "interrupted; nothing was written"),
-        None => Failed::new(Status::Unavailable, "interrupted before a node answered"),
+        None => Failed::new(Status::Unavailable, "interrupted before a node responded"),
     }
 }
 
@@ -400,11 +401,11 @@ fn judge(error: &CallError, write: bool, doubted: bool) -> Verdict {
 /// Only nodes of another cluster answer. Their refusal says nothing about an earlier attempt that is in `doubt`.
 fn replaced(foreign: Failed, doubt: Option<Failed>) -> Failed {
     let cause = foreign.text.split("; ").next().unwrap_or_default();
-    let what = format!("only another cluster answers ({cause})");
+    let what = format!("only another cluster responds ({cause})");
     match doubt {
         None => Failed { text: format!("{what}; nothing was done"), ..foreign },
         Some(doubt) => {
-            let text = format!("outcome unknown: the former cluster may have done the write, and now {what}");
+            let text = format!("outcome unknown: the former cluster may have applied the write, and now {what}");
             Failed { status: Status::Unknown, text, ..doubt }
         }
     }
@@ -416,8 +417,8 @@ fn in_doubt(first: Failed, request: &str) -> Failed {
     let cause = first.text.replacen("outcome unknown: ", "", 1);
     let cause = cause.split("; ").next().unwrap_or_default();
     let text = format!(
-        "outcome unknown: {cause}; it was sent again as the same request, and no node could say; it was done once or \
-         not at all: 'outcome {request}' tells, once a majority is up"
+        "outcome unknown: {cause}; retries with the same request ID were inconclusive; the write is applied at most \
+         once; check with 'outcome {request}' once a majority is up"
     );
     Failed { status: Status::Unknown, text, ..first }
 }

@@ -15,7 +15,7 @@ pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String
     let (what, advice) = match error {
         CallError::Unreachable(error) | CallError::NoAnswer(error) => without_answer(error, calling),
         CallError::Status(status) => refused(*status, calling),
-        CallError::Garbled(_) => ("answers, but is no Synod node".to_owned(), OTHER_ADDRESS),
+        CallError::Garbled(_) => ("responds, but is not a Synod node".to_owned(), OTHER_ADDRESS),
         CallError::Fault(fault) if error.is_other_cluster() => {
             // The fault names both clusters.
             let what = fault.string.trim_start_matches("this node ").split("; ").next().unwrap_or_default();
@@ -23,9 +23,9 @@ pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String
         }
         // Nodes have faults of their own, and every node tells its status.
         CallError::Fault(fault) if FaultKind::of_code(fault.code).is_none() => {
-            ("speaks XML-RPC, but is no Synod node".to_owned(), OTHER_ADDRESS)
+            ("speaks XML-RPC, but is not a Synod node".to_owned(), OTHER_ADDRESS)
         }
-        CallError::Fault(_) | CallError::Arguments(_) => (format!("refuses to tell its status: {error}"), OTHER_USER),
+        CallError::Fault(_) | CallError::Arguments(_) => (format!("rejected the status request: {error}"), OTHER_USER),
     };
     format!("{address} {what}: {advice}")
 }
@@ -64,62 +64,58 @@ fn tls_error(error: &io::Error) -> Option<&TlsError> {
 }
 
 const OTHER_ADDRESS: &str = "check the address (--connect)";
-const OTHER_USER: &str = "name yourself with --user, and put your secret into SYNOD_SECRET";
+const OTHER_USER: &str = "pass --user and set SYNOD_SECRET";
 
 /// The call was not answered over HTTP.
 fn without_answer(error: &Error, calling: &Calling) -> (String, &'static str) {
     let is_tls = calling.authorities.is_some();
     let error = match error {
         Error::Timeout(_) => {
-            return (
-                "does not answer in time".to_owned(),
-                "check the address and the network, or name other nodes, too (--connect)",
-            );
+            return ("timed out".to_owned(), "check the address and the network, or list more nodes (--connect)");
         }
-        Error::HostNotFound => return ("has a host name that is not known".to_owned(), OTHER_ADDRESS),
-        Error::Protocol(_) => return ("does not speak HTTP, so it is no Synod node".to_owned(), OTHER_ADDRESS),
+        Error::HostNotFound => return ("cannot be resolved".to_owned(), OTHER_ADDRESS),
+        Error::Protocol(_) => return ("does not speak HTTP, so it is not a Synod node".to_owned(), OTHER_ADDRESS),
         Error::Tls(_) if !is_tls => {
-            return ("speaks TLS only".to_owned(), "give the file with the authorities of its certificate (--tls-ca)");
+            return ("requires TLS".to_owned(), "pass its CA certificate (--tls-ca)");
         }
         Error::Io(error) => error,
-        error => return (format!("cannot be called: {error}"), OTHER_ADDRESS),
+        error => return (format!("cannot be reached: {error}"), OTHER_ADDRESS),
     };
     match tls_error(error) {
         Some(TlsError::InvalidMessage(_)) => {
-            return ("does not speak TLS".to_owned(), "leave out --tls-ca, SYNOD_TLS_CA and tls_ca of the context");
+            return ("does not use TLS".to_owned(), "remove --tls-ca, SYNOD_TLS_CA and the context's tls_ca");
         }
         // Another authority of the same name has another key, so what it has signed looks forged.
         Some(TlsError::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
             return (
-                "shows a certificate from an authority that is not trusted".to_owned(),
-                "give the file with the authority of this cluster (--tls-ca)",
+                "presented a certificate from an untrusted CA".to_owned(),
+                "pass this cluster's CA certificate (--tls-ca)",
             );
         }
         Some(error @ TlsError::InvalidCertificate(_)) => {
             return (
-                format!("shows a certificate that does not hold ({error})"),
-                "call it by a name that stands in the certificate (--connect), or renew that",
+                format!("presented an invalid certificate ({error})"),
+                "use a name listed in the certificate (--connect), or renew the certificate",
             );
         }
         _ => {}
     }
     match error.kind() {
-        ErrorKind::ConnectionRefused => (
-            "refuses the connection, so no node runs there".to_owned(),
-            "start it, or name other nodes, too (--connect)",
-        ),
+        ErrorKind::ConnectionRefused => {
+            ("refused the connection".to_owned(), "start the node, or list more nodes (--connect)")
+        }
         // These two are about the file of a Unix socket.
         ErrorKind::NotFound => (
-            "is not there".to_owned(),
+            "does not exist".to_owned(),
             "check the path, and whether the node was started with --listen unix:PATH (--connect)",
         ),
         ErrorKind::PermissionDenied => (
             "cannot be opened by this user".to_owned(),
-            "run this as the user of the node, or start the node with --unix-mode 660 for its group",
+            "run as the node's user, or start the node with --unix-mode 660 to admit its group",
         ),
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe if !is_tls => (
-            "closes the connection without an answer".to_owned(),
-            "check the address (--connect), and whether it speaks TLS (--tls-ca)",
+            "closed the connection without a response".to_owned(),
+            "check the address (--connect), and whether it requires TLS (--tls-ca)",
         ),
         _ => (format!("cannot be reached ({error})"), OTHER_ADDRESS),
     }
@@ -128,18 +124,12 @@ fn without_answer(error: &Error, calling: &Calling) -> (String, &'static str) {
 /// The call was refused with an HTTP status.
 fn refused(status: u16, calling: &Calling) -> (String, &'static str) {
     let (what, advice) = match status {
-        401 if calling.authorization.is_none() => ("serves only callers whom it knows", OTHER_USER),
-        401 => ("does not know this name with this secret", "check --user and SYNOD_SECRET"),
-        403 => (
-            "does not serve calls under this host name",
-            "use an address by which the node knows itself, as in its cluster.toml or --listen (--connect)",
-        ),
-        429 => (
-            "does not check secrets from here for a while, after too many wrong ones",
-            "check SYNOD_SECRET, and try again later",
-        ),
-        503 => ("has too many callers now", "try again, or name other nodes, too (--connect)"),
-        _ => ("is an HTTP server, but no Synod node", OTHER_ADDRESS),
+        401 if calling.authorization.is_none() => ("requires authentication", OTHER_USER),
+        401 => ("rejected the user name or secret", "check --user and SYNOD_SECRET"),
+        403 => ("does not accept this host name", "use the address from its cluster.toml or --listen (--connect)"),
+        429 => ("is rate-limiting this address after too many wrong secrets", "check SYNOD_SECRET, and retry later"),
+        503 => ("is overloaded", "retry, or list more nodes (--connect)"),
+        _ => ("is an HTTP server, but not a Synod node", OTHER_ADDRESS),
     };
     (format!("{what} (HTTP status {status})"), advice)
 }

@@ -1,4 +1,4 @@
-//! Why a cluster cannot be started or reached.
+//! Errors in starting or reaching a cluster.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use crate::port::Port;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClusterError {
     #[error(
-        "port {port} is used by another program, which is no Synod node; choose other ports with --base-port, or stop \
+        "port {port} is in use by a program that is not a Synod node; choose other ports with --base-port, or stop \
          that program"
     )]
     PortInUse { port: Port },
@@ -28,6 +28,6 @@ pub(crate) enum ClusterError {
 fn none_answered(whys: &[String]) -> String {
     match whys {
         [why] => why.clone(),
-        whys => format!("none of these addresses leads to a cluster:\n  {}", whys.join("\n  ")),
+        whys => format!("cannot reach a cluster at any of these addresses:\n  {}", whys.join("\n  ")),
     }
 }

@@ -1,4 +1,4 @@
-//! Why a command gave no result, and what is known of its effect.
+//! A failed command: its exit status, its message, and whether the outcome is definite.
 
 use synod::control;
 use synod::protocol::faults::{FaultKind, NOT_REACHED, UNAVAILABLE};
@@ -42,7 +42,7 @@ impl Failed {
 
     /// There is no such node among these.
     pub(crate) fn unknown_node(port: Port, ports: &[Port]) -> Self {
-        Self::usage(format!("there is no node {port}; the nodes are {}", listed(ports)))
+        Self::usage(format!("unknown node {port}; the nodes are {}", listed(ports)))
     }
 
     /// What a failed call of a node means.
@@ -61,40 +61,34 @@ impl Failed {
             CallError::Unreachable(_) => (
                 Status::Unavailable,
                 format!(
-                    "unavailable: node {port} is down, and nothing was sent; start it ('start {port}'), or ask another \
-                     node"
+                    "unavailable: node {port} is down; nothing was sent; start it ('start {port}') or use another node"
                 ),
             ),
             CallError::NoAnswer(cause @ Error::Tls(_)) => (
                 Status::Unavailable,
-                format!(
-                    "unavailable: node {port} has not read the call ({cause}), and nothing was done; give --tls-ca"
-                ),
+                format!("unavailable: node {port} did not read the request ({cause}); nothing was done; pass --tls-ca"),
             ),
             CallError::NoAnswer(_) if error.is_given_up() => (
                 Status::Unknown,
                 format!(
-                    "outcome unknown: interrupted before node {port} answered; it may still do what it was asked to; \
-                     'status' shows what it knows"
+                    "outcome unknown: interrupted before node {port} responded; the request may still take effect; \
+                     check with 'status'"
                 ),
             ),
             CallError::NoAnswer(cause) => (
                 Status::Unknown,
-                format!(
-                    "outcome unknown: node {port} took the call and did not answer ({cause}); 'status' shows what it \
-                     knows"
-                ),
+                format!("outcome unknown: node {port} did not respond to the request ({cause}); check with 'status'"),
             ),
             CallError::Status(http @ (401 | 403 | 429 | 503)) => {
                 code = Some(i32::from(*http));
                 let status = if matches!(http, 401 | 403) { Status::Refused } else { Status::Unavailable };
-                (status, format!("node {port} has refused the call, and nothing was done: {error}"))
+                (status, format!("node {port} rejected the request, and nothing was done: {error}"))
             }
             CallError::Status(_) => {
-                (Status::Unknown, format!("outcome unknown: what listens on {port} answers strangely ({error})"))
+                (Status::Unknown, format!("outcome unknown: unexpected response from node {port} ({error})"))
             }
             CallError::Garbled(what) => {
-                (Status::Unknown, format!("outcome unknown: what listens on {port} answers strangely ({what})"))
+                (Status::Unknown, format!("outcome unknown: unexpected response from node {port} ({what})"))
             }
             CallError::Arguments(what) => (Status::Usage, format!("{what}; nothing was sent")),
         };

@@ -1,4 +1,4 @@
-//! The client's view of a cluster: child processes that it has started, or nodes that run already.
+//! The client's view of a cluster: its own child processes, or nodes that are already running.
 //!
 //! The view follows the membership in the replicated log. A removed member stays known until the handoff of its acceptor
 //! state has ended. The initial members of a lab always stay known, because `restart --all` makes them members again.
@@ -143,7 +143,10 @@ impl Cluster {
             Port::new(status.node.number()).filter(|_| address.starts_with(UNIX)).map(|port| (port, address));
         for member in status.members {
             let port = Port::new(member.node.number()).ok_or_else(|| {
-                ClusterError::NotOurs(format!("node id {} is above 65535, which this shell cannot name", member.node))
+                ClusterError::NotOurs(format!(
+                    "node ID {} is above 65535, which the shell does not support",
+                    member.node
+                ))
             })?;
             cluster.nodes.insert(port, cluster.member_at(port, &member.address));
         }
@@ -311,10 +314,10 @@ impl Cluster {
             return Err(ClusterError::NotOurs(text));
         }
         if self.nodes.contains_key(&port) && !self.runs(port) {
-            let text = format!("node {port} was not started by this shell, so it has no access to that process");
+            let text = format!("node {port} was not started by this shell, which therefore cannot control its process");
             return Err(ClusterError::NotOurs(text));
         }
-        let unknown = || ClusterError::NotOurs(format!("there is no node {port} in this cluster"));
+        let unknown = || ClusterError::NotOurs(format!("node {port} is not in this cluster"));
         self.nodes.get(&port).ok_or_else(unknown)
     }
 
@@ -369,8 +372,8 @@ impl Cluster {
         let cluster = Self::connect(&[address_of(first)], &Calling::plain(TIMEOUT))?;
         let Some(option) = cluster.contradicted(local, first) else { return Ok(cluster) };
         Err(ClusterError::Settings(format!(
-            "the nodes {} run already, and were not started with {option}; leave that out to use them, or choose other \
-             ports with --base-port",
+            "nodes {} are already running, and were not started with {option}; omit that option to use them, or \
+             choose other ports with --base-port",
             listed(&cluster.initial_members())
         )))
     }
@@ -408,11 +411,11 @@ impl Cluster {
                     self.last_source = Some(port);
                     return Refreshed::Same { stopped: self.follow(&status) };
                 }
-                Ok(_) => debug!("{port} does not know of the last change of the members yet"),
+                Ok(_) => debug!("{port} has not learned the latest membership change yet"),
                 Err(error) if error.is_other_cluster() => foreign.push(port),
                 Err(error) => {
                     unreachable += usize::from(matches!(error, CallError::Unreachable(_)));
-                    debug!("{port} does not tell who the members are: {error}");
+                    debug!("cannot fetch the members from {port}: {error}");
                 }
             }
         }
@@ -542,10 +545,10 @@ impl Nodes for Cluster {
 
     fn call<P: Serialize, T: DeserializeOwned>(&self, node: NodeId, method: &str, params: &P) -> Result<T, CallError> {
         let member = Port::new(node.number()).and_then(|port| Some((port, self.member(port)?)));
-        let (port, member) = member.ok_or_else(|| NO_MEMBER.fault(format!("there is no node {node}")))?;
+        let (port, member) = member.ok_or_else(|| NO_MEMBER.fault(format!("unknown node {node}")))?;
         if member.is_paused() {
             return Err(NOT_NOW
-                .fault(format!("it stands still; type 'resume {node}' or 'crash {node}', and try again"))
+                .fault(format!("the node is paused; run 'resume {node}' or 'crash {node}' and retry"))
                 .into());
         }
         // An interrupted race still makes calls, to open its gates. So Ctrl-C ends only those that hang.

@@ -1,5 +1,5 @@
-//! The nodes as child processes. Commands kill and start them, and so do the requests that the nodes pass on from other
-//! shells and from pages ([`synod::lab::parent`]); a thread for each node serves these.
+//! Nodes as child processes. They are killed and started by shell commands, and by requests that nodes forward from
+//! other shells and from web pages ([`synod::lab::parent`]); one thread per node serves those requests.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -74,7 +74,7 @@ impl Processes {
         let all = self.0.lock();
         let process = Port::new(node.number()).and_then(|port| all.get(&port)?.upgrade()).ok_or_else(|| {
             ClusterError::NotOurs(format!(
-                "node {node} was not started with the others; stop and start it where it was"
+                "node {node} was not started with the others; stop and start it from where it was launched"
             ))
         })?;
         if up {
@@ -98,17 +98,17 @@ impl Process {
     pub(super) fn spawn(&self, is_new: bool) -> Result<(), ClusterError> {
         let (port, mut state) = (self.port, self.state.lock());
         if state.is_up() {
-            return Err(ClusterError::NotOurs(format!("node {port} is up already")));
+            return Err(ClusterError::NotOurs(format!("node {port} is already up")));
         }
         let Some(options) = &state.options else {
-            return Err(ClusterError::NotOurs(format!("node {port} is stopped for good")));
+            return Err(ClusterError::NotOurs(format!("node {port} is permanently stopped")));
         };
         let io = |doing: String| move |source| ClusterError::Io { doing, source };
         data_dir::make(&self.dir, "--data").map_err(ClusterError::NotOurs)?;
         let log_file = self.dir.join("node.log");
         let log = File::options().create(true).append(true).mode(0o600).open(&log_file);
-        let log = log.map_err(io(format!("opening {}", log_file.display())))?;
-        let mut command = Command::new(this_program().map_err(io("finding this program".to_owned()))?);
+        let log = log.map_err(io(format!("cannot open {}", log_file.display())))?;
+        let mut command = Command::new(this_program().map_err(io("cannot locate the synod executable".to_owned()))?);
         command.args(["serve", "--until-stdin-closes"]).args(options).args(is_new.then_some("--new"));
         command.arg("--data").arg(&self.dir);
         env::vars_os().filter(|(name, _)| is_client_setting(name)).for_each(|(name, _)| _ = command.env_remove(name));
@@ -119,7 +119,7 @@ impl Process {
         // ends, and the node with the pipe.
         command.process_group(0).stdin(Stdio::piped()).stderr(log);
         let child = self.serve().and_then(|socket| command.stdout(socket).spawn());
-        let child = child.map_err(io(format!("starting node {port}")))?;
+        let child = child.map_err(io(format!("cannot start node {port}")))?;
         info!("node {port} is process {}", child.id());
         (state.child, state.paused) = (Some(child), false);
         Ok(())
@@ -142,15 +142,15 @@ impl Process {
             let Some(expected) = state.child.as_ref().map(Child::id) else {
                 let said = last_line(&self.dir.join("node.log"));
                 let how = ended.map(|status| format!(" with {status}")).unwrap_or_default();
-                let why = if said.is_empty() { format!("it ended{how}") } else { said };
+                let why = if said.is_empty() { format!("it exited{how}") } else { said };
                 return Err(ClusterError::NotStarted { port, why });
             };
             drop(state);
             // Another node may have had the port before: then ours is about to end.
             let why = match answer {
                 Ok(version) if version.process == expected => return Ok(()),
-                Ok(version) => format!("process {} answers on its port", version.process),
-                Err(error) => format!("it does not answer: {error}"),
+                Ok(version) => format!("process {} is listening on its port", version.process),
+                Err(error) => format!("no response: {error}"),
             };
             if Instant::now() > deadline {
                 return Err(ClusterError::NotStarted { port, why });
@@ -162,17 +162,17 @@ impl Process {
     pub(super) fn kill(&self) -> Result<(), ClusterError> {
         let (port, mut state) = (self.port, self.state.lock());
         let Some(mut child) = state.child.take() else {
-            return Err(ClusterError::NotOurs(format!("node {port} is down already; 'start {port}' starts it")));
+            return Err(ClusterError::NotOurs(format!("node {port} is already down; start it with 'start {port}'")));
         };
         state.paused = false;
         let killed = child.kill().and_then(|()| child.wait());
-        killed.map(|_| ()).map_err(|source| ClusterError::Io { doing: format!("killing node {port}"), source })
+        killed.map(|_| ()).map_err(|source| ClusterError::Io { doing: format!("cannot kill node {port}"), source })
     }
 
     pub(super) fn signal(&self, signal: Signal) -> Result<(), ClusterError> {
         let (port, mut state) = (self.port, self.state.lock());
         let child = state.child.as_ref().ok_or_else(|| ClusterError::NotOurs(format!("node {port} is down")))?;
-        let doing = format!("sending a signal to node {port}");
+        let doing = format!("cannot signal node {port}");
         kill_process(Pid::from_child(child), signal)
             .map_err(|errno| ClusterError::Io { doing, source: errno.into() })?;
         state.paused = signal == Signal::STOP;
@@ -189,7 +189,7 @@ impl Process {
 
     /// Whether the node has ended by itself since the last look.
     pub(super) fn reap(&self) -> bool {
-        self.state.lock().reap().inspect(|status| warn!("node {} ended: {status}", self.port)).is_some()
+        self.state.lock().reap().inspect(|status| warn!("node {} exited: {status}", self.port)).is_some()
     }
 }
 
@@ -218,7 +218,7 @@ pub(super) fn end(processes: impl Iterator<Item = Arc<Process>>) {
         let State { child: Some(mut child), paused, .. } = std::mem::take(&mut *process.state.lock()) else { continue };
         // One that stands still would not notice.
         if paused && let Err(error) = kill_process(Pid::from_child(&child), Signal::CONT) {
-            debug!("a node that stands still cannot be woken: {error}");
+            debug!("cannot resume a paused node: {error}");
         }
         drop(child.stdin.take());
         children.push((process.port, child));
@@ -229,7 +229,7 @@ pub(super) fn end(processes: impl Iterator<Item = Arc<Process>>) {
             thread::sleep(POLL);
         }
         if matches!(child.try_wait(), Ok(None)) {
-            warn!("node {port} does not stop by itself, and is killed");
+            warn!("node {port} did not shut down in time; killing it");
             _ = child.kill();
             _ = child.wait();
         }

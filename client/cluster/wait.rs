@@ -1,4 +1,4 @@
-//! Calls that a user waits for: Ctrl-C ends them, and a spinner shows that the shell is still at work.
+//! Interactive calls: a spinner shows progress, and Ctrl-C cancels the wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -49,7 +49,7 @@ impl Wait {
         if waited >= UNSHOWN {
             let new = || ProgressBar::new_spinner().with_finish(ProgressFinish::AndClear);
             let spinner = self.spinner.get_or_insert_with(new);
-            spinner.set_message(format!("waiting for node {port} ({} s); Ctrl-C gives up", waited.as_secs()));
+            spinner.set_message(format!("waiting for node {port} ({} s); Ctrl-C to cancel", waited.as_secs()));
             spinner.tick();
         }
         !self.interrupted.load(Ordering::Relaxed)

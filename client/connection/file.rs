@@ -1,4 +1,4 @@
-//! The context file: names for clusters, in place of their addresses. It holds no secrets.
+//! The context file, which defines named clusters. It holds no secrets.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -66,13 +66,15 @@ impl ContextFile {
             format!("{}, line {}: {}", path.display(), before.matches('\n').count() + 1, error.message())
         })?;
         for (name, context) in &mut settings.contexts {
-            let wrong = |what: String| format!("{}: the context '{name}': {what}", path.display());
+            let wrong = |what: String| format!("{}: context '{name}': {what}", path.display());
             if context.connect.is_empty() {
-                return Err(wrong("connect must name an address, as in connect = [\"127.0.0.1:8000\"]".to_owned()));
+                return Err(wrong(
+                    "'connect' needs at least one address, e.g. connect = [\"127.0.0.1:8000\"]".to_owned(),
+                ));
             }
             for address in &mut context.connect {
                 let called =
-                    to_called_address(address).map_err(|why| wrong(format!("connect has '{address}': {why}")))?;
+                    to_called_address(address).map_err(|why| wrong(format!("invalid address '{address}': {why}")))?;
                 *address = match called.strip_prefix(UNIX) {
                     Some(socket) => format!("{UNIX}{}", path.with_file_name(socket).display()),
                     None => called,
@@ -97,8 +99,9 @@ impl ContextFile {
         contexts.get(name).cloned().ok_or_else(|| {
             let known: Vec<&str> = contexts.keys().map(String::as_str).collect();
             let file = self.path.as_ref().map_or_else(|| "config.toml".to_owned(), |path| path.display().to_string());
-            let has = if known.is_empty() { "has none".to_owned() } else { format!("has {}", known.join(", ")) };
-            format!("there is no context '{name}': {file} {has}")
+            let has =
+                if known.is_empty() { "defines none".to_owned() } else { format!("defines {}", known.join(", ")) };
+            format!("unknown context '{name}': {file} {has}")
         })
     }
 }

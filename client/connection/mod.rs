@@ -1,8 +1,8 @@
-//! Which running cluster is meant: from options, the environment and the context file.
+//! Resolves which running cluster to connect to, from options, the environment and the context file.
 //!
-//! An option beats the environment, and that beats the file. A context that `--context` names is an option, too, so it
-//! beats the environment. The file's default context is for those who name no address at all: its name and its
-//! authorities are for its own nodes.
+//! Options override the environment, which overrides the file. A context selected with `--context` counts as an option.
+//! The file's default context applies only when no address is given, because its user and CA are meant for its own
+//! nodes.
 
 pub(crate) mod file;
 #[cfg(test)]
@@ -22,7 +22,7 @@ use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, ClusterError, TIMEOUT};
 use crate::tls;
 
-/// Where a node of the shell on this machine listens, unless it was told another port.
+/// The default address of the first node of the shell's local cluster.
 const LOCAL: &str = "127.0.0.1:8000";
 
 /// The variable with the secret of the user.
@@ -77,25 +77,25 @@ pub(crate) struct ConnectArgs {
 /// The same, as clap reads it.
 #[derive(clap::Args)]
 struct ConnectOptions {
-    /// Use a running cluster: addresses of some of its nodes, with commas between. The first that answers names the
-    /// others. unix:PATH is the Unix socket of a node on this machine, which needs no credentials.
+    /// Connect to a running cluster: comma-separated addresses of some of its nodes; the others are discovered.
+    /// unix:PATH is a local node's Unix socket, which needs no credentials.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = to_called_address)]
     connect: Vec<String>,
 
-    /// The name to call the nodes by; its secret is read from the environment variable SYNOD_SECRET.
+    /// The user name; its secret is read from the environment variable SYNOD_SECRET.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
 
-    /// Call the nodes with TLS, and trust certificates from these authorities, in PEM form.
+    /// Connect with TLS, trusting the CA certificates in this PEM file.
     #[arg(long, value_name = "FILE")]
     tls_ca: Option<PathBuf>,
 
-    /// Name yourself by this certificate, in PEM form, instead of --user: with TLS only. Its private key stands in the
-    /// same file, or beside it in one that ends in .key.
+    /// Authenticate with this PEM certificate instead of --user (TLS only). The private key is read from the same file,
+    /// or from the .key file beside it.
     #[arg(long, value_name = "FILE")]
     client_cert: Option<PathBuf>,
 
-    /// Take what is not said here from this context of the file config.toml: 'synod config' shows it.
+    /// Take the remaining settings from this context in config.toml (see 'synod config').
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
 }
@@ -154,7 +154,8 @@ impl ConnectArgs {
         if let Some(running) = OPTIONS.iter().find(|id| is_option(id)) {
             let [local, running] = [local, running].map(|id| id.replace('_', "-"));
             return Err(format!(
-                "--{running} is for a cluster that runs, and cannot be used with --{local}, which is for one on this machine"
+                "--{running} applies to a running cluster and cannot be used with --{local}, which configures a local \
+                 one"
             ));
         }
         *self = Self { is_local: true, ..Self::default() };
@@ -220,7 +221,7 @@ impl Connection {
     /// The addresses to try, one after the other; `None` if no running cluster is meant.
     ///
     /// # Errors
-    /// An option says how to call a cluster, but nothing says which one.
+    /// A connection option is given without a cluster.
     pub(crate) fn addresses(&self) -> Result<Option<&[String]>, ClusterError> {
         let user = self.user.as_ref().map(|user| ("--user", user.origin));
         let tls_ca = self.tls_ca.as_ref().map(|tls_ca| ("--tls-ca", tls_ca.origin));
@@ -229,7 +230,7 @@ impl Connection {
         match (&self.connect, lonely) {
             (Some(connect), _) => Ok(Some(&connect.value)),
             (None, Some((option, _))) => Err(ClusterError::Settings(format!(
-                "{option} is for a cluster that runs: say which one with --connect or --context"
+                "{option} applies to a running cluster; select one with --connect or --context"
             ))),
             (None, None) => Ok(None),
         }
@@ -248,7 +249,7 @@ impl Connection {
         let identity =
             self.client_cert.as_ref().filter(|_| authorization.is_none()).map(|Given { value: file, .. }| {
                 if authorities.is_none() {
-                    return Err("--client-cert needs TLS: give --tls-ca, too".to_owned());
+                    return Err("--client-cert requires TLS; add --tls-ca".to_owned());
                 }
                 Identity::read(file).map_err(|error| format!("{}: {error}", file.display()))
             });
@@ -257,7 +258,7 @@ impl Connection {
     }
 }
 
-/// What counts of what was given directly and what the context says; an option is the strongest.
+/// Picks between a value given directly and the context's; an option takes precedence.
 fn strongest<T: Clone>(given: &Option<Given<T>>, in_context: Option<T>, context_is_option: bool) -> Option<Given<T>> {
     let in_context = in_context.map(|value| Given { value, origin: Origin::File });
     match given {
@@ -274,6 +275,6 @@ pub(crate) fn secret() -> Result<Option<String>, String> {
     match env::var(SECRET) {
         Ok(secret) => Ok(Some(secret)),
         Err(env::VarError::NotPresent) => Ok(None),
-        Err(env::VarError::NotUnicode(_)) => Err(format!("{SECRET} is no UTF-8 text, and every secret is")),
+        Err(env::VarError::NotUnicode(_)) => Err(format!("{SECRET} is not valid UTF-8")),
     }
 }

@@ -90,7 +90,7 @@ fn options_beat_the_environment_and_that_beats_the_file() {
 fn how_to_call_a_cluster_needs_one() {
     let user = |origin| Some(Given { value: "alice".to_owned(), origin });
     let lonely = Connection { user: user(Origin::Option), ..Connection::default() };
-    assert!(lonely.addresses().unwrap_err().to_string().contains("--user is for a cluster that runs"));
+    assert!(lonely.addresses().unwrap_err().to_string().contains("--user applies to a running cluster"));
     // A variable may be meant for other commands.
     let idle = Connection { user: user(Origin::Environment), ..Connection::default() };
     assert_eq!(idle.addresses().unwrap(), None);
@@ -105,8 +105,8 @@ fn mistakes_in_the_file_are_told_with_what_is_known() {
             &["line 3", "unknown field `secret`", "`connect`", "`user`", "`tls_ca`"],
         ),
         ("[contexts.a]\nuser = 'x'", &["line 1", "missing field `connect`"]),
-        ("[contexts.a]\nconnect = []", &["the context 'a'", "must name an address"]),
-        ("[contexts.a]\nconnect = ['a:1', 'b']", &["the context 'a'", "'b'", "looks like HOST:PORT"]),
+        ("[contexts.a]\nconnect = []", &["context 'a'", "needs at least one address"]),
+        ("[contexts.a]\nconnect = ['a:1', 'b']", &["context 'a'", "'b'", "expected HOST:PORT"]),
         ("[contexts.a]\nconnect = 'a:1'", &["line 2", "expected a sequence"]),
         ("[contexts.a", &["line 1"]),
     ] {
@@ -115,6 +115,6 @@ fn mistakes_in_the_file_are_told_with_what_is_known() {
         says.iter().for_each(|says| assert!(error.contains(says), "{text}: no '{says}' in {error}"));
     }
     let unknown = parse(FILE).unwrap().context("prd").unwrap_err();
-    assert_eq!(unknown, "there is no context 'prd': /etc/synod/config.toml has home, prod");
-    assert!(parse("").unwrap().context("prod").unwrap_err().ends_with("has none"));
+    assert_eq!(unknown, "unknown context 'prd': /etc/synod/config.toml defines home, prod");
+    assert!(parse("").unwrap().context("prod").unwrap_err().ends_with("defines none"));
 }

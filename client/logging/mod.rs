@@ -1,5 +1,5 @@
-//! What the program says about itself, on stderr: lines for people on a terminal; where a node's stderr goes anywhere
-//! else, JSON lines for programs. `synod serve` can write them to a file, too.
+//! The diagnostic log, on stderr: text on a terminal, and JSON lines if a node's stderr is redirected. `synod serve`
+//! can write it to a file instead.
 
 mod queue;
 
@@ -88,7 +88,7 @@ pub(crate) fn start_node(verbose: u8, quiet: &str, file: Option<&Path>) -> Resul
     };
     let (queue, shared) = started.map_err(|error| {
         let name = file.map_or_else(|| "stderr".to_owned(), |file| file.display().to_string());
-        format!("no log can be written to {name}: {error}; name another file with --log")
+        format!("cannot write the diagnostic log to {name}: {error}; choose another file with --log")
     })?;
     _ = NODE.set(shared);
     let logger = |queue: Queue| {
@@ -141,7 +141,7 @@ fn to_file(path: PathBuf, mut file: File) -> impl FnMut(&[u8], bool) -> io::Resu
             match open(&path) {
                 Ok(new) => file = new,
                 Err(error) => {
-                    error!("the log stays in its old file, because {} cannot be opened: {error}", path.display())
+                    error!("cannot reopen {}: {error}; still logging to the old file", path.display())
                 }
             }
         }
@@ -153,7 +153,7 @@ fn to_file(path: PathBuf, mut file: File) -> impl FnMut(&[u8], bool) -> io::Resu
 pub(crate) fn reopen() {
     if let Some(shared) = NODE.get() {
         shared.reopen();
-        info!("the log was opened again, as SIGUSR1 asks for");
+        info!("reopened the diagnostic log on SIGUSR1");
     }
 }
 
@@ -165,8 +165,8 @@ pub(crate) fn finish() {
 }
 
 fn text_of(Lost { lines, of_audit }: Lost) -> String {
-    let audit = if of_audit > 0 { format!(" ({of_audit} of them of the audit log)") } else { String::new() };
-    format!("{lines} lines of this log were lost{audit}, because they could not be written, or not fast enough")
+    let audit = if of_audit > 0 { format!(" ({of_audit} of them audit records)") } else { String::new() };
+    format!("dropped {lines} log lines{audit} because the output failed or was too slow")
 }
 
 fn lost_for_people(lost: Lost) -> String {

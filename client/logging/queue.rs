@@ -1,9 +1,8 @@
-//! Lines of a log that wait for a thread which writes them, so that what logs never waits for a disk, a pipe or a
-//! terminal.
+//! A bounded queue of log lines with a writer thread, so that logging never blocks on a disk, a pipe or a terminal.
 //!
-//! A full queue loses the newest lines, and the log then says how many. Lines of the audit log do not count for that: they
-//! wait in any case, and when one cannot be written, as on a full disk, the thread tries it again until it can. Only when
-//! there are [`MOST_KEPT`] of them, such lines are lost, too, and the log says that as well.
+//! A full queue drops the newest lines, and the log later reports how many. Audit records have their own, larger bound,
+//! [`MOST_KEPT`], and a failed write of one (on a full disk, say) is retried until it succeeds. They are dropped only
+//! beyond that bound, which is reported too.
 
 use std::io::{self, Write};
 use std::sync::Arc;

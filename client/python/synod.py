@@ -176,7 +176,7 @@ _NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]"
 
 def _escape(text: str) -> str:
     if _NOT_IN_XML.search(text):
-        raise ValueError(f"a text with control characters cannot be sent; encode it, and send the bytes: {text[:80]!r}")
+        raise ValueError(f"cannot send a string with control characters; encode it and send the bytes: {text[:80]!r}")
     # A parser reads a bare carriage return as a line feed.
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("\r", "&#13;")
 
@@ -247,7 +247,7 @@ class _Marshaller(Marshaller):
 
     def _int(self, value: int, write: Any) -> None:
         if not -(2**63) <= value < 2**63:
-            raise OverflowError(f"{value} does not fit into 64 bits; send it as a text")
+            raise OverflowError(f"{value} does not fit in 64 bits; send it as a string")
         kind = "int" if -(2**31) <= value < 2**31 else "i8"
         write(f"<value><{kind}>{value}</{kind}></value>\n")
 
@@ -255,7 +255,7 @@ class _Marshaller(Marshaller):
         write(f"<value><string>{_escape(value)}</string></value>\n")
 
     def _none(self, value: None, write: Any) -> None:
-        raise TypeError("None cannot be sent: leave the member out, or delete the key")
+        raise TypeError("None cannot be sent: omit the member, or delete the key")
 
     def _struct(self, value: dict[str, Any], write: Any) -> None:
         self.dump_struct(value, write, _escape)
@@ -285,7 +285,7 @@ class _Address(NamedTuple):
     def of(text: str, tls: bool) -> _Address:
         url = urlsplit(text if "//" in text else f"//{text}")
         if url.scheme not in ("", "http", "https") or not url.hostname or not url.port:
-            raise ValueError(f"{text.rpartition('@')[2]!r} is no address: write HOST:PORT, or https://HOST:PORT")
+            raise ValueError(f"invalid address {text.rpartition('@')[2]!r}: expected HOST:PORT or https://HOST:PORT")
         return _Address(url.hostname, url.port, url.scheme == "https" if url.scheme else tls)
 
 
@@ -327,7 +327,7 @@ class _Connection:
                 self.sock = tls.wrap_socket(self.sock, server_hostname=address.host)
         except ssl.SSLCertVerificationError as error:
             why = f"certificate verify failed: {error.verify_message}"
-            advice = "check ca=, which must hold the authority of this certificate, and the address, which it must name"
+            advice = "check ca= (it must contain the certificate's CA) and the address (the certificate must list it)"
             raise _Unreached(why, advice) from error
         except OSError as error:
             raise _Unreached(f"{error.strerror or error}") from error
@@ -350,7 +350,7 @@ class _Connection:
             response.begin()
         except BadStatusLine as error:
             if str(error).startswith("\x15\x03"):
-                raise _Unreached("it speaks TLS", "give ca=, or an address with https://") from error
+                raise _Unreached("it requires TLS", "pass ca=, or use an https:// address") from error
             raise
         answer = response.read()
         self.kept = not response.will_close
@@ -429,7 +429,7 @@ class _Call:
         elif isinstance(error, _Status):
             self._not_served(node, *error.args)
         else:
-            self._doubted(None, f"{node} did not answer: {str(error) or type(error).__name__}")
+            self._doubted(None, f"no response from {node}: {str(error) or type(error).__name__}")
 
     def _refused(self, code: int, text: str) -> None:
         if code in _ELSEWHERE and (code != 125 or self.may_repeat):
@@ -442,29 +442,29 @@ class _Call:
             raise _CLASSES.get(code, DefiniteError)(text, code)
 
     def _not_served(self, node: _Address, status: int, reason: str) -> None:
-        text = f"{node} answers with HTTP status {status} ({reason}); nothing was done"
+        text = f"{node} returned HTTP status {status} ({reason}); nothing was done"
         if status in (408, 503):
-            self.nothing = Unavailable(f"{text}; try again", status)
+            self.nothing = Unavailable(f"{text}; retry", status)
         elif not 400 <= status < 500:
-            self._doubted(status, f"{node} answers with HTTP status {status} ({reason})")
+            self._doubted(status, f"{node} returned HTTP status {status} ({reason})")
         elif self.doubt is None:
-            known = "; it does not know this name and secret: give user= and secret=" if status == 401 else ""
+            known = "; authentication failed: check user= and secret=" if status == 401 else ""
             raise (Forbidden if status in (401, 403) else DefiniteError)(text + known, status)
 
     def _doubted(self, code: int | None, text: str) -> None:
         if self.is_read:
-            self.nothing = Unavailable(f"{text}; nothing was read; try again", code)
+            self.nothing = Unavailable(f"{text}; nothing was read; retry", code)
             return
         if self.request is not None:
             # What the node advises is said better here.
             text = text.partition("; ")[0] + (
-                f"; it was sent as request {self.request}: cluster.outcome({self.request!r}) tells whether it was "
-                f"done, and made again with request={self.request!r} it is done once"
+                f"; the request ID is {self.request}: check with cluster.outcome({self.request!r}), "
+                f"or retry with request={self.request!r} to apply it exactly once"
             )
         elif self.method == "propose":
-            text += "; it may or may not be chosen: propose again, or ask decided()"
+            text += "; the value may or may not be chosen: propose again, or call decided()"
         else:
-            text += f"; {self.method} may have been done: look before you call it again"
+            text += f"; {self.method} may have taken effect: check before retrying"
         self.doubt = self.doubt or IndefiniteError(text, code, self.request)
         # A restarted lab has forgotten the request id, too: the write would be done in its new life.
         if not self.may_repeat or (self.request is not None and code == _RESTARTED):
@@ -472,7 +472,7 @@ class _Call:
 
     def ended(self) -> SynodError:
         """No node could do it in time."""
-        return self.doubt or self.nothing or Unavailable("the time was over before a node was asked; nothing was done")
+        return self.doubt or self.nothing or Unavailable("timed out before any node was contacted; nothing was done")
 
 
 class _Identity:
@@ -527,7 +527,7 @@ class Cluster:
         given = [text.strip() for text in (addresses.split(",") if isinstance(addresses, str) else addresses)]
         self._given = [_Address.of(text, ca is not None) for text in given]
         if not self._given:
-            raise ValueError("give the address of a node, such as '127.0.0.1:8000'")
+            raise ValueError("expected at least one node address, such as '127.0.0.1:8000'")
         for url in map(urlsplit, given):
             if user is None and url.username:
                 user, secret = unquote(url.username), unquote(url.password or "")
@@ -535,7 +535,7 @@ class Cluster:
         if user is not None:
             secret = os.environ.get("SYNOD_SECRET") if secret is None else secret
             if secret is None:
-                raise ValueError(f"give the secret of {user!r}, too: secret=, or the variable SYNOD_SECRET")
+                raise ValueError(f"missing secret for {user!r}: pass secret= or set SYNOD_SECRET")
             self._head = f"Authorization: Basic {b64encode(f'{user}:{secret}'.encode()).decode()}\r\n"
         self._tls = _context(ca) if ca is not None or any(node.tls for node in self._given) else None
         self.timeout = timeout
@@ -794,7 +794,7 @@ class Cluster:
     def _judge(self, identity: _Identity, foreign: dict[_Address, str]) -> str:
         """Describes these refusals, and ends the cluster if they come from a majority of its members' addresses."""
         address, refusal = next(iter(foreign.items()))
-        why = f"only another cluster answers ({address}: {refusal.partition('; ')[0]})"
+        why = f"only another cluster responds ({address}: {refusal.partition('; ')[0]})"
         members = set(self._members or self._given)
         # A minority may be a wiped member that has started a second cluster while the others are down.
         if 2 * len(members & foreign.keys()) > len(members):
@@ -804,10 +804,10 @@ class Cluster:
     def _other_cluster(self, call: _Call, identity: _Identity, why: str) -> SynodError:
         """The error of a call that only another cluster answers. Later calls use a new cluster once the program knows of it."""
         if call.doubt:
-            text = f"outcome unknown: the former cluster may have done {call.method}, and now {why}"
+            text = f"outcome unknown: the former cluster may have applied {call.method}, and now {why}"
             return IndefiniteError(text, call.doubt.code, call.request)
         if not identity.replaced:
-            return OtherCluster(f"{why}; nothing was done; start the members, or make a new Cluster", _OTHER_CLUSTER)
+            return OtherCluster(f"{why}; nothing was done; start the members, or create a new Cluster", _OTHER_CLUSTER)
         # The errors of renewals do not reach the program.
         if call.method not in ("lock.renew", "session.renew"):
             with self._guard:
@@ -1168,12 +1168,12 @@ class Session(_Renewed):
     def check(self) -> None:
         """Raises `SessionLost` if the session may have ended."""
         if self.is_lost:
-            raise SessionLost(f"session {self.name!r} is lost: {self._lost()}; open another, and bind everything anew")
+            raise SessionLost(f"session {self.name!r} is lost: {self._lost()}; open a new one and recreate its state")
 
     def open(self) -> Session:
         """Opens the session, and keeps it until `close`."""
         if self._id is not None:
-            raise ValueError(f"session {self.name!r} is open already; make another Session")
+            raise ValueError(f"session {self.name!r} is already open; create another Session")
         begun, self._why = time.monotonic(), None
         self._identity = self._cluster._identity
         self._id = int(self._cluster._write("session.open", (_ms(self.ttl), self.name), identity=self._identity)["id"])
@@ -1223,7 +1223,7 @@ class Lock(_Renewed):
     """
 
     _method = "lock.acquire"
-    _in_vain = "lock {name!r} is held by {holder}, also after {wait} s; try again"
+    _in_vain = "lock {name!r} is still held by {holder} after {wait} s; retry"
 
     def __init__(
         self,
@@ -1247,7 +1247,7 @@ class Lock(_Renewed):
     def token(self) -> int:
         """The number of this grant. It only grows from one holder to the next."""
         if self._token is None:
-            raise ValueError(f"lock {self.name!r} is not taken: use 'with', or acquire()")
+            raise ValueError(f"lock {self.name!r} is not acquired: use 'with', or acquire()")
         return self._token
 
     @property
@@ -1260,12 +1260,12 @@ class Lock(_Renewed):
     def check(self) -> None:
         """Raises `LockLost` if the lock is lost."""
         if self.is_lost:
-            raise LockLost(f"lock {self.name!r} is lost: {self._lost()}; another client may hold it; acquire it anew")
+            raise LockLost(f"lock {self.name!r} is lost: {self._lost()}; another client may hold it; acquire it again")
 
     def acquire(self) -> Self:
         """Takes the lock, and keeps it until `release`. Raises `LockBusy` when the time to wait is over."""
         if self._token is not None:
-            raise ValueError(f"lock {self.name!r} is taken already; make another Lock for another holder")
+            raise ValueError(f"lock {self.name!r} is already acquired; create another Lock for another holder")
         self._why = None
         self._identity = self._cluster._identity
         # The queue knows a client by the name of its requests.
@@ -1396,7 +1396,7 @@ class Item(Lock):
     """
 
     _method = "queue.take"
-    _in_vain = "queue {name!r} has had no item for this client within {wait} s; try again"
+    _in_vain = "queue {name!r} had no item available within {wait} s; retry"
     #: The value, the id, and how often the item was delivered.
     value: Any = None
     id = 0

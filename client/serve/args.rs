@@ -1,4 +1,4 @@
-//! What one node takes: `synod serve`.
+//! The arguments of `synod serve`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,26 +11,27 @@ use crate::address::{to_address, to_listen_address, to_number};
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct ServeArgs {
-    /// The id of this node; in a local cluster it is its port.
+    /// This node's ID; in a local cluster, its port.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) id: u32,
 
-    /// Where this node listens; port 0 takes any free port [default: its address among the members]. unix:PATH adds a
-    /// Unix socket for programs on this machine: who may open the file is an administrator, without any credentials.
+    /// The listen address; port 0 picks a free port [default: this node's member address]. unix:PATH adds a Unix
+    /// socket: anyone who can open it is an administrator, without credentials.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) listen: Vec<ListenArg>,
 
-    /// The mode of the Unix socket [default: 600, for the user of this process only]; 660 is for its group, too.
+    /// Permissions of the Unix socket; 660 also admits the group [default: 600, owner only].
     #[arg(long, value_name = "MODE", value_parser = to_mode)]
     pub(crate) unix_mode: Option<u32>,
 
-    /// A node to contact; may be given several times. At the first start of a new cluster, list all its initial members,
-    /// this node included. Later any of the initial or present members will do: the list does not change the membership.
+    /// A node to contact; repeatable. At the first start of a new cluster, list all its initial members,
+    /// this node included. Later any of the initial or current members will do: the list does not change the
+    /// membership.
     #[arg(long = "member", value_name = "ID=HOST:PORT", required_unless_present = "cluster")]
     pub(crate) members: Vec<MemberArg>,
 
-    /// With an empty directory, never bootstrap a cluster: wait for 'members add' in the cluster that --member leads to.
-    /// Once the node is a member, it may start with or without this.
+    /// With an empty directory, never bootstrap a cluster: wait for 'members add' in the cluster of the --member
+    /// contacts. Once the node is a member, it may start with or without this.
     #[arg(long)]
     pub(crate) join: bool,
 
@@ -40,13 +41,13 @@ pub(crate) struct ServeArgs {
     #[arg(long, conflicts_with = "join")]
     pub(crate) new: bool,
 
-    /// The generation of a restored cluster, as 'synod restore' says it: for a node that joins that cluster, or comes
-    /// back to it with an empty disk. Refused if the directory holds another one.
+    /// The generation of a restored cluster, as printed by 'synod restore'; needed to join it, or to rejoin it with an
+    /// empty disk. Rejected if the data directory holds another generation.
     #[arg(long, value_name = "N", conflicts_with = "new", value_parser = clap::value_parser!(u64).range(1..=u64::from(u32::MAX)))]
     pub(crate) generation: Option<u64>,
 
-    /// Keep the seal, which shows whether the state is what was written, in this directory, on another disk perhaps:
-    /// then a state directory that was set back as a whole is noticed at the start.
+    /// Keep the seal in this directory, ideally on another disk, so that a rollback of the whole data directory is
+    /// detected at startup.
     #[arg(long, value_name = "DIR")]
     pub(crate) seal: Option<PathBuf>,
 
@@ -54,53 +55,52 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "FILE.toml")]
     pub(crate) cluster: Option<PathBuf>,
 
-    /// Where this node keeps its state [default: a directory named after its id, where those of a shell are].
+    /// The data directory [default: a directory named after the ID, in the shell's default location].
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<PathBuf>,
 
-    /// Write the log to this file, and not to stderr; a SIGUSR1 has it opened again, as logrotate needs it.
+    /// Write the diagnostic log to this file instead of stderr; SIGUSR1 reopens it, for logrotate.
     #[arg(long, value_name = "FILE")]
     pub(crate) log: Option<PathBuf>,
 
-    /// Allow what only a lab may do: restart, gates and faults.
+    /// Run as a lab node: allow restart, gates and fault injection.
     #[arg(long)]
     pub(crate) lab: bool,
 
-    /// A further name by which clients may call this node, such as that of a load balancer; may be given several times.
+    /// An additional host name that clients may use, such as a load balancer's; repeatable.
     #[arg(long = "host", value_name = "NAME")]
     pub(crate) hosts: Vec<String>,
 
-    /// Do not keep the last events for 'trace', 'diagram' and 'explain'; 'trace on' starts it later.
+    /// Do not record events for 'trace', 'diagram' and 'explain'; 'trace on' enables recording later.
     #[arg(long)]
     pub(crate) no_trace: bool,
 
-    /// Who may call this node, and what: made by 'synod credentials add'. Needed to listen beyond 127.0.0.1.
+    /// The credentials file, from 'synod credentials add'. Required to listen on a non-loopback address.
     #[arg(long, value_name = "FILE", requires = "cluster_secret")]
     pub(crate) credentials: Option<PathBuf>,
 
-    /// The secret by which the nodes know each other: made by 'synod credentials cluster', the same for all.
+    /// The file with the cluster secret, from 'synod credentials cluster'; identical on all nodes.
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret: Option<PathBuf>,
 
-    /// The certificate that this node shows, with those that vouch for it, in PEM form: it then listens with TLS only.
+    /// This node's certificate chain (PEM); the node then accepts only TLS connections.
     #[arg(long, value_name = "FILE", requires = "tls_key", requires = "tls_ca")]
     pub(crate) tls_cert: Option<PathBuf>,
 
-    /// The private key of the certificate, in PEM form.
+    /// The certificate's private key (PEM).
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub(crate) tls_key: Option<PathBuf>,
 
-    /// The authorities that the nodes' certificates must come from, in PEM form: this node calls the others with TLS.
+    /// The CA certificates (PEM) that verify peers; the node connects to its peers with TLS.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub(crate) tls_ca: Option<PathBuf>,
 
-    /// The authorities of clients' certificates, in PEM form: a client that shows one of theirs needs no secret. It is
-    /// the caller whom the certificate names, with the role and the rules of the credentials file. SIGHUP reads it
-    /// again.
+    /// The CA certificates (PEM) that verify client certificates. Such a client needs no secret: it is the user named
+    /// in its certificate, with the role and access rules from the credentials file. Reloaded on SIGHUP.
     #[arg(long, value_name = "FILE", requires = "tls_cert", requires = "credentials")]
     pub(crate) tls_clients: Option<PathBuf>,
 
-    /// Serve /metrics to callers without credentials, too: for a monitoring system that has none.
+    /// Serve /metrics without authentication.
     #[arg(long)]
     pub(crate) open_metrics: bool,
 
@@ -130,7 +130,7 @@ impl ServeArgs {
     pub(crate) fn check_members(&self) -> Result<(), String> {
         let mut ids = BTreeSet::new();
         match self.members.iter().find(|member| !ids.insert(member.id)) {
-            Some(member) => Err(format!("the member {} is given twice", member.id)),
+            Some(member) => Err(format!("member {} is listed twice", member.id)),
             None => Ok(()),
         }
     }
@@ -138,10 +138,12 @@ impl ServeArgs {
     /// Refuses what would be ignored.
     pub(crate) fn check_listen(&self) -> Result<(), String> {
         if self.listen.len() > usize::from(self.address().is_some()) + usize::from(self.socket().is_some()) {
-            return Err("--listen takes one address and one Unix socket; 0.0.0.0:PORT is every address".to_owned());
+            return Err(
+                "--listen takes one address and one Unix socket; 0.0.0.0:PORT listens on all interfaces".to_owned()
+            );
         }
         if self.unix_mode.is_some() && self.socket().is_none() {
-            return Err("--unix-mode is for a Unix socket; give --listen unix:PATH, too".to_owned());
+            return Err("--unix-mode requires a Unix socket; add --listen unix:PATH".to_owned());
         }
         Ok(())
     }
@@ -162,7 +164,7 @@ impl FromStr for ListenArg {
     fn from_str(text: &str) -> Result<Self, String> {
         // A host may be called unix.
         match text.trim().strip_prefix(UNIX).filter(|path| to_number(path).is_none()) {
-            Some("") => Err("the path is missing, as in unix:/run/synod/synod.sock".to_owned()),
+            Some("") => Err("missing socket path; expected e.g. unix:/run/synod/synod.sock".to_owned()),
             Some(path) => Ok(Self::Socket(path.into())),
             None => to_listen_address(text).map(Self::Address),
         }
@@ -172,7 +174,7 @@ impl FromStr for ListenArg {
 /// The mode of a file, as `chmod` takes it.
 fn to_mode(text: &str) -> Result<u32, String> {
     let mode = u32::from_str_radix(text, 8).ok().filter(|mode| !text.starts_with('+') && *mode <= 0o777);
-    mode.ok_or_else(|| "a mode is an octal number up to 777, such as 660".to_owned())
+    mode.ok_or_else(|| "expected an octal mode up to 777, such as 660".to_owned())
 }
 
 /// A member of the cluster, as `8001=127.0.0.1:8001`.
@@ -188,11 +190,10 @@ impl FromStr for MemberArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (id, address) =
-            text.split_once('=').ok_or("a member looks like ID=HOST:PORT, as in 8001=127.0.0.1:8001")?;
+        let (id, address) = text.split_once('=').ok_or("expected ID=HOST:PORT, e.g. 8001=127.0.0.1:8001")?;
         let id = to_number(id)
             .filter(|&id| id > 0)
-            .ok_or_else(|| format!("the id must be a number from 1 to {}, not '{id}'", u32::MAX))?;
+            .ok_or_else(|| format!("the ID must be a number from 1 to {}, not '{id}'", u32::MAX))?;
         Ok(Self { id, address: to_address(address)? })
     }
 }

@@ -1,4 +1,4 @@
-//! `synod serve`, one node in the foreground, and `synod up`, a local cluster for other programs.
+//! `synod serve` runs one node in the foreground; `synod up` runs a local cluster without a shell.
 
 pub(crate) mod args;
 mod notify;
@@ -78,11 +78,11 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     #[cfg(debug_assertions)]
     switch_mutant_on(args).map_err(usage)?;
     let (listen, members) = who_is_where(args).map_err(usage)?;
-    let id = NodeId::new(args.id).ok_or_else(|| usage(format!("{} is not a node id", args.id)))?;
+    let id = NodeId::new(args.id).ok_or_else(|| usage(format!("{} is not a valid node ID", args.id)))?;
     let listener = bind(&listen).map_err(unavailable)?;
     let signals = [SIGINT, SIGTERM, SIGHUP, SIGUSR1];
     let requests = requests(&signals, args.until_stdin_closes);
-    let requests = requests.map_err(|error| unavailable(format!("signals: {error}")))?;
+    let requests = requests.map_err(|error| unavailable(format!("cannot install signal handlers: {error}")))?;
     let data = data_of(args);
     data_dir::keep_private();
     data_dir::make(&data, "--data").map_err(unavailable)?;
@@ -153,7 +153,7 @@ fn switch_mutant_on(args: &ServeArgs) -> Result<(), String> {
         return Err("SYNOD_MUTANT is for lab nodes only: add --lab, or unset it".to_owned());
     }
     synod::mutants::switch_on(&name).map_err(|why| format!("SYNOD_MUTANT: {why}"))?;
-    log::warn!("this node has a defect on purpose: {name}");
+    log::warn!("this node is a mutant with a deliberate bug: {name}");
     Ok(())
 }
 
@@ -203,14 +203,13 @@ fn who_is_where(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), 
     args.check_listen()?;
     let mut members = args.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
     for member in &args.members {
-        let id = NodeId::new(member.id).ok_or_else(|| format!("{} is not a node id", member.id))?;
+        let id = NodeId::new(member.id).ok_or_else(|| format!("{} is not a valid node ID", member.id))?;
         members.insert(id, member.address.clone());
     }
     let own = NodeId::new(args.id).and_then(|id| members.get(&id));
     let listen = args.address().or(own).cloned();
-    let listen = listen.ok_or_else(|| {
-        format!("node {} is not among the members: give --listen HOST:PORT, or its --member", args.id)
-    })?;
+    let listen = listen
+        .ok_or_else(|| format!("node {} has no address: pass --listen HOST:PORT, or list it with --member", args.id))?;
     Ok((listen, members))
 }
 
@@ -250,7 +249,7 @@ fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Re
     thread::Builder::new().name("signals".to_owned()).spawn(move || {
         for signal in signals.forever() {
             let request = match signal {
-                SIGINT => Request::Stop("SIGINT, or Ctrl-C"),
+                SIGINT => Request::Stop("SIGINT"),
                 // The system sends this signal also when a terminal is closed, and then no Ctrl-C can stop the process.
                 SIGHUP if had_terminal && !io::stdin().is_terminal() => Request::Stop("its terminal was closed"),
                 SIGHUP => Request::Reload,
@@ -282,7 +281,8 @@ pub(crate) fn up(local: &LocalArgs) -> Status {
 }
 
 fn try_up(local: &LocalArgs) -> Result<Status, String> {
-    let stop = requests(&[SIGINT, SIGTERM], false).map_err(|error| format!("signals: {error}"))?;
+    let stop =
+        requests(&[SIGINT, SIGTERM], false).map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let (ports, data) = (local.ports(), local.data_dir().announce());
     let mut cluster = Cluster::start(&ports, &data, Mode::Lab, None).map_err(|error| error.to_string())?;
     let mut ready = String::new();
@@ -299,7 +299,7 @@ fn try_up(local: &LocalArgs) -> Result<Status, String> {
             Err(RecvTimeoutError::Timeout) => {
                 for port in cluster.reap() {
                     let log: PathBuf = data.join(port.to_string()).join("node.log");
-                    error!("node {port} has ended; its log is {}", log.display());
+                    error!("node {port} exited; see {}", log.display());
                 }
             }
             Ok(_) | Err(RecvTimeoutError::Disconnected) => return Ok(Status::Done),

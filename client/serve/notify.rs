@@ -1,5 +1,5 @@
-//! Tells the service manager when the node is ready, and when it stops. The manager names a socket in `NOTIFY_SOCKET`,
-//! and takes one datagram for each message, as `sd_notify(3)` describes.
+//! Notifies the service manager when the node is ready and when it stops: one datagram per message to the socket in
+//! `NOTIFY_SOCKET`, as `sd_notify(3)` describes.
 
 use std::env;
 use std::ffi::OsStr;
@@ -13,7 +13,7 @@ use log::warn;
 pub(crate) fn tell(message: &str) {
     let Some(name) = env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty()) else { return };
     if let Err(error) = send(&name, message) {
-        warn!("the service manager was not told {message}: {}: {error}", name.display());
+        warn!("cannot send {message} to the service manager: {}: {error}", name.display());
     }
 }
 

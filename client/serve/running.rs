@@ -1,4 +1,4 @@
-//! A node of `synod serve` from its start to its end: what the log says of it, and the files that it reads again.
+//! The main loop of `synod serve`: lifecycle logging, disk and certificate warnings, and reloading on SIGHUP.
 
 use std::fs;
 use std::path::Path;
@@ -39,7 +39,7 @@ impl DiskWatch {
             self.warnings = RateLimiter::new(DAY);
             return None;
         };
-        let text = format!("this node has {alarm}: make room before it refuses writes");
+        let text = format!("this node has {alarm}: free disk space before it starts rejecting writes");
         self.warnings.allows(now).then_some(text)
     }
 }
@@ -100,11 +100,11 @@ fn greeting(args: &ServeArgs, node: &Node) -> String {
     let data = super::data_of(args);
     let local = args.socket().map(|path| format!(" and on {}", path.display())).unwrap_or_default();
     format!(
-        "node {} listens on {} {} TLS{local}, for {}; it is Synod {}, and its data is in {}",
+        "node {} listens on {} {} TLS{local}, as a {} node; Synod {}, data directory {}",
         args.id,
         node.address(),
         if args.tls_cert.is_some() { "with" } else { "without" },
-        if args.lab { "a lab" } else { "service" },
+        if args.lab { "lab" } else { "production" },
         env!("CARGO_PKG_VERSION"),
         fs::canonicalize(&data).unwrap_or(data).display()
     )
@@ -112,11 +112,9 @@ fn greeting(args: &ServeArgs, node: &Node) -> String {
 
 /// Says that the certificate expires soon, or has expired.
 fn warn_of_expiry(when: &str, has_expired: bool) {
-    const ADVICE: &str = "put a new one in its place, and send this process a SIGHUP";
+    const ADVICE: &str = "replace it and send this process SIGHUP";
     if has_expired {
-        error!(
-            "the certificate of this node {when}, so neither clients nor other nodes can call it with TLS: {ADVICE}"
-        );
+        error!("the certificate of this node {when}, so clients and peers cannot connect with TLS: {ADVICE}");
     } else {
         warn!("the certificate of this node {when}: {ADVICE}");
     }
@@ -128,7 +126,7 @@ fn reload(args: &ServeArgs, node: &Node, certified: Option<&ServerCertificate>) 
         let read =
             check_file(file, Kind::Toml).and_then(|()| node.access().reload().map_err(|error| error.to_string()));
         match read {
-            Ok(callers) => info!("{} was read again: it names {} callers", file.display(), callers.unwrap_or_default()),
+            Ok(callers) => info!("reloaded {}: {} users", file.display(), callers.unwrap_or_default()),
             Err(why) => error!("{why}; the old credentials stay in use"),
         }
     }
@@ -137,7 +135,7 @@ fn reload(args: &ServeArgs, node: &Node, certified: Option<&ServerCertificate>) 
         let read = [file, key].into_iter().chain(args.tls_clients.as_deref()).try_for_each(check);
         match read.and_then(|()| certified.reload().map_err(|error| error.to_string())) {
             Ok(()) => info!(
-                "{} was read again: new connections get this certificate, which expires in {} days",
+                "reloaded {}: new connections use this certificate, which expires in {} days",
                 file.display(),
                 certified.expires_in() / DAY_SECONDS
             ),
@@ -145,7 +143,7 @@ fn reload(args: &ServeArgs, node: &Node, certified: Option<&ServerCertificate>) 
         }
     }
     if args.credentials.is_none() && certified.is_none() {
-        info!("there is nothing to read again: this node has neither credentials nor a certificate");
+        info!("nothing to reload: this node has neither credentials nor a certificate");
     }
 }
 
@@ -160,10 +158,10 @@ mod tests {
         let mut look = |minute: u64, room| disk.look(start + Duration::from_secs(60 * minute), || room);
         assert_eq!(look(0, room(50)), None);
         let text = look(1, room(9)).unwrap();
-        assert!(text.contains("9.0 GB left on its disk of 100.0 GB: make room"), "{text}");
+        assert!(text.contains("9.0 GB left on its disk of 100.0 GB: free disk space"), "{text}");
         assert_eq!([look(2, room(8)), look(3, None), look(1440, room(8))], [None, None, None]);
         assert!(look(1441, room(8)).is_some(), "a day later");
         assert_eq!(look(1442, room(50)), None);
-        assert!(look(1443, room(9)).is_some(), "it had room meanwhile");
+        assert!(look(1443, room(9)).is_some(), "the disk had recovered in between");
     }
 }

@@ -11,37 +11,37 @@ const DEFAULT_SEEDS: u64 = 1000;
 /// Which simulated clusters to run.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct SimArgs {
-    /// The protocol whose clients ask, and whose invariants are checked: paxos, log (with election and services),
+    /// The protocol to exercise and check: paxos, log (with election and services),
     /// eventual, register or overlay (hash table, flooding, index).
     #[arg(long, value_name = "NAME", default_value_t)]
     pub(crate) protocol: Protocol,
 
-    /// How many seeds to run, counted from --seed [default: 1 if a seed is given, else 1000].
+    /// Number of seeds to run, starting at --seed [default: 1 if a seed is given, else 1000].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
 
-    /// The first seed; alone, the only one.
+    /// The first seed; without --seeds, the only one.
     #[arg(long, value_name = "S")]
     pub(crate) seed: Option<u64>,
 
-    /// Run only part I of N of the seeds, where I is from 0 to N-1: so N machines share them, and run each seed once.
+    /// Run only shard I of N (I from 0 to N-1), to split the seeds across N machines.
     #[arg(long, value_name = "I/N")]
     pub(crate) shard: Option<Shard>,
 
-    /// How many nodes each cluster has [default: 3, 4, 5 or 7, by the seed]; more than 15, up to 10000, have overlays:
-    /// of these it is measured what they cost.
+    /// Nodes per cluster [default: 3, 4, 5 or 7, by seed]. Only --protocol overlay allows more than 15 (up to 10000),
+    /// and then measures routing costs.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(overlay::MAX_NODES)))]
     pub(crate) nodes: Option<u32>,
 
-    /// How many protocol steps things go wrong, before the clusters heal [default: 1500; of the log 6000].
+    /// Length of the fault phase in protocol steps [default: 1500; 6000 for the log].
     #[arg(long, value_name = "K")]
     pub(crate) steps: Option<u64>,
 
-    /// What may go wrong: all, none, or names with commas between them; crash=2..3 is the third crash only.
+    /// Faults to inject: all, none, or a comma-separated list; crash=2..3 selects only the third crash.
     #[arg(long, value_name = "LIST", default_value_t = Filter::default())]
     pub(crate) faults: Filter,
 
-    /// Where to write what happened [default: sim-SEED.jsonl, after a violation only].
+    /// The trace file [default: sim-SEED.jsonl, written only after a violation].
     #[arg(long, value_name = "FILE")]
     pub(crate) trace: Option<PathBuf>,
 }
@@ -78,7 +78,7 @@ impl FromStr for Shard {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parts = text.split_once('/').and_then(|(index, of)| Some((index.parse().ok()?, of.parse().ok()?)));
         let shard = parts.map(|(index, of)| Self { index, of }).filter(|shard| shard.index < shard.of);
-        shard.ok_or("a shard looks like I/N, with I from 0 to N-1: the first of four is 0/4")
+        shard.ok_or("expected I/N with I from 0 to N-1; the first of four is 0/4")
     }
 }
 
@@ -86,18 +86,18 @@ impl FromStr for Shard {
 pub(crate) fn check(sim: &SimArgs) -> Result<(), String> {
     let (first, count) = sim.all_seeds();
     if first.checked_add(count).is_none() {
-        return Err(format!("{count} seeds from {first} are too many: the last that there is is {}", u64::MAX - 1));
+        return Err(format!("{count} seeds from {first} are too many: the largest seed is {}", u64::MAX - 1));
     }
     if let Some(Shard { of, .. }) = sim.shard.filter(|shard| shard.of > count) {
-        return Err(format!("{of} shards need {of} seeds or more, not {count}; say how many with --seeds"));
+        return Err(format!("{of} shards need at least {of} seeds, got {count}; raise --seeds"));
     }
     match sim.nodes {
         Some(nodes) if nodes > MAX_NODES && sim.protocol != Protocol::Overlay => Err(format!(
-            "a simulated cluster has at most {MAX_NODES} nodes, not {nodes}; only --protocol overlay has more"
+            "a simulated cluster has at most {MAX_NODES} nodes, not {nodes}; only --protocol overlay allows more"
         )),
         Some(nodes) if nodes > MAX_NODES && is_for_faults(sim) => Err(
-            "so many nodes are measured, with one --seed: --seeds, --shard, --steps and --trace are for clusters in which \
-             everything fails"
+            "large overlays are measured with one --seed; --seeds, --shard, --steps and --trace apply only to fault \
+             simulations"
                 .to_owned(),
         ),
         _ => Ok(()),
@@ -111,16 +111,16 @@ fn is_for_faults(sim: &SimArgs) -> bool {
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  synod sim                                     a thousand clusters
-  synod sim --seeds 100000                      more of them
+  synod sim                                     1000 seeds
+  synod sim --seeds 100000                      more seeds
   synod sim --seeds 100000 --shard 0/4          the first quarter of them; 3/4 is the last
   synod sim --protocol log --seeds 20000        the replicated log, its election and its services
-  synod sim --seed 42 --trace run.jsonl         one again, and what happened in it
-  synod sim --nodes 5 --faults loss,crash       with nothing but lost messages and crashes
-  synod sim --faults crash,stale                only crashes, and disks that come back as they were earlier
+  synod sim --seed 42 --trace run.jsonl         replay one seed and write its trace
+  synod sim --nodes 5 --faults loss,crash       only message loss and crashes
+  synod sim --faults crash,stale                only crashes and rolled-back disks
   synod sim --protocol overlay --nodes 10000    routes, messages, balance and churn of overlays of 10 to 10000 nodes
 
-Exit codes: 0 all invariants held, 1 one did not, 2 usage.";
+Exit codes: 0 all invariants held, 1 violation, 2 usage error.";
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,4 @@
-//! `synod sim`: runs simulated clusters on all cores, and says what they did; or what went wrong, as small as it gets.
+//! `synod sim`: runs seeds on all cores, and prints statistics or a shrunk counterexample.
 
 pub(crate) mod args;
 pub(crate) mod explore;
@@ -68,7 +68,7 @@ fn try_run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
     let Range { start: first, end } = args.own_seeds();
     let seeds = end - first;
     if args.shard.is_some() {
-        writeln!(out, "The seeds of this shard are {first} to {}.", end - 1)?;
+        writeln!(out, "This shard runs seeds {first} to {}.", end - 1)?;
         out.flush()?;
     }
     let pool = rayon::ThreadPoolBuilder::new().thread_name(|at| format!("simulation {at}")).build();
@@ -83,7 +83,7 @@ fn try_run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
             }
             if let (Some(file), Some(_)) = (&args.trace, sum.only_hash) {
                 write_trace(first, options, file)?;
-                writeln!(out, "What happened is in {}.", file.display())?;
+                writeln!(out, "Trace written to {}.", file.display())?;
             }
             writeln!(out, "All invariants held in {seeds} {}.", if seeds == 1 { "seed" } else { "seeds" })?;
             Ok(Status::Done)
@@ -154,7 +154,7 @@ fn run_seeds(seeds: Range<u64>, options: Options) -> Result<Sum, Violation> {
 fn table(sum: &Sum, protocol: Protocol, seconds: f64, cores: usize) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_BORDERS_ONLY);
-    table.set_header(["what went wrong", "times", "what was done", "times"]);
+    table.set_header(["fault", "count", "activity", "count"]);
     for column in [1, 3] {
         if let Some(column) = table.column_mut(column) {
             column.set_cell_alignment(CellAlignment::Right);
@@ -173,24 +173,24 @@ fn table(sum: &Sum, protocol: Protocol, seconds: f64, cores: usize) -> String {
         let ((one, one_count), (two, two_count)) = (row.0.unwrap_or_default(), row.1.unwrap_or_default());
         table.add_row([one, &one_count, two, &two_count]);
     }
-    format!("{table}\n{rate:.0} protocol steps a second on each core, {seconds:.1} s\n")
+    format!("{table}\n{rate:.0} protocol steps per second per core, {seconds:.1} s\n")
 }
 
 /// Says what failed, finds a smaller run that fails the same way, and writes down what happens in it.
 fn tell(out: &mut impl Write, options: Options, violation: Violation, file: Option<PathBuf>) -> io::Result<()> {
     let seed = violation.seed;
     writeln!(out, "VIOLATION in seed {seed}, after {} steps:", violation.step)?;
-    writeln!(out, "  must hold: {}\n  does not: {}", violation.rule, violation.what)?;
+    writeln!(out, "  invariant: {}\n  violation: {}", violation.rule, violation.what)?;
     out.flush()?;
     let Shrunk { options, violation, runs } = shrink(options, violation);
     let file = file.unwrap_or_else(|| PathBuf::from(format!("sim-{seed}.jsonl")));
     let nodes = write_trace(seed, options, &file)?;
     writeln!(
         out,
-        "The smallest run found, of {runs} tried, breaks the same after {} steps:\n  does not: {}",
+        "Shrunk in {runs} runs to a counterexample of {} steps:\n  violation: {}",
         violation.step, violation.what
     )?;
-    writeln!(out, "What happened in it is in {}, which 'synod explore' opens. It runs again with", file.display())?;
+    writeln!(out, "Trace written to {}; open it with 'synod explore'. Reproduce with:", file.display())?;
     writeln!(
         out,
         "  synod sim --protocol {} --seed {seed} --nodes {nodes} --steps {} --faults {}",

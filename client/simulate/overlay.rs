@@ -1,4 +1,4 @@
-//! `synod sim --protocol overlay --nodes 10000`: what overlays cost and bear, from ten nodes on.
+//! `synod sim --protocol overlay --nodes 10000`: routing cost and churn tolerance of overlays, from ten nodes upwards.
 
 use std::io::{self, Write};
 use std::time::Instant;
@@ -27,15 +27,15 @@ pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Sta
     let seconds = since.elapsed().as_secs_f64();
     writeln!(
         out,
-        "The nodes joined by the protocol, in waves that double the ring, and stabilised; then every neighbour and finger \
-         was checked.\n{}\n",
+        "The nodes joined through the protocol, in waves that double the ring, and stabilised; then every neighbour \
+         and finger was checked.\n{}\n",
         routes(&figures)
     )?;
     writeln!(out, "{}\n", costs(&figures))?;
     writeln!(
         out,
-        "{} % of the nodes replaced one by one over {} rounds of stabilisation, every other one without a word; a client \
-         asks at most {} nodes:\n{}\n",
+        "{} % of the nodes replaced one by one over {} rounds of stabilisation, half of them by crashing; a client \
+         tries at most {} nodes:\n{}\n",
         churn::PERCENT,
         churn::ROUNDS,
         churn::TRIES,
@@ -43,15 +43,15 @@ pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Sta
     )?;
     writeln!(
         out,
-        "{} % of the nodes gone in one moment, and {} rounds later (nothing is promised here: of three copies all are \
-         gone of 1 key in 125):\n{}",
+        "{} % of the nodes failing at once, and {} rounds later (no guarantee applies: 1 key in 125 loses all three \
+         replicas):\n{}",
         churn::PERCENT,
         churn::MEND_ROUNDS,
         at_once(&figures)
     )?;
     let delivered: u64 = figures.iter().map(|figures| figures.delivered).sum();
     let memory =
-        Source::NATIVE.peak_resident_kib().map_or_else(String::new, |kib| format!(", {} MiB at most", kib / 1024));
+        Source::NATIVE.peak_resident_kib().map_or_else(String::new, |kib| format!(", peak {} MiB", kib / 1024));
     writeln!(out, "{delivered} messages, {seconds:.1} s{memory}")?;
     let missed: Vec<String> = figures.iter().flat_map(missed).collect();
     for line in &missed {
@@ -60,7 +60,7 @@ pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Sta
     if missed.is_empty() {
         writeln!(
             out,
-            "The median route is at most half of log2 n, and one hop; no lookup was lost while {} % of the nodes were \
+            "The median route is at most ½ log2 n + 1 hops; no lookup was lost while {} % of the nodes were \
              replaced.",
             churn::PERCENT
         )?;
@@ -76,7 +76,7 @@ fn missed(figures: &Figures) -> Vec<String> {
     let Figures { nodes, misplaced, chord, churn, .. } = figures;
     let mut missed = Vec::new();
     if *misplaced > 0 {
-        missed.push(format!("{nodes} nodes: {misplaced} neighbours and fingers are wrong in the ring that was built"));
+        missed.push(format!("{nodes} nodes: {misplaced} neighbours and fingers are wrong after stabilisation"));
     }
     if chord.hops.median as f64 > half_of_log(*nodes) + 1.0 {
         missed.push(format!("{nodes} nodes: the median route has {} hops", chord.hops.median));
@@ -85,10 +85,10 @@ fn missed(figures: &Figures) -> Vec<String> {
         missed.push(format!("{nodes} nodes: {} of {} keys were found", chord.found, chord.count));
     }
     if churn.lost > 0 {
-        missed.push(format!("{nodes} nodes: {} lookups were lost while nodes came and went", churn.lost));
+        missed.push(format!("{nodes} nodes: {} lookups were lost during churn", churn.lost));
     }
     if churn.without_copy > 0 {
-        missed.push(format!("{nodes} nodes: no copy is left of {} keys", churn.without_copy));
+        missed.push(format!("{nodes} nodes: {} keys lost all replicas", churn.without_copy));
     }
     missed
 }
@@ -118,15 +118,15 @@ fn routes(figures: &[Figures]) -> Table {
 fn costs(figures: &[Figures]) -> Table {
     let header = [
         "nodes",
-        "messages a lookup: Chord",
+        "messages per lookup: Chord",
         "flood",
         "index",
         "flood finds",
-        "a join moves",
-        "1 in n",
-        "largest part, 1 point",
-        "4 points",
-        "32 points",
+        "moved per join",
+        "1/n",
+        "max share: 1 vnode",
+        "4 vnodes",
+        "32 vnodes",
     ];
     table(
         &header,
@@ -144,7 +144,7 @@ fn costs(figures: &[Figures]) -> Table {
 }
 
 fn coming_and_going(figures: &[Figures]) -> Table {
-    let header = ["nodes", "replaced", "lookups", "asked again", "lost", "keys without a copy"];
+    let header = ["nodes", "replaced", "lookups", "retried", "lost", "keys without a replica"];
     table(
         &header,
         figures.iter().map(|figures| {
@@ -157,7 +157,7 @@ fn coming_and_going(figures: &[Figures]) -> Table {
 }
 
 fn at_once(figures: &[Figures]) -> Table {
-    let header = ["nodes", "gone", "keys", "with a copy left", "found at once", "found later"];
+    let header = ["nodes", "failed", "keys", "with a replica left", "found at once", "found later"];
     table(
         &header,
         figures.iter().map(|figures| {

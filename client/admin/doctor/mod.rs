@@ -1,4 +1,4 @@
-//! `synod doctor`: looks at a running cluster, and says what is wrong and what to do.
+//! `synod doctor`: diagnoses a running cluster and suggests fixes.
 
 pub(crate) mod probe;
 pub(crate) mod rules;
@@ -26,7 +26,7 @@ pub(crate) struct DoctorArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// How it is written to stdout.
+    /// The output format.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub(crate) output: Output,
 }
@@ -61,7 +61,7 @@ fn tell(console: &mut Console, observation: &Observation, findings: &[Finding]) 
     }
     let answer: Vec<String> =
         observation.nodes.iter().filter(|node| node.report.is_ok()).map(|node| node.id.to_string()).collect();
-    let summary = format!("{} of {} members answer: {}", answer.len(), observation.nodes.len(), answer.join(", "));
+    let summary = format!("{} of {} members reachable: {}", answer.len(), observation.nodes.len(), answer.join(", "));
     match findings {
         [] => console.say_good(format!("healthy: {summary}")),
         _ => console.tell(summary),
@@ -72,11 +72,11 @@ fn tell(console: &mut Console, observation: &Observation, findings: &[Finding]) 
 }
 
 pub(crate) const EXAMPLES: &str = "\
-Each line is a finding: how bad it is, what is so, and what to do; the worst come first.
+Each line is a finding: severity, problem and suggested fix. Errors come first.
 
-Exit codes: 0 healthy, 1 warnings, 2 errors (or wrong arguments), 3 no node answers.
+Exit codes: 0 healthy, 1 warnings, 2 errors (or invalid arguments), 3 no node reachable.
 
 Examples:
-  synod doctor                                       the cluster of the shell on this machine
+  synod doctor                                       the shell's local cluster
   synod doctor --connect 10.0.0.1:7001,10.0.0.2:7001 --user alice
   synod doctor --context prod --output json";

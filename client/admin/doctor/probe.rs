@@ -1,7 +1,7 @@
-//! Collects each member's status and metrics, in two samples.
+//! Collects each member's status, and two samples of its metrics.
 //!
-//! Many findings depend on a change: a follower lags if it lacks what another node had a second ago, and only recent
-//! refusals matter.
+//! Some findings need both samples: a follower lags if it has not applied what another node had committed a second ago,
+//! and only recent authentication failures matter.
 
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -90,7 +90,7 @@ pub(crate) fn probe(lab: &Lab) -> Observation {
 
 fn metrics(member: &Member) -> Metrics {
     Metrics(member.quick.get("/metrics").unwrap_or_else(|error| {
-        debug!("{} shows no metrics: {error}", member.address);
+        debug!("cannot fetch metrics from {}: {error}", member.address);
         String::new()
     }))
 }

@@ -1,4 +1,4 @@
-//! What can be wrong with a cluster: each finding is one definition, and looks only at what was collected.
+//! The checks of `synod doctor`. Each is one [`Rule`], a pure function of the collected [`Observation`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -83,10 +83,10 @@ pub(crate) const RULES: [Rule; 22] = [
     Rule {
         name: "no_leader",
         severity: Severity::Error,
-        meaning: "no node knows a leader",
+        meaning: "no node has a leader",
         check: no_leader,
-        advice: "no write is possible; start the members that are down, or repair the network, until a majority hears each \
-                 other",
+        advice: "writes are unavailable; start the members that are down, or repair the network, until a majority is \
+                 connected",
     },
     Rule {
         name: "entries_lost",
@@ -97,65 +97,65 @@ pub(crate) const RULES: [Rule; 22] = [
                 report.status.memory.alarm.map(|epoch| format!("has entries that the leader of epoch {epoch} lacks"))
             })
         },
-        advice: "more disks were lost or set back than the cluster can survive; keep this node's directory, and run 'synod \
-                 verify' on those of all nodes",
+        advice: "more disks were lost or rolled back than the cluster tolerates; keep this node's data directory, and \
+                 run 'synod verify' on every node's",
     },
     Rule {
         name: "states_differ",
         severity: Severity::Error,
         meaning: "nodes that have applied the same entries have different states",
         check: states_differ,
-        advice: "keep the node that leads, and replace the others in turn: 'synod help operating', Limits of keys and values",
+        advice: "keep the leader, and replace the other members one at a time (see 'synod help reconfiguration')",
     },
     Rule {
         name: "other_cluster",
         severity: Severity::Error,
         meaning: "the nodes at the members' addresses have different cluster IDs",
         check: other_cluster,
-        advice: "stop the node that is in the wrong cluster, and start it without --new, with its own or an empty \
-                 directory, and with --member for another member",
+        advice: "stop the node that is in the wrong cluster, and restart it without --new, with its own data directory \
+                 or an empty one, and with --member pointing to another member",
     },
     Rule {
         name: "disk_full",
         severity: Severity::Error,
-        meaning: "a node refuses writes, because its disk is full",
+        meaning: "a node rejects writes because its disk is full",
         check: |observation| {
             each(observation, |report| {
-                report.status.disk.as_ref().map(|_| "refuses writes, because its disk is full".to_owned())
+                report.status.disk.as_ref().map(|_| "rejects writes because its disk is full".to_owned())
             })
         },
-        advice: "make room on that disk; the node goes on by itself",
+        advice: "free disk space; the node resumes automatically",
     },
     Rule {
         name: "left_behind",
         severity: Severity::Error,
-        meaning: "a node with an empty memory is in an earlier generation than the others, which do not hear it",
+        meaning: "a node without state is in an older generation than the others, which ignore it",
         check: left_behind,
-        advice: "the cluster was restored from a backup: start that node again with --generation, which is that of the \
-                 others",
+        advice: "the cluster was restored from a backup: restart that node with --generation set to the others' \
+                 generation",
     },
     Rule {
         name: "memory_damaged",
         severity: Severity::Error,
-        meaning: "a node has lost a part of its memory, and has not recovered it",
+        meaning: "a node has lost persistent state and has not recovered it",
         check: |observation| each(observation, memory_damaged),
-        advice: "start the members that are down, and wait for the repair; if too few are left that remember, see 'synod \
-                 recover --help'",
+        advice: "start the members that are down, and wait for recovery; if too few members have intact state, see \
+                 'synod recover --help'",
     },
     Rule {
         name: "unreachable",
         severity: Severity::Warning,
-        meaning: "a member does not answer",
+        meaning: "a member is unreachable",
         check: unreachable,
-        advice: "start it, or repair the network; if it is lost for good, remove it and add another: 'synod help operating', \
-                 Members",
+        advice: "start it, or repair the network; if it is permanently lost, replace it \
+                 (see 'synod help reconfiguration')",
     },
     Rule {
         name: "closed",
         severity: Severity::Warning,
-        meaning: "a member runs, but was not examined, because it does not serve this caller",
+        meaning: "a member is running but was not examined, because it rejects this client",
         check: closed,
-        advice: "call it as it wants to be called: with --tls-ca if it speaks TLS, and with --user if it asks who calls",
+        advice: "use --tls-ca if it requires TLS, and --user if it requires authentication",
     },
     Rule {
         name: "no_contacts",
@@ -167,86 +167,86 @@ pub(crate) const RULES: [Rule; 22] = [
     Rule {
         name: "handoff",
         severity: Severity::Warning,
-        meaning: "single values and registers have not moved to the present members yet",
+        meaning: "Paxos instances and registers have not been handed off to the current members yet",
         check: handoff,
-        advice: "if this lasts, start a majority of the former members, with this release",
+        advice: "if this persists, start a majority of the former members on this release",
     },
     Rule {
         name: "cut_off",
         severity: Severity::Warning,
-        meaning: "a node knows no leader, while others do",
+        meaning: "a node has no leader while others have one",
         check: cut_off,
         advice: "repair the network between it and the others",
     },
     Rule {
         name: "lag",
         severity: Severity::Warning,
-        meaning: "a node has not applied what another one had a second before",
+        meaning: "a node has not applied entries that were committed a second earlier",
         check: lag,
-        advice: "compare its disk, its processors and its network with those of the other nodes",
+        advice: "compare its disk, CPU and network with the other nodes'",
     },
     Rule {
         name: "disk_low",
         severity: Severity::Warning,
-        meaning: "less than a tenth of a disk is free, or less than 1 GB",
+        meaning: "free disk space is below 10 % or below 1 GB",
         check: |observation| each(observation, |report| disk_low(&report.metrics)),
-        advice: "make room on that disk before the node refuses writes",
+        advice: "free disk space before the node starts rejecting writes",
     },
     Rule {
         name: "slow_syncs",
         severity: Severity::Warning,
-        meaning: "more than one sync in a hundred took longer than 0.256 s",
+        meaning: "more than 1 % of fsyncs took longer than 0.256 s",
         check: |observation| each(observation, |report| slow_syncs(&report.metrics)),
-        advice: "each write waits for the disks of a majority; use a faster disk, or one that others use less",
+        advice: "every write waits for an fsync on a majority; use a faster or less busy disk",
     },
     Rule {
         name: "limits",
         severity: Severity::Warning,
-        meaning: "80 % of a limit of keys and values are used",
+        meaning: "80 % of a storage limit is used",
         check: limits,
-        advice: "delete keys, or raise the limit with 'limits' in the shell, before writes are refused",
+        advice: "delete keys, or raise the limit with 'limits' in the shell, before writes are rejected",
     },
     Rule {
         name: "certificate",
         severity: Severity::Warning,
         meaning: "a certificate expires in less than 30 days",
         check: |observation| each(observation, certificate),
-        advice: "put a new certificate in its place, and send the node a SIGHUP: 'synod certs node --help'",
+        advice: "replace it and send the node SIGHUP (see 'synod certs node --help')",
     },
     Rule {
         name: "refused_calls",
         severity: Severity::Warning,
-        meaning: "calls are refused because of their secrets, now or often",
+        meaning: "requests failed authentication in the last second, or do so often",
         check: |observation| each(observation, refused_calls),
-        advice: "look for a program with an old secret, or one that guesses",
+        advice: "look for a client with an outdated secret, or for a brute-force attack",
     },
     Rule {
         name: "even_members",
         severity: Severity::Warning,
-        meaning: "with one member less, as many could fail",
+        meaning: "the number of members is even, so one fewer would tolerate as many failures",
         check: even_members,
-        advice: "add one, or remove one: 'synod help operating', Members",
+        advice: "add or remove a member (see 'synod help reconfiguration')",
     },
     Rule {
         name: "clocks_differ",
         severity: Severity::Warning,
         meaning: "the clocks of two machines differ by more than a second",
         check: clocks_differ,
-        advice: "let all machines take their time from the same servers (NTP)",
+        advice: "synchronise all machines with the same NTP servers",
     },
     Rule {
         name: "versions_differ",
         severity: Severity::Warning,
         meaning: "the nodes run different versions",
         check: versions_differ,
-        advice: "give all nodes the newest version, one after another",
+        advice: "upgrade all nodes to the newest version, one at a time",
     },
     Rule {
         name: "older_release",
         severity: Severity::Warning,
         meaning: "a node runs an older release than this program",
         check: |observation| each(observation, older_release),
-        advice: "upgrade it; until then, the checks that need newer status members or metrics skip it",
+        advice: "upgrade it; until then, checks that need newer status fields or metrics skip it",
     },
 ];
 
@@ -266,7 +266,7 @@ fn logs(observation: &Observation) -> impl Iterator<Item = (&Node, &StrongStatus
 }
 
 fn hears(log: &StrongStatus, members: usize) -> String {
-    format!("hears {} of {members} members, itself included", log.hears.len() + 1)
+    format!("is connected to {} of {members} members, including itself", log.hears.len() + 1)
 }
 
 fn no_leader(observation: &Observation) -> Vec<String> {
@@ -275,7 +275,7 @@ fn no_leader(observation: &Observation) -> Vec<String> {
     }
     let each = logs(observation).map(|(node, log)| format!("{} {}", node.id, hears(log, observation.nodes.len())));
     let each: Vec<String> = each.collect();
-    if each.is_empty() { each } else { vec![format!("no node knows a leader ({})", each.join("; "))] }
+    if each.is_empty() { each } else { vec![format!("no node has a leader ({})", each.join("; "))] }
 }
 
 fn cut_off(observation: &Observation) -> Vec<String> {
@@ -284,7 +284,7 @@ fn cut_off(observation: &Observation) -> Vec<String> {
     }
     let lost = logs(observation).filter(|(_, log)| log.leader.is_none());
     let tell = |(node, log): (&Node, &StrongStatus)| {
-        format!("node {} knows no leader, while others do; it {}", node.id, hears(log, observation.nodes.len()))
+        format!("node {} has no leader while others have one; it {}", node.id, hears(log, observation.nodes.len()))
     };
     lost.map(tell).collect()
 }
@@ -296,7 +296,7 @@ fn silent(observation: &Observation, is_closed: bool) -> impl Iterator<Item = (&
 }
 
 fn unreachable(observation: &Observation) -> Vec<String> {
-    silent(observation, false).map(|(node, why)| format!("member {} does not answer: {why}", node.id)).collect()
+    silent(observation, false).map(|(node, why)| format!("member {} is unreachable: {why}", node.id)).collect()
 }
 
 fn closed(observation: &Observation) -> Vec<String> {
@@ -317,15 +317,16 @@ fn no_contacts(observation: &Observation) -> Vec<String> {
 
 fn handoff(observation: &Observation) -> Vec<String> {
     let waiting = answering(observation).find(|(_, report)| report.status.handoff);
-    let finding =
-        |(node, _): (&Node, _)| format!("node {} waits for the single values and registers of former members", node.id);
+    let finding = |(node, _): (&Node, _)| {
+        format!("node {} is waiting for the handoff of Paxos instances and registers from former members", node.id)
+    };
     waiting.map(finding).into_iter().collect()
 }
 
 fn even_members(observation: &Observation) -> Vec<String> {
     match observation.nodes.len() {
         count @ 2.. if count.is_multiple_of(2) => {
-            vec![format!("of {count} members {} may fail, no more than of {}", (count - 1) / 2, count - 1)]
+            vec![format!("fault tolerance is {} with {count} members, the same as with {}", (count - 1) / 2, count - 1)]
         }
         _ => Vec::new(),
     }
@@ -343,7 +344,7 @@ fn states_differ(observation: &Observation) -> Vec<String> {
     differ
         .map(|((_, applied), hashes)| {
             let sides: Vec<String> = hashes.into_values().map(|nodes| nodes.join(", ")).collect();
-            format!("the states after entry {applied} differ between the nodes {}", sides.join(" and "))
+            format!("the state at log index {applied} differs between nodes {}", sides.join(" and "))
         })
         .collect()
 }
@@ -356,8 +357,7 @@ fn left_behind(observation: &Observation) -> Vec<String> {
         // The nodes of the old cluster, which may run, can have told it that it has forgotten everything.
         let is_empty = !memory.blank_until.is_empty() || memory.forgotten.len() == Part::ALL.len();
         let is_behind = generation < newest && is_empty;
-        is_behind
-            .then(|| format!("has an empty memory and is in generation {generation}, while others are in {newest}"))
+        is_behind.then(|| format!("has no state and is in generation {generation}, while others are in {newest}"))
     })
 }
 
@@ -380,9 +380,10 @@ fn memory_damaged(report: &NodeReport) -> Option<String> {
         .map(ToString::to_string)
         .collect();
     let waits =
-        if waits.is_empty() { String::new() } else { format!("; it waits for {}", Vec::from_iter(waits).join(", ")) };
+        if waits.is_empty() { String::new() } else { format!("; waiting for {}", Vec::from_iter(waits).join(", ")) };
     Some(format!(
-        "has lost a part of its memory and does not vote on it ({} damaged records, {entries} damaged entries of the log){waits}",
+        "has lost part of its persistent state and does not vote on that part ({} corrupt records, {entries} corrupt \
+         log entries){waits}",
         memory.damage.len()
     ))
 }
@@ -394,7 +395,7 @@ fn lag(observation: &Observation) -> Vec<String> {
     let behind = logs(observation).filter(|(_, log)| log.applied < newest);
     behind
         .map(|(node, log)| {
-            format!("node {} is {} entries behind what others had a second before", node.id, newest - log.applied)
+            format!("node {} is {} entries behind the commit index of a second ago", node.id, newest - log.applied)
         })
         .collect()
 }
@@ -409,7 +410,7 @@ fn slow_syncs(metrics: &Metrics) -> Option<String> {
     let name = "synod_disk_wal_fsync_duration_seconds";
     let all = metrics.of(&format!("{name}_count"))?;
     let slow = all - metrics.of(&format!("{name}_bucket{{le=\"{SLOW_SYNC}\"}}"))?;
-    (slow > all * SLOW_PART).then(|| format!("needed more than {SLOW_SYNC} s for {slow} of {all} syncs of its disk"))
+    (slow > all * SLOW_PART).then(|| format!("took more than {SLOW_SYNC} s for {slow} of {all} fsyncs"))
 }
 
 /// All nodes keep the same keys, so the one that has applied most is enough.
@@ -433,7 +434,7 @@ fn refused_calls(report: &NodeReport) -> Option<String> {
     let lately = if report.before.0.is_empty() { 0.0 } else { refused - total(&report.before) };
     let is_often = refused > REFUSED_A_SECOND * (report.status.uptime_ms as f64 / 1000.0);
     (lately > 0.0 || is_often && refused > 1.0)
-        .then(|| format!("has refused {refused} calls because of their secrets, {lately} of them in the last second"))
+        .then(|| format!("has rejected {refused} requests during authentication, {lately} of them in the last second"))
 }
 
 fn clocks_differ(observation: &Observation) -> Vec<String> {
@@ -448,10 +449,7 @@ fn clocks_differ(observation: &Observation) -> Vec<String> {
     if differ - within <= CLOCK_SECONDS {
         return Vec::new();
     }
-    vec![format!(
-        "the clock of node {} is {differ:.1} s ahead of that of node {} (by the time that each told, within {within:.1} s)",
-        first.id, last.id
-    )]
+    vec![format!("the clock of node {} is {differ:.1} s ahead of node {} (± {within:.1} s)", first.id, last.id)]
 }
 
 fn versions_differ(observation: &Observation) -> Vec<String> {

@@ -100,21 +100,20 @@ const CASES: &[Case] = &[
     (
         |observation| (0..3).for_each(|node| log(observation, node).leader = None),
         &["no_leader"],
-        "1 hears 3 of 3 members",
+        "1 is connected to 3 of 3 members",
     ),
-    (|observation| log(observation, 1).leader = None, &["cut_off"], "node 2 knows no leader, while others do"),
+    (|observation| log(observation, 1).leader = None, &["cut_off"], "node 2 has no leader while others have one"),
     (
         |observation| observation.nodes[2].report = Err("c:1 refuses".to_owned()),
         &["unreachable"],
-        "member 3 does not answer: c:1 refuses: start",
+        "member 3 is unreachable: c:1 refuses: start",
     ),
     (
         |observation| {
-            (observation.nodes[2].report, observation.nodes[2].is_closed) =
-                (Err("c:1 speaks TLS only".to_owned()), true)
+            (observation.nodes[2].report, observation.nodes[2].is_closed) = (Err("c:1 requires TLS".to_owned()), true)
         },
         &["closed"],
-        "member 3 was not examined: c:1 speaks TLS only: call it as it wants to be called: with --tls-ca",
+        "member 3 was not examined: c:1 requires TLS: use --tls-ca",
     ),
     (
         |observation| report(observation, 0).status.memory.alarm = Some(Ballot { round: 4, node: id(3) }),
@@ -124,7 +123,7 @@ const CASES: &[Case] = &[
     (
         |observation| log(observation, 0).state_hash = "xyz".to_owned(),
         &["states_differ"],
-        "after entry 10 differ between the nodes 2, 3 and 1",
+        "at log index 10 differs between nodes 2, 3 and 1",
     ),
     (
         |observation| {
@@ -139,11 +138,11 @@ const CASES: &[Case] = &[
         &["no_contacts"],
         "member 1 name only itself, so it could start a second cluster after a disk loss: add --member",
     ),
-    (|observation| report(observation, 1).status.handoff = true, &["handoff"], "node 2 waits for the single values"),
+    (|observation| report(observation, 1).status.handoff = true, &["handoff"], "node 2 is waiting for the handoff"),
     (
         |observation| report(observation, 0).status.disk = Some("reserve".to_owned()),
         &["disk_full"],
-        "node 1 refuses writes",
+        "node 1 rejects writes",
     ),
     (
         |observation| {
@@ -152,7 +151,7 @@ const CASES: &[Case] = &[
                 RecoveryStatus { gaps, blank_until: vec![id(1)], ..RecoveryStatus::default() };
         },
         &["memory_damaged"],
-        "3 damaged entries of the log); it waits for 1:",
+        "3 corrupt log entries); waiting for 1:",
     ),
     (
         |observation| {
@@ -161,7 +160,7 @@ const CASES: &[Case] = &[
                 RecoveryStatus { blank_until: vec![id(1)], ..RecoveryStatus::default() };
         },
         &["left_behind", "memory_damaged"],
-        "node 3 has an empty memory and is in generation 1, while others are in 4: the cluster was restored",
+        "node 3 has no state and is in generation 1, while others are in 4: the cluster was restored",
     ),
     (
         |observation| (log(observation, 2).applied, log(observation, 2).state_hash) = (4, "old".to_owned()),
@@ -178,7 +177,7 @@ const CASES: &[Case] = &[
             with(&mut report(observation, 0).metrics, "synod_disk_wal_fsync_duration_seconds_bucket{le=\"0.256\"}", 980)
         },
         &["slow_syncs"],
-        "more than 0.256 s for 20 of 1000 syncs",
+        "more than 0.256 s for 20 of 1000 fsyncs",
     ),
     (
         |observation| (0..3).for_each(|node| log(observation, node).kv.used.keys = 8_000_000),
@@ -193,7 +192,7 @@ const CASES: &[Case] = &[
     (
         |observation| with(&mut report(observation, 0).metrics, "synod_access_wrong_secrets_total", 6),
         &["refused_calls"],
-        "refused 6 calls because of their secrets, 1 of them in the last second",
+        "rejected 6 requests during authentication, 1 of them in the last second",
     ),
     (
         |observation| {
@@ -201,13 +200,17 @@ const CASES: &[Case] = &[
             report(observation, 0).before = report(observation, 0).metrics.clone();
         },
         &["refused_calls"],
-        "refused 405 calls because of their secrets, 0 of them",
+        "rejected 405 requests during authentication, 0 of them",
     ),
-    (|observation| observation.nodes.push(node(4)), &["even_members"], "of 4 members 1 may fail, no more than of 3"),
+    (
+        |observation| observation.nodes.push(node(4)),
+        &["even_members"],
+        "fault tolerance is 1 with 4 members, the same as with 3",
+    ),
     (
         |observation| report(observation, 1).clock = Some(Clock { ahead: -2.0, within: 0.2 }),
         &["clocks_differ"],
-        "the clock of node 3 is 9.3 s ahead of that of node 2 (by the time that each told, within 0.2 s)",
+        "the clock of node 3 is 9.3 s ahead of node 2 (± 0.2 s)",
     ),
     // Too uncertain to be said.
     (|observation| report(observation, 1).clock = Some(Clock { ahead: 5.0, within: 1.5 }), &[], ""),
@@ -247,7 +250,7 @@ const CASES: &[Case] = &[
             report(observation, 2).status.disk = Some("full".to_owned());
         },
         &["disk_full", "versions_differ"],
-        "error: node 3 refuses writes",
+        "error: node 3 rejects writes",
     ),
 ];
 

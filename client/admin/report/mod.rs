@@ -1,7 +1,7 @@
-//! `synod report`: what is known of a running cluster as a file, for people who help.
+//! `synod report`: creates a redacted support bundle from a running cluster.
 //!
-//! No value of a user is in it, no name of a key, a file or an instance, and no secret. What could hold one is left out
-//! or emptied here; metrics and findings only count.
+//! The bundle contains no user values, no names of keys, files or instances, and no secrets. Fields that could hold
+//! them are omitted or cleared; metrics and findings contain only counts.
 
 mod redact;
 
@@ -34,15 +34,15 @@ pub(crate) struct ReportArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// The file to write; one that is there is replaced.
+    /// The bundle to write; an existing file is overwritten.
     #[arg(value_name = "FILE.tar.gz")]
     pub(crate) file: PathBuf,
 
-    /// Add a trace, as 'trace save' in the shell writes it; may be given several times.
+    /// Include a trace written by the shell's 'trace save'; repeatable.
     #[arg(long = "trace", value_name = "FILE")]
     pub(crate) traces: Vec<PathBuf>,
 
-    /// Add the log of a node, in its form for programs; may be given several times.
+    /// Include a node's diagnostic log (JSON lines); repeatable.
     #[arg(long = "log", value_name = "FILE")]
     pub(crate) logs: Vec<PathBuf>,
 }
@@ -58,7 +58,7 @@ pub(crate) fn run(args: &ReportArgs) -> Status {
     let given = match given(args) {
         Ok(given) => given,
         Err(why) => {
-            error!("{why}; no report was written");
+            error!("{why}; no support bundle was written");
             return Status::Usage;
         }
     };
@@ -70,11 +70,11 @@ pub(crate) fn run(args: &ReportArgs) -> Status {
     let observation = probe(&lab);
     let parts = [about(&observation, &findings(&observation)), given].concat();
     if let Err(error) = write(&args.file, &parts) {
-        error!("{}: {error}; no report was written", args.file.display());
+        error!("{}: {error}; no support bundle was written", args.file.display());
         return Status::Refused;
     }
     let list: String = parts.iter().map(|(name, bytes)| format!("  {name}, {} bytes\n", bytes.len())).collect();
-    output::print(&format!("{} has, without values, names of keys and secrets:\n{list}", args.file.display()), "")
+    output::print(&format!("Wrote {} (values, key names and secrets are redacted):\n{list}", args.file.display()), "")
 }
 
 /// What is known of the cluster.
@@ -142,8 +142,8 @@ fn write(file: &Path, parts: &[Part]) -> io::Result<()> {
 }
 
 pub(crate) const EXAMPLES: &str = "\
-The report has the status, the metrics and the addresses of the members, and what 'synod doctor' finds. Values, names of
-keys, files and instances, posts and secrets are never in it: they are also taken out of traces and logs.
+The bundle contains each member's status, metrics and address, and the findings of 'synod doctor'. Values, posts,
+secrets and the names of keys, files and instances are never included, and are redacted from traces and logs.
 
 Examples:
   synod report problem.tar.gz

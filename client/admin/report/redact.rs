@@ -1,4 +1,4 @@
-//! Takes out of a report what users wrote: values, names of keys, files and instances, and secrets.
+//! Redacts user data from a support bundle: values, secrets, and names of keys, files and instances.
 
 use serde_json::{Map, Value as Json};
 use synod::api::Status as NodeStatus;
@@ -42,7 +42,7 @@ pub(super) fn trace(text: &str) -> Result<String, String> {
 pub(super) fn log(text: &str) -> Result<String, String> {
     let lines: Vec<Map<String, Json>> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     if lines.is_empty() && !text.trim().is_empty() {
-        return Err("it is no log in the form for programs (lines of JSON)".to_owned());
+        return Err("not a diagnostic log in JSON lines format".to_owned());
     }
     Ok(lines.iter().map(|line| format!("{}\n", harmless(line))).collect())
 }
@@ -53,7 +53,7 @@ fn harmless(line: &Map<String, Json>) -> Json {
         |module: &str| of("target").strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"));
     let known = ["at", "level", "target", "thread"].map(|name| (name.to_owned(), Json::from(of(name))));
     let tells = HARMLESS.iter().any(|module| is_of(module)) && LEVELS.contains(&of("level"));
-    let message = if tells { without_quotes(of("message")) } else { "(left out)".to_owned() };
+    let message = if tells { without_quotes(of("message")) } else { "(redacted)".to_owned() };
     known.into_iter().chain([("message".to_owned(), message.into())]).collect::<Map<_, _>>().into()
 }
 
@@ -80,9 +80,9 @@ mod tests {
         for (level, target, message, stays) in [
             ("INFO", "synod::node::reports", "node 3 leads", "node 3 leads"),
             ("WARN", "synod::serve::running", "it's 'a' or \"b\" now", "it'…\" now"),
-            ("INFO", "synod::server", "hunter2", "(left out)"),
-            ("DEBUG", "synod::node::reports", "hunter2", "(left out)"),
-            ("ERROR", "synod::protocol::paxos", "decided as hunter2", "(left out)"),
+            ("INFO", "synod::server", "hunter2", "(redacted)"),
+            ("DEBUG", "synod::node::reports", "hunter2", "(redacted)"),
+            ("ERROR", "synod::protocol::paxos", "decided as hunter2", "(redacted)"),
         ] {
             assert_eq!(log(&line(level, target, message)).unwrap(), line(level, target, stays));
         }

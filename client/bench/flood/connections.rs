@@ -89,7 +89,7 @@ impl Flood {
             let lacks_alias = cfg!(target_os = "macos") && error.kind() == ErrorKind::AddrNotAvailable;
             let hint =
                 if lacks_alias { format!("; add it with 'sudo ifconfig lo0 alias {from}'") } else { String::new() };
-            Failure::Unavailable(format!("no connection from {from} to {to}: {error}{hint}"))
+            Failure::Unavailable(format!("cannot connect from {from} to {to}: {error}{hint}"))
         })?);
         flood.turn(interrupted);
         interrupted.check()?;

@@ -1,14 +1,14 @@
-//! `synod bench flood`: the service that honest clients get while many other connections flood the leader.
+//! `synod bench flood`: the service that legitimate clients get while many other connections flood the leader.
 //!
-//! The kinds of flood run one after the other, after a baseline without any. During each, some clients whose secret the
-//! leader has cached call it without pause, and new clients call it once: each on a new connection, with a secret that it
-//! has to hash. Floods come from other addresses than honest clients.
+//! Each kind of flood runs in turn, after a baseline without any. During each, clients whose secret the leader has
+//! cached send requests continuously, and new clients send one request each, on a new connection and with a secret that
+//! the leader has to hash. Floods use different source addresses from legitimate clients.
 //!
-//! | File | What is in it |
+//! | File | Contents |
 //! |---|---|
 //! | `connections` | the connections of the flood |
 //! | `honest` | the clients that are measured |
-//! | `rows` | what is printed |
+//! | `rows` | the output |
 
 mod connections;
 mod honest;
@@ -69,8 +69,9 @@ pub(super) fn run(args: &FloodArgs, interrupted: &AtomicBool) -> Result<Status, 
         Credentials::make(data.path(), calls).map_err(|error| Failure::Unavailable(error.to_string()))?;
     let testbed = Testbed::authenticated(&args.own, data, credentials.known.clone())?;
     // After the nodes were started: they are measured with the limit that they would have had.
-    setrlimit(Resource::Nofile, limit)
-        .map_err(|error| Failure::Unavailable(format!("raising the limit of descriptors to {needed}: {error}")))?;
+    setrlimit(Resource::Nofile, limit).map_err(|error| {
+        Failure::Unavailable(format!("cannot raise the file descriptor limit to {needed}: {error}"))
+    })?;
 
     let baseline = measure(&testbed, args, None, &mut credentials, interrupted)?;
     rows::first(args, &baseline);
@@ -88,8 +89,8 @@ pub(super) fn run(args: &FloodArgs, interrupted: &AtomicBool) -> Result<Status, 
 fn raised_limit(needed: u64, limit: Rlimit) -> Result<Rlimit, String> {
     match limit.maximum {
         Some(maximum) if maximum < needed => Err(format!(
-            "so many connections need {needed} descriptors, but the hard limit is {maximum}; choose fewer connections, or \
-             raise the limit (ulimit -Hn)"
+            "these connections need {needed} file descriptors, but the hard limit is {maximum}; use fewer \
+             connections, or raise the limit (ulimit -Hn)"
         )),
         maximum => Ok(Rlimit { current: limit.current.map(|current| current.max(needed)), maximum }),
     }
@@ -159,7 +160,7 @@ fn measure(
         let got = together(known).and_then(|known| Ok((known, together(new)?)));
         over.store(true, Ordering::Relaxed);
         let held = flood.map(ScopedJoinHandle::join).transpose();
-        let held = held.map_err(|_| Failure::Refused("the strangers' thread panicked".to_owned()))?;
+        let held = held.map_err(|_| Failure::Refused("the flood thread panicked".to_owned()))?;
         interrupted.check()?;
         let (known, new) = got?;
         let grown_kib = before.zip(most).map(|(before, most)| most - before);
@@ -171,7 +172,7 @@ fn measure(
 fn together(clients: Vec<ScopedJoinHandle<'_, Result<Measurements, Failure>>>) -> Result<Measurements, Failure> {
     let mut all = Measurements::new()?;
     for client in clients {
-        all.add(client.join().map_err(|_| Failure::Refused("a client's thread panicked".to_owned()))??)?;
+        all.add(client.join().map_err(|_| Failure::Refused("a client thread panicked".to_owned()))??)?;
     }
     Ok(all)
 }

@@ -22,12 +22,12 @@ pub(super) struct Row {
 }
 
 /// The share of the calls that were served; 0 if there were none.
-#[allow(clippy::cast_precision_loss, reason = "so many calls nobody waits for")]
+#[allow(clippy::cast_precision_loss, reason = "call counts stay far below 2^53")]
 fn share(measured: &Measurements) -> f64 {
     measured.operations as f64 / (measured.operations + measured.errors).max(1) as f64
 }
 
-#[allow(clippy::cast_precision_loss, reason = "so much memory no machine has")]
+#[allow(clippy::cast_precision_loss, reason = "sizes stay far below 2^53")]
 fn grown_mib(row: &Row) -> Option<f64> {
     row.grown_kib.map(|kib| kib as f64 / 1024.0)
 }
@@ -36,10 +36,10 @@ fn grown_mib(row: &Row) -> Option<f64> {
 pub(super) fn first(args: &FloodArgs, baseline: &Row) {
     if !args.json {
         line(format_args!(
-            "{} clients whom the leader knows and {} new ones, {} s beside each kind of stranger, {} nodes",
+            "{} known and {} new clients, {} s per flood, {} nodes",
             args.clients, args.newcomers, args.seconds, args.own.nodes
         ));
-        line(described("no strangers", baseline, baseline));
+        line(described("baseline", baseline, baseline));
     }
 }
 
@@ -48,7 +48,7 @@ pub(super) fn further(args: &FloodArgs, baseline: &Row, row: &Row) {
     if let Some((kind, count)) = row.kind
         && !args.json
     {
-        line(described(&format!("{count} {}, {} at the end", kind.name(), row.held), baseline, row));
+        line(described(&format!("{count} {}, {} still open", kind.name(), row.held), baseline, row));
     }
 }
 
@@ -60,7 +60,7 @@ fn described(beside: &str, baseline: &Row, row: &Row) -> String {
         });
         format!("{:.1} % served, p50 {p50}, p99 {p99}", 100.0 * share(got))
     };
-    let memory = grown_mib(row).map(|mib| format!("; memory +{mib:.1} MiB")).unwrap_or_default();
+    let memory = grown_mib(row).map(|mib| format!("; memory use +{mib:.1} MiB")).unwrap_or_default();
     format!("{beside}: known {}; new {}{memory}", of(&row.known, &baseline.known), of(&row.new, &baseline.new))
 }
 
@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(
             described("9 slow", &baseline, &flooded),
             "9 slow: known 25.0 % served, p50 4.00 ms (4.0x), p99 4.00 ms (4.0x); new 0.0 % served, p50 0.00 ms, p99 0.00 \
-             ms; memory +1.5 MiB"
+             ms; memory use +1.5 MiB"
         );
         let object = object(&flooded, &baseline);
         assert_eq!((&object["kind"], &object["held"], &object["memory_mib"]), (&json!("slow"), &json!(7), &json!(1.5)));

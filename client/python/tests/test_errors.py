@@ -250,7 +250,7 @@ class WithCredentials(unittest.TestCase):
             with Cluster(addresses, user=user, secret=given, ca=ca) as cluster, self.assertRaises(Forbidden) as caught:
                 cluster.kv.put("a", 2)
             self.assertEqual(caught.exception.code, 401)
-            self.assertIn("does not know this name and secret", str(caught.exception))
+            self.assertIn("authentication failed", str(caught.exception))
         with Cluster(f"https://{addresses[0]}", user="alice") as cluster, self.assertRaises(Unavailable) as caught:
             cluster.kv.put("a", 2)
         self.assertIn("certificate verify failed", str(caught.exception))
@@ -258,7 +258,7 @@ class WithCredentials(unittest.TestCase):
         self.assertNotIn("start the nodes", str(caught.exception))
         with Cluster(addresses, user="alice", timeout=30) as cluster, self.assertRaises(DefiniteError) as caught:
             cluster.kv.put("a", 2)
-        self.assertIn("speaks TLS", str(caught.exception))
+        self.assertIn("requires TLS", str(caught.exception))
 
 
 def run(*command):

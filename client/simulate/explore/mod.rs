@@ -1,7 +1,7 @@
-//! `synod explore`: serves one page on loopback that drives a simulated cluster by hand.
+//! `synod explore`: serves a page on loopback for stepping through a simulated cluster.
 //!
-//! The process has the [`Session`]. The page posts an [`Action`] to `/act`, and draws the answer. The server refuses
-//! posts of other origins and calls by other host names, as that of a node does.
+//! The process owns the [`Session`]. The page posts an [`Action`] to `/act` and renders the response. Like a node's
+//! HTTP server, this one rejects cross-origin posts and foreign host names.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -29,7 +29,7 @@ use crate::status::Status;
 /// The run with which the page begins.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct ExploreArgs {
-    /// A run that the page has saved, a trace of 'synod sim', or a trace of Paxos that the shell has saved.
+    /// A run saved from the page, a 'synod sim' trace, or a Paxos trace saved from the shell.
     #[arg(value_name = "FILE", conflicts_with_all = ["protocol", "nodes", "museum"])]
     pub(crate) file: Option<PathBuf>,
 
@@ -37,11 +37,11 @@ pub(crate) struct ExploreArgs {
     #[arg(long, value_name = "NAME", default_value_t)]
     pub(crate) protocol: Protocol,
 
-    /// How many nodes the cluster has.
+    /// Number of nodes.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_NODES)))]
     pub(crate) nodes: u32,
 
-    /// Begin with the run of this mistake; 'synod museum' lists them.
+    /// Start with the counterexample for this mistake; 'synod museum' lists them.
     #[arg(long, value_name = "NAME", value_parser = museum::find, conflicts_with_all = ["protocol", "nodes"])]
     pub(crate) museum: Option<&'static Exhibit>,
 
@@ -80,7 +80,8 @@ pub(crate) fn run(args: &ExploreArgs) -> Status {
             return fail(Status::Unavailable, &format!("cannot listen on port {port}: {why}; try another --port"));
         }
     };
-    let status = output::print(&format!("Open http://{}/ in a browser. Ctrl-C ends this.\n", server.local_addr()), "");
+    let status =
+        output::print(&format!("Open http://{}/ in a browser. Press Ctrl-C to stop.\n", server.local_addr()), "");
     if status == Status::Done {
         signals.forever().next();
     }
@@ -113,7 +114,7 @@ fn begin(args: &ExploreArgs) -> Result<Explorer, String> {
     }
 }
 
-/// What the page asks for, as JSON: `{"action": "choose", "choice": "crash 8000"}`.
+/// A request from the page, as JSON: `{"action": "choose", "choice": "crash 8000"}`.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "action", rename_all = "kebab-case")]
 enum Action {
@@ -144,7 +145,7 @@ enum Action {
     Correct,
 }
 
-/// The session, and what the page says above it.
+/// The session, and the notes that the page shows above it.
 struct Explorer {
     session: Session,
     notes: Vec<String>,
@@ -198,7 +199,7 @@ impl Explorer {
             Action::Go { position } => self.session.go_to(position)?,
             Action::Find { goal } => self.find(goal),
             Action::Follow => {
-                let way = self.way.as_ref().ok_or("no way is on offer; search for one first")?;
+                let way = self.way.as_ref().ok_or("no search result to follow; run a search first")?;
                 self.session.follow(way)?;
                 self.session.go_to(way.from)?;
             }
@@ -208,7 +209,7 @@ impl Explorer {
                 let (session, left_out) = self.session.with_mistake(None)?;
                 *self = Self::new(session);
                 self.notes.push("These are the same choices with correct nodes.".to_owned());
-                let note = || format!("They do not send every message of the other run: {left_out} left out.");
+                let note = || format!("They do not send every message of the original run: {left_out} skipped.");
                 self.notes.extend((left_out > 0).then(note));
             }
         }
@@ -218,12 +219,14 @@ impl Explorer {
     fn find(&mut self, goal: Goal) {
         (self.notes, self.way) = (Vec::new(), None);
         match self.session.find(goal) {
-            Some(way) if way.choices.is_empty() => self.notes.push("This run has done that already.".to_owned()),
+            Some(way) if way.choices.is_empty() => {
+                self.notes.push("This run has already reached that goal.".to_owned())
+            }
             Some(way) => self.offer(goal, way),
             None => {
                 let advice = match (goal, self.session.view().mistake) {
                     (Goal::Violation | Goal::TwoValues, None) => "Correct nodes should have none: pick a mistake.",
-                    _ => "It does not try every run: go to an earlier step, or take fewer nodes.",
+                    _ => "It is not exhaustive: go back to an earlier step, or use fewer nodes.",
                 };
                 self.notes.push(format!("The search found no way to {}. {advice}", goal.words()));
             }
@@ -248,7 +251,7 @@ struct Page(Mutex<Explorer>);
 
 impl Page {
     fn act(&self, body: &[u8]) -> Result<String, String> {
-        let action = serde_json::from_slice(body).map_err(|why| format!("this is no action: {why}"))?;
+        let action = serde_json::from_slice(body).map_err(|why| format!("invalid action: {why}"))?;
         let mut explorer = self.0.lock();
         explorer.act(action)?;
         Ok(explorer.json())
@@ -272,7 +275,7 @@ impl Service for Page {
             "/museum" => ok(JSON, &json!(EXHIBITS).to_string()),
             "/run" => Reply::text(200_u16, self.0.lock().session.save()),
             "/act" => self.act(request.body).map_or_else(|why| Reply::line(400, &why), |answer| ok(JSON, &answer)),
-            _ => Reply::line(404, "there is nothing here; the page is at /"),
+            _ => Reply::line(404, "not found; the page is at /"),
         };
         reply
             .with_header("Content-Security-Policy", POLICY)

@@ -8,7 +8,7 @@ const PACE_MS = 1200;
 const HANDLINGS = [
   ['deliver', 'Deliver', 'It arrives now'],
   ['drop', 'Drop', 'It is lost'],
-  ['double', 'Double', 'A copy is in flight too'],
+  ['double', 'Duplicate', 'A second copy is put in flight'],
   ['delay', 'Delay', '"Deliver all" and "Run" leave it in flight'],
   ['interrupt', 'Interrupt', 'It arrives, and its receiver crashes before its disk has synced'],
 ];
@@ -47,9 +47,9 @@ function act(task) {
 
 async function post(action, details = {}) {
   const reply = await fetch('/act', { method: 'POST', body: JSON.stringify({ action, ...details }) }).catch(() => {
-    throw new Error('synod explore does not answer. Start it again, and open the address that it prints.');
+    throw new Error('synod explore is not responding. Restart it and open the address that it prints.');
   });
-  if (!reply.ok) throw new Error(`Nothing has changed: ${await reply.text()}`);
+  if (!reply.ok) throw new Error(`Nothing was changed: ${await reply.text()}`);
   const answer = await reply.json();
   draw(answer);
   return answer;
@@ -186,7 +186,7 @@ function drawInvariants() {
   const verdict = violation
     ? `✗ Step ${violation.position} violates “${violation.rule}”`
     : `✓ All ${invariants.length} invariants hold`;
-  const comfort = conflict && !violation && 'That is safe: a majority has promised to refuse the older epoch.';
+  const comfort = conflict && !violation && 'That is safe: a majority has promised to reject the older epoch.';
   const details = [violation && `${violation.what}.`, conflict, comfort].filter(Boolean);
   $('checked').classList.toggle('bad', Boolean(violation));
   $('checked').replaceChildren(element('strong', {}, verdict), ...details.map((text) => element('p', {}, text)));
@@ -207,8 +207,8 @@ function nodeCard({ id, status, cells }, before) {
         before.cells[at]?.[1] === value ? value : element('mark', {}, value)),
     ])),
     element('div', { class: 'line' },
-      button('Crash', 'It loses its memory and what its disk has not synced', status === 'down'),
-      button('Restart', 'It starts from its disk', false),
+      button('Crash', 'It loses its volatile state and unsynced writes', status === 'down'),
+      button('Restart', 'It restarts from its persistent state', false),
       button('Timeout', 'Only its clock runs, until it sends something', status === 'down')));
 }
 
