@@ -1,6 +1,7 @@
-//! The HTTP server against a plain echo over `std::net` with a thread per connection, which knows the length of its
-//! requests beforehand and looks at none of them. Same payload, same clients, one run, turn by turn.
-//! `cargo bench --bench http_server` runs it.
+//! Compares the HTTP server with a thread-per-connection echo server over `std::net` that knows the request length in
+//! advance and parses nothing. Both get the same payload and clients, in alternating runs.
+//!
+//! Run with `cargo bench --bench http_server`.
 
 #![allow(clippy::print_stdout)] // it is what a benchmark is for
 
@@ -38,11 +39,11 @@ impl Service for Trivial {
 fn main() {
     let service = Arc::new(Trivial { body: vec![b'x'; REPLY_BYTES - 160] });
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let server = Server::open(listener, Options::default(), service).expect("a door");
+    let server = Server::open(listener, Options::default(), service).expect("an HTTP server");
     let request = request();
     let reply_bytes = one_reply(server.local_addr(), &request);
     let echo = echo(request.len(), reply_bytes);
-    println!("{} bytes in, {reply_bytes} bytes out, {TURNS} turns of {TURN:?} each", request.len());
+    println!("{} bytes in, {reply_bytes} bytes out, {TURNS} runs of {TURN:?} each", request.len());
     println!("connections  server  calls/s     p50     p99   p99.9      max");
     for connections in [1, 16, 64] {
         let (mut plain, mut ours) = (Vec::new(), Vec::new());
@@ -54,10 +55,10 @@ fn main() {
             ratios.push((ours.len() - b) as f64 / (plain.len() - a) as f64);
         }
         show(connections, "echo", &mut plain);
-        show(connections, "door", &mut ours);
+        show(connections, "http", &mut ours);
         ratios.sort_by(f64::total_cmp);
         let (low, median, high) = (ratios[0], ratios[TURNS / 2], ratios[TURNS - 1]);
-        println!("{connections:11}  ratio   {median:.2} (turns from {low:.2} to {high:.2}; goal 0.70)");
+        println!("{connections:11}  ratio   {median:.2} (runs from {low:.2} to {high:.2}; goal 0.70)");
     }
     new_calls(&server, &request);
     server.close(Duration::from_secs(5));
@@ -80,7 +81,7 @@ fn new_calls(server: &Server, request: &[u8]) {
         .collect();
     took.sort_unstable();
     let (p50, p99, max) = (took[NEW_CALLS / 2], took[NEW_CALLS * 99 / 100], took[NEW_CALLS - 1]);
-    println!("a new connection and its call beside them: p50 {p50:.0?}, p99 {p99:.0?}, max {max:.0?} (goal 50 ms)");
+    println!("connect and call while they are open: p50 {p50:.0?}, p99 {p99:.0?}, max {max:.0?} (goal 50 ms)");
     drop(idle);
 }
 

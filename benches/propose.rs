@@ -1,13 +1,14 @@
-//! Decisions a second, of a fresh instance per call, on five Synod processes and on five Python processes.
+//! Single-decree Paxos throughput, with a fresh instance per call, on five Synod processes and on five Python
+//! processes.
 //!
-//! `cargo bench --bench propose -- --seconds 3 --rounds 3`. The baseline is `naive_paxos.py` next to this file: naive
-//! Paxos on Python's `SimpleXMLRPCServer`, without a sync anywhere. It can ask its peers in turn or in threads, and
-//! over HTTP/1.0 or with connections kept alive; for each load the quickest of the four is measured. Both systems are
-//! driven by the same client, in turn, each time on fresh processes and an empty directory on the disk of the build.
+//! Run with `cargo bench --bench propose -- --seconds 3 --rounds 3`. The baseline is `naive_paxos.py`: naive Paxos on
+//! Python's `SimpleXMLRPCServer`, without any fsync. It can call its peers sequentially or from threads, over HTTP/1.0
+//! or with keep-alive; the fastest of the four variants is measured for each load. The same client drives both systems
+//! alternately, each time with fresh processes and an empty directory on the build's disk.
 //!
-//! Every call must return the caller's own value as chosen, and in the end every node must have the file of every
-//! decision. Synod writes most of those behind the decisions, so what was still to be written when the load ended is
-//! printed too, with the time until it was.
+//! Every call must return the client's own value as chosen, and at the end every node must have every decided file.
+//! Synod writes most of these files asynchronously, so the backlog at the end of the load and the time to drain it are
+//! printed too.
 #![allow(clippy::print_stdout, reason = "a benchmark prints what it found")]
 
 use std::fs::{self, File};
@@ -34,13 +35,13 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(180);
 const WARM_UP: Duration = Duration::from_millis(500);
 const TRIAL: Duration = Duration::from_millis(700);
 
-/// Measures decisions a second beside naive Paxos in Python.
+/// Compare Paxos throughput with naive Paxos in Python.
 #[derive(Debug, Parser)]
 struct Args {
-    /// How long a row is measured in each round.
+    /// Seconds per row and round.
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
-    /// How often each row is measured; the medians are printed.
+    /// Rounds per row; the medians are printed.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// Measure Synod alone.
@@ -87,8 +88,8 @@ impl System {
     const fn name(self) -> &'static str {
         match self {
             Self::Synod => "synod",
-            Self::Naive { threads: false, keep_alive: false } => "python: in turn, HTTP/1.0",
-            Self::Naive { threads: false, keep_alive: true } => "python: in turn, keep-alive",
+            Self::Naive { threads: false, keep_alive: false } => "python: serial, HTTP/1.0",
+            Self::Naive { threads: false, keep_alive: true } => "python: serial, keep-alive",
             Self::Naive { threads: true, keep_alive: false } => "python: threads, HTTP/1.0",
             Self::Naive { threads: true, keep_alive: true } => "python: threads, keep-alive",
         }
@@ -137,9 +138,9 @@ fn main() {
     }
     let python = !args.no_baseline && has_python();
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let sync = time_of_a_sync().expect("the directory of the build can be written");
+    let sync = time_of_a_sync().expect("the build directory is writable");
     println!("{cores} cores; a synced append of 4 KiB takes {:.2} ms in {}", sync * 1e3, env!("CARGO_TARGET_TMPDIR"));
-    println!("{} rounds of {} s a row, medians; a fresh instance per call\n", args.rounds, args.seconds);
+    println!("{} rounds of {} s per row, medians; a fresh instance per call\n", args.rounds, args.seconds);
     println!("{}", Row::HEAD.join("\n"));
     let loads: Vec<&Load> =
         LOADS.iter().filter(|load| args.only.as_ref().is_none_or(|only| only == load.name)).collect();
@@ -161,7 +162,7 @@ fn main() {
         let verdict = if ratio >= load.goal { "reached" } else { "MISSED" };
         println!("{:<10} ratio {ratio:.1} (rounds: {}), goal {}: {verdict}\n", "", each.join(", "), load.goal);
     }
-    println!("\nevery call returned its own value as chosen, and every node has the file of every decision");
+    println!("\nevery call returned its own value as chosen, and every node has every decided file");
 }
 
 /// Prints as a line of the table.
@@ -173,8 +174,8 @@ struct Row<'a> {
 
 impl Row<'_> {
     const HEAD: [&'static str; 2] = [
-        "                                                                    files pending,      all nodes, a decision",
-        "clients    system                       decisions/s    p50 ms    p99 ms  then written in   commits  messages",
+        "                                                                    files pending,       per value, all nodes",
+        "clients    system                          chosen/s    p50 ms    p99 ms  then written in   commits  messages",
     ];
 }
 
@@ -204,7 +205,7 @@ fn has_python() -> bool {
     let ran = Command::new("python3").arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
     let found = ran.is_ok_and(|status| status.success());
     if !found {
-        println!("python3 is missing, so there is no baseline to compare with: only Synod is measured");
+        println!("python3 not found; measuring Synod without a baseline");
     }
     found
 }
@@ -273,7 +274,10 @@ impl Caller {
             let answer: Result<Proposed, CallError> = client.call("propose", &(value, &instance));
             let end = Instant::now();
             let proposed = answer.unwrap_or_else(|error| panic!("instance {instance} at {address}: {error}"));
-            assert!(proposed.outcome == "yours" && proposed.value == value, "instance {instance}: not as it should be");
+            assert!(
+                proposed.outcome == "yours" && proposed.value == value,
+                "instance {instance}: another value was chosen"
+            );
             caller.calls += 1;
             if end >= until {
                 return caller;
@@ -296,7 +300,7 @@ struct Cluster {
 impl Cluster {
     fn start(system: System) -> Result<Self, String> {
         let data = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).map_err(|error| error.to_string())?;
-        let ports = free_ports().ok_or("no five free ports in a row")?;
+        let ports = free_ports().ok_or("cannot find five consecutive free ports")?;
         let mut cluster = Self {
             processes: Vec::new(),
             addresses: ports.iter().map(|port| format!("127.0.0.1:{port}")).collect(),
@@ -321,7 +325,7 @@ impl Cluster {
             let Err(error) = answer else { return Ok(()) };
             if self.processes[at].try_wait().is_ok_and(|ended| ended.is_some()) || Instant::now() > deadline {
                 let said = fs::read_to_string(self.nodes[at].join("node.log")).unwrap_or_default();
-                return Err(format!("the node at {} does not answer: {error}\n{said}", self.addresses[at]));
+                return Err(format!("the node at {} does not respond: {error}\n{said}", self.addresses[at]));
             }
             thread::sleep(Duration::from_millis(5));
         }
@@ -356,7 +360,7 @@ impl Cluster {
         }
     }
 
-    /// Every node has the file of every decision, and says what was decided.
+    /// Checks that every node has every decided file, and has learned the first value.
     fn check_files(&self, system: System, decisions: u64) {
         for (address, node) in self.addresses.iter().zip(&self.nodes) {
             let dir = match system {
@@ -364,9 +368,9 @@ impl Cluster {
                 System::Naive { .. } => node.join("decisions"),
             };
             let files = fs::read_dir(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display())).count() as u64;
-            assert_eq!(files, decisions, "files in {}, of as many decisions", dir.display());
-            let first: Decided = Client::new(address, TIMEOUT).call("decided", &("0-0",)).expect("a node answers");
-            assert!(first.decided && first.value == Some(0), "{address} does not know what was decided");
+            assert_eq!(files, decisions, "expected one file per chosen value in {}", dir.display());
+            let first: Decided = Client::new(address, TIMEOUT).call("decided", &("0-0",)).expect("a node responds");
+            assert!(first.decided && first.value == Some(0), "{address} has not learned the chosen value");
         }
     }
 }

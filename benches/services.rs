@@ -1,8 +1,7 @@
-//! How many entries a second the services apply on one core, beside what a plain map of texts to bytes costs on the same
-//! data.
+//! Apply throughput of the replicated state machine on one core, compared with inserts into a plain `BTreeMap`.
 //!
-//! `cargo bench --bench services`. Each case runs in turns with the plain map's insert, so that what slows the machine
-//! slows both. What the log, the disk and the wire cost is not in here.
+//! Run with `cargo bench --bench services`. Each case alternates with the plain map, so that machine noise affects
+//! both. The costs of the replicated log, the disk and the network are excluded.
 #![allow(clippy::print_stdout, reason = "a benchmark reports to the terminal")]
 
 use std::collections::BTreeMap;
@@ -38,9 +37,9 @@ const CASES: [Case; 8] = [
     Case { name: "kv put", entry: put, clone_every: None },
     Case { name: "kv put, exactly once", entry: put_once, clone_every: None },
     Case { name: "kv put, a clone every 1000", entry: put, clone_every: Some(1000) },
-    Case { name: "kv put, with a history", entry: put_kept, clone_every: None },
+    Case { name: "kv put, with key history", entry: put_kept, clone_every: None },
     Case { name: "kv txn, 2 compares, 2 puts", entry: transaction, clone_every: None },
-    Case { name: "kv cas, lost", entry: cas_lost, clone_every: None },
+    Case { name: "kv cas, conflict", entry: cas_lost, clone_every: None },
     Case { name: "files append, 64 bytes", entry: append, clone_every: None },
     Case { name: "lock acquire, release", entry: lock, clone_every: None },
 ];

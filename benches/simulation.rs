@@ -1,7 +1,7 @@
-//! How many protocol steps a second the simulation takes, and whether any of many seeds violates an invariant.
+//! Simulation throughput in protocol steps per second, with invariant checks over many seeds.
 //!
-//! `cargo bench --bench simulation -- --seeds 100000`. A tenth of the seeds runs on one core first, then all of them
-//! run on all cores; the tenth must come to the same there. Leaves with 1 and the seed if an invariant did not hold.
+//! Run with `cargo bench --bench simulation -- --seeds 100000`. A tenth of the seeds runs on one core, then all seeds
+//! run on all cores; that tenth must give identical results. On a violation it prints the seed and exits with 1.
 #![allow(clippy::print_stdout, reason = "a benchmark prints what it found")]
 
 use std::process::ExitCode;
@@ -67,14 +67,14 @@ fn measure(args: &Args) -> Result<(), String> {
     if let Some(lowest) = violations.first() {
         let more: Vec<String> = violations.iter().skip(1).take(20).map(|other| other.seed.to_string()).collect();
         return Err(format!(
-            "{lowest}\n{} of {} seeds violate; the next: {}",
+            "{lowest}\n{} of {} seeds failed; next failing seeds: {}",
             violations.len(),
             args.seeds,
             more.join(", ")
         ));
     }
     if let Some((one, _)) = on_one.iter().zip(&all).find(|(one, many)| one != many) {
-        return Err(format!("seed {} did not run the same twice", one.seed));
+        return Err(format!("seed {} is not deterministic", one.seed));
     }
 
     let mut tally = Tally::default();

@@ -1,4 +1,4 @@
-# The program in an image, for nodes and for simulations:
+# Container image for nodes and simulations:
 #   docker build -f packaging/Dockerfile -t synod .
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /synod
@@ -9,11 +9,11 @@ FROM debian:bookworm-slim
 # curl is for the health check.
 RUN apt-get update && apt-get install -y --no-install-recommends curl && rm -rf /var/lib/apt/lists/*
 COPY --from=build /usr/local/bin/synod /usr/local/bin/
-# New volumes take over the owner of these directories.
+# New volumes inherit the owner of these directories.
 RUN install -d -o 10001 -g 10001 -m 700 /var/lib/synod /etc/synod
 USER 10001:10001
 WORKDIR /var/lib/synod
 EXPOSE 7001
-# Whether the node can serve. With TLS, or on another port, the container's own health check must say so.
+# Readiness check. Override it when using TLS or another port.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["curl", "-fsS", "http://127.0.0.1:7001/readyz"]
 ENTRYPOINT ["synod"]

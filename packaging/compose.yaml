@@ -1,6 +1,6 @@
 # Three nodes in containers on one machine, on the ports 7001 to 7003 of 127.0.0.1:
 #   docker compose -f packaging/compose.yaml up -d
-#   docker compose -f packaging/compose.yaml logs secrets     # has the secret of admin
+#   docker compose -f packaging/compose.yaml logs secrets     # shows the admin secret
 #   docker compose -f packaging/compose.yaml exec -e SYNOD_SECRET=... node1 \
 #     synod --connect node1:7001 --user admin
 name: synod
@@ -30,7 +30,7 @@ x-node: &node
       target: /etc/synod.toml
 
 services:
-  # Makes the secrets once.
+  # Creates the secrets on the first run.
   secrets:
     <<: *image
     entrypoint: [/bin/sh, -ec]

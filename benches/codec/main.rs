@@ -1,9 +1,9 @@
-//! How fast the codec is, beside others on the same data: quick-xml alone, which it stands on, the crates dxr and
-//! serde_xmlrpc, and Python's `xmlrpc.client`.
+//! Compares the XML-RPC codec with others on the same data: bare quick-xml (the codec's fallback for unusual markup),
+//! the crates dxr and serde_xmlrpc, and Python's `xmlrpc.client`.
 //!
-//! `cargo bench -p synod-codec-bench` lets criterion measure each case, and then prints a table of all of them, measured by
-//! turns in this very run, so that what slows the machine slows all alike. The instruction counts are callgrind's: this
-//! program runs itself with `--case NAME --times N` under valgrind, if there is one.
+//! `cargo bench -p synod-codec-bench` runs each case under criterion, then prints a table from interleaved runs, so
+//! that machine noise affects all Rust cases alike. Instruction counts come from callgrind: if valgrind is installed,
+//! this program runs itself under it with `--case NAME --times N`.
 
 #![allow(clippy::print_stdout, reason = "a benchmark reports to the terminal")]
 
@@ -295,11 +295,11 @@ fn table(cases: &[Case]) {
     measured.sort_by_key(|line| (line.message, line.work, line.engine != OURS));
 
     let [(_, call), (_, response)] = documents();
-    println!("\nThe call has {} bytes, the response {}. Times are the best of many turns.", call.len(), response.len());
-    println!("theirs/ours: how many times as long the others take; goal: at least.\n");
+    println!("\nThe call has {} bytes, the response {}. Times are the best of many runs.", call.len(), response.len());
+    println!("theirs/ours: their time divided by ours; goal: the minimum ratio.\n");
     println!(
         "| {:8} | {:6} | {:12} | {:>10} | {:>12} | {:>11} | {:>13} | {:>13} |",
-        "message", "work", "engine", "ns", "instructions", "theirs/ours", "ditto, instr.", "goal"
+        "message", "work", "engine", "ns", "instructions", "theirs/ours", "instr. ratio", "goal"
     );
     println!("|{:-<10}|{:-<8}|{:-<14}|{:->12}|{:->14}|{:->13}|{:->15}|{:->15}|", "", "", "", ":", ":", ":", ":", ":");
     for line in &measured {
@@ -326,10 +326,10 @@ fn table(cases: &[Case]) {
         );
     }
     if !counted {
-        println!("\nNo valgrind, so no instruction counts.");
+        println!("\nvalgrind not found; instruction counts omitted.");
     }
     if !has_python {
-        println!("\nNo python3 with xmlrpc.client, so no such rows.");
+        println!("\npython3 with xmlrpc.client not found; its rows are omitted.");
     }
 }
 

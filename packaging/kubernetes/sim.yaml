@@ -1,9 +1,9 @@
-# A million simulated clusters, shared by 16 pods:
+# One million simulation seeds, sharded across 16 pods:
 #   kubectl apply -f packaging/kubernetes/sim.yaml
 #   kubectl logs -l app=synod-sim --tail=-1 --prefix | grep -e VIOLATION -e held
-# A pod whose seeds hold completes. If an invariant is violated its index fails, its log says how to repeat the run, and
-# the others go on. For a larger campaign, such as 100000000 seeds on 1000 pods, change --seeds, and give completions and
-# --shard the same number; parallelism says how many pods run at a time.
+# A pod completes if all its seeds pass. On a violation its index fails, its log shows how to reproduce the run, and the
+# others continue. For a larger campaign, such as 100000000 seeds on 1000 pods, change --seeds, and set completions and
+# the --shard count to the same number; parallelism sets how many pods run at once.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -15,7 +15,7 @@ spec:
   backoffLimitPerIndex: 2
   podFailurePolicy:
     rules:
-      # A violation is there the next time, too.
+      # Violations are deterministic, so do not retry.
       - action: FailIndex
         onExitCodes: {operator: In, values: [1, 2]}
       - action: Ignore
@@ -40,7 +40,7 @@ spec:
             - sim
             - --protocol=log
             - --seeds=1000000
-            # The second number is that of the completions.
+            # The second number must equal completions.
             - --shard=$(JOB_COMPLETION_INDEX)/16
             - --trace=/tmp/violation.jsonl
           resources:

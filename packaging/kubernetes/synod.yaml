@@ -1,9 +1,9 @@
-# Three nodes on Kubernetes 1.31 or newer. Make the secrets first, and put the image where the cluster finds it:
+# Three nodes on Kubernetes 1.31 or newer. Make the image available to the cluster, and create the secrets first:
 #   synod credentials cluster cluster.secret
 #   synod credentials add alice --file credentials.toml
 #   kubectl create secret generic synod --from-file=cluster.secret --from-file=credentials.toml
 #   kubectl apply -f packaging/kubernetes/synod.yaml
-# Programs in the same namespace then call http://alice:SECRET@synod:7001.
+# Clients in the same namespace then connect to http://alice:SECRET@synod:7001.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -15,7 +15,7 @@ data:
     2 = "synod-2.synod-nodes:7001"
     3 = "synod-3.synod-nodes:7001"
 ---
-# Gives each node a name of its own.
+# Gives each node a stable DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -29,7 +29,7 @@ spec:
   ports:
     - {name: http, port: 7001}
 ---
-# For clients: leads to the nodes that can serve.
+# For clients: routes to ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -58,7 +58,7 @@ metadata:
 spec:
   serviceName: synod-nodes
   replicas: 3
-  # The ids of nodes begin with 1.
+  # Node IDs start at 1.
   ordinals: {start: 1}
   # No node of a new cluster is ready before the others have started.
   podManagementPolicy: Parallel
@@ -98,11 +98,11 @@ spec:
             - --data=/var/lib/synod/node
             - --credentials=/etc/synod-secrets/credentials.toml
             - --cluster-secret=/etc/synod-secrets/cluster.secret
-            # The names of the service; add the longer ones that clients use.
+            # The service's host name; add any qualified names that clients use.
             - --host=synod
           ports:
             - {name: http, containerPort: 7001}
-          # The node first reads all that it keeps, and checks it.
+          # At startup the node reads and verifies all its persistent state.
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 2
