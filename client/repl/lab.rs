@@ -1,4 +1,4 @@
-//! What the shell's commands work on: a cluster, and what is remembered between two commands.
+//! The context in which commands run: the cluster, the console and the state kept between commands.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
@@ -135,7 +135,7 @@ impl Lab {
             Refreshed::Replaced { at } => return self.switch_cluster(at),
         };
         for port in stopped {
-            self.console.say(format!("Node {port} is no member any more, and is stopped. What it had is on its disk."));
+            self.console.say(format!("Node {port} was removed and has been stopped; its data directory is kept."));
         }
         self.caller.meet(&self.cluster);
         Ok(())
@@ -196,7 +196,7 @@ impl Lab {
                 Err(error) => return Err(Failed::of(port, &error)),
             }
         }
-        let missing = on.map_or_else(String::new, |on| format!("there is no node {on}; "));
+        let missing = on.map_or_else(String::new, |on| format!("unknown node {on}; "));
         Err(last
             .unwrap_or_else(|| Failed::refused(format!("{missing}the nodes are {}", listed(&self.cluster.ports())))))
     }

@@ -43,19 +43,19 @@ pub(crate) struct ShellArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// Run this command and leave; may be given several times.
+    /// Run this command and exit; may be repeated.
     #[arg(short, long, value_name = "CMD", conflicts_with = "file")]
     pub(crate) command: Vec<String>,
 
-    /// Run the commands of this file, one on a line, and leave; `-` is stdin.
+    /// Run the commands in this file, one per line, and exit; `-` is stdin.
     #[arg(short, long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
 
-    /// Go on after a command that failed; the exit code is still that of the first failure.
+    /// Continue after a failed command; exit with the code of the first failure.
     #[arg(long)]
     pub(crate) keep_going: bool,
 
-    /// How results are written to stdout.
+    /// Output format.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub(crate) output: Output,
 }
@@ -73,7 +73,7 @@ pub(crate) fn run(args: &ShellArgs) -> Status {
     };
     let interrupted = Arc::new(AtomicBool::new(false));
     if let Err(error) = signal_hook::flag::register(signal_hook::consts::SIGINT, interrupted.clone()) {
-        log::warn!("Ctrl-C will end the shell: {error}");
+        log::warn!("cannot install a SIGINT handler, so Ctrl-C will exit the shell: {error}");
     }
     let connection = Connection::find(&args.connection, true);
     let context = connection.as_ref().ok().and_then(|connection| connection.context.clone());
@@ -113,25 +113,25 @@ fn greeting(cluster: &Cluster, context: Option<&str>) -> String {
     let ports: Vec<String> = cluster.ports().iter().map(ToString::to_string).collect();
     let whose = match context {
         _ if cluster.is_own() => "started".to_owned(),
-        Some(context) => format!("of the context '{context}' found running"),
-        None => "found running".to_owned(),
+        Some(context) => format!("of context '{context}' already running"),
+        None => "already running".to_owned(),
     };
     format!(
-        "Synod: {} nodes {whose}, on ports {}. Type help, or try: set value 5 on {}",
+        "Synod: {} nodes {whose} on ports {}. Type help, or try: set value 5 on {}",
         ports.len(),
         ports.join(" "),
         ports.first().map_or("8000", String::as_str)
     )
 }
 
-/// Where the prompt remembers lines, if there is a prompt and a home.
+/// The history file, if there is a prompt and a home directory.
 fn history_file() -> Option<PathBuf> {
     let home = data_dir::state_home()?;
     if !io::stdin().is_terminal() {
         return None;
     }
     if let Err(error) = std::fs::create_dir_all(&home) {
-        log::debug!("no history is kept: {}: {error}", home.display());
+        log::debug!("cannot create the history directory {}: {error}", home.display());
     }
     Some(home.join("synod_history"))
 }
@@ -140,7 +140,7 @@ impl Executor for Lab {
     fn run(&mut self, command: &Command) -> Status {
         for port in self.cluster.reap() {
             self.record_crash(port, Instant::now());
-            self.console.error(&format!("node {port} has ended by itself; 'start {port}' starts it again"));
+            self.console.error(&format!("node {port} exited unexpectedly; 'start {port}' starts it again"));
         }
         if command.needs_nodes
             && let Err(failed) = self.follow_members()

@@ -1,4 +1,4 @@
-//! The names that there are in the cluster, for completion at the prompt.
+//! Looks up the names of keys, files, locks, queues and sessions, for tab completion.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -78,7 +78,7 @@ impl Names {
                 Ok(answer) => return Some(answer),
                 Err(error) if is_absent(&error) => {}
                 Err(error) => {
-                    log::debug!("{method} for a completion: {error}");
+                    log::debug!("{method} failed during tab completion: {error}");
                     return None;
                 }
             }

@@ -1,4 +1,4 @@
-//! Turns a picture's SVG into PNG and PDF. The font is part of the program, so the result is the same on every machine.
+//! Renders a diagram's SVG as PNG or PDF. The font is embedded, so the result is the same on every machine.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl Drawing {
     /// A PNG file with the SVG's width and height in pixels.
     pub(crate) fn png(&self) -> Result<Vec<u8>, String> {
         let size = self.tree.size().to_int_size();
-        let mut pixels = Pixmap::new(size.width(), size.height()).ok_or("the picture is too large")?;
+        let mut pixels = Pixmap::new(size.width(), size.height()).ok_or("the image is too large")?;
         resvg::render(&self.tree, Transform::identity(), &mut pixels.as_mut());
         pixels.encode_png().map_err(|error| error.to_string())
     }

@@ -59,7 +59,7 @@ impl SignalGuard {
             // with the code that shells give to one that a signal has ended.
             match flag::register_conditional_shutdown(signal, 128 + signal, guard.by_default.clone()) {
                 Ok(_) => guard.note(signal)?,
-                Err(error) => log::debug!("signal {signal} is not watched for: {error}"),
+                Err(error) => log::debug!("cannot install a handler for signal {signal}: {error}"),
             }
         }
         Ok(guard)

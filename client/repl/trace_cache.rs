@@ -138,7 +138,7 @@ impl Lab {
             parts.extend(self.fetch(port, since(self, port)));
         }
         if parts.iter().all(|part| part.rows.is_empty()) {
-            let text = "no node tells what happened: 'trace on' has them keep it, and nodes that are down cannot tell";
+            let text = "no trace events: enable tracing with 'trace on'; nodes that are down cannot return theirs";
             return Err(Failed::new(Status::Unavailable, text));
         }
         Ok(merge(ports.iter().map(|port| port.number()).collect(), parts))

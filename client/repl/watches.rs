@@ -1,4 +1,4 @@
-//! The watches that run in the background of a prompt.
+//! The watches that run in the background of an interactive shell.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

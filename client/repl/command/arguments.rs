@@ -1,4 +1,4 @@
-//! What stands behind the name of a command: read word by word, and what is said if a word is wrong.
+//! Reads a command's arguments word by word, and builds the usage errors.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ impl<'a> Arguments<'a> {
     pub(super) fn end(&mut self, what: &str) -> Result<(), UsageError> {
         match self.words.next() {
             None => Ok(()),
-            Some(word) => Err(self.error(&format!("'{}' is one word too many {what}", shown(word.raw)))),
+            Some(word) => Err(self.error(&format!("unexpected argument '{}' {what}", shown(word.raw)))),
         }
     }
 
@@ -52,7 +52,8 @@ impl<'a> Arguments<'a> {
         let word = self.words.next();
         known.iter().copied().find(|known| word.is_some_and(|word| word.is(known))).ok_or_else(|| {
             let known: Vec<String> = known.iter().map(|known| format!("'{known}'")).collect();
-            self.error(&format!("after '{}' comes {}", self.definition.name(), known.join(" or ")))
+            let one_of = if known.len() > 1 { "one of " } else { "" };
+            self.error(&format!("expected {one_of}{}", known.join(", ")))
         })
     }
 
@@ -67,16 +68,16 @@ impl<'a> Arguments<'a> {
             Shape::Bare => Ok(Literal::bare(word.raw)),
             Shape::Quoted => words::unquote(word.raw).map(|text| Literal::Text(text.into_owned())).map_err(|escape| {
                 self.error(&format!(
-                    "there is no escape '\\{}'; there are \\\" \\\\ \\n \\t \\r, and '...' takes text as it is",
+                    "unknown escape '\\{}'; use \\\" \\\\ \\n \\t \\r, or '...' for a literal string",
                     shown(escape.encode_utf8(&mut [0; 4]))
                 ))
             }),
             Shape::Open => Err(self.error(&format!(
-                "the quote at {} is never closed; a text that starts with a quote needs quotes around it",
+                "unterminated quote in {}; a string that starts with a quote must itself be quoted",
                 shown(word.raw)
             ))),
             Shape::Glued => Err(self.error(&format!(
-                "something follows the closing quote in {}; put the quotes around the whole value",
+                "unexpected text after the closing quote in {}; quote the whole value",
                 shown(word.raw)
             ))),
         }
@@ -103,9 +104,7 @@ impl<'a> Arguments<'a> {
         if self.words.at_quote() {
             let value = self.value(what)?;
             if !self.is_at_end() {
-                return Err(self.error(&format!(
-                    "something follows the closing quote; a {what} that starts with a quote needs quotes around it all"
-                )));
+                return Err(self.error(&format!("unexpected text after the closing quote; quote the whole {what}")));
             }
             return Ok(value);
         }
@@ -116,7 +115,7 @@ impl<'a> Arguments<'a> {
     /// A bare value that may have several words.
     pub(super) fn unless_empty(&self, text: &str, what: &str) -> Result<Literal, UsageError> {
         if text.is_empty() {
-            return Err(self.error(&format!("the {what} is missing; the empty text is typed \"\"")));
+            return Err(self.error(&format!("the {what} is missing; use \"\" for the empty string")));
         }
         Ok(Literal::bare(text))
     }
@@ -149,7 +148,7 @@ impl<'a> Arguments<'a> {
         let word = self.word("number of seconds")?;
         to_duration(word.raw).filter(|duration| *duration <= MAX_TIME).ok_or_else(|| {
             self.error(&format!(
-                "the seconds must be a number from 0 to {} such as 2 or 0.5, not '{}'",
+                "expected seconds from 0 to {}, such as 2 or 0.5, got '{}'",
                 MAX_TIME.as_secs(),
                 shown(word.raw)
             ))
@@ -163,7 +162,7 @@ impl<'a> Arguments<'a> {
         let ms = number("ms").or_else(|| number("s")?.checked_mul(1000));
         ms.filter(|ms| Duration::from_millis((*ms).into()) <= longest).ok_or_else(|| {
             self.error(&format!(
-                "a {what} is written 200ms or 2s, up to {}s, not '{}'",
+                "expected a {what} of up to {}s, such as 200ms or 2s, got '{}'",
                 longest.as_secs(),
                 shown(word.raw)
             ))

@@ -1,12 +1,11 @@
-//! The language of the shell: one line in, one [`Command`] or one [`UsageError`] out.
+//! The shell's command language: parses one line into a [`Command`] or a [`UsageError`].
 //!
-//! A command is one [`Definition`] in a file of its own: how it is typed, what `help` says of it, how it is completed,
-//! and what it does. To add one, write that file, declare it in its folder and list it in [`table::COMMANDS`]. A command with
-//! several verbs, as `board` has, is still one definition.
+//! Each command is a [`Definition`] in its own file, with its syntax, help, completion and implementation. To add one,
+//! write that file, declare it in its parent module and list it in [`table::COMMANDS`]. A command with several verbs,
+//! such as `board`, is still one definition.
 //!
-//! Nothing reads, prints or waits while a line is parsed, so the prompt, `-c`, `-f` and a pipe all speak exactly the same
-//! language. Words of the language are taken in any case; values are kept as typed. Every line has an answer and none
-//! panics, whatever it holds.
+//! Parsing does no I/O and never blocks, so the prompt, `-c`, `-f` and a pipe accept exactly the same language. Keywords
+//! are case-insensitive; values are kept as typed. No input makes the parser panic.
 
 mod arguments;
 mod failures;
@@ -72,7 +71,7 @@ impl Definition {
         summary: "",
         forms: &[],
         help: "",
-        parse: |words| Err(words.error("it cannot be parsed")),
+        parse: |words| Err(words.error("this command has no parser")),
         complete: |_| Vec::new(),
         missing: |definition, words| definition.parameters(words.len()),
         text_at: usize::MAX,

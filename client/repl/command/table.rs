@@ -113,7 +113,7 @@ pub(crate) fn unknown_command(word: &str) -> UsageError {
         || "'help' lists the commands".to_owned(),
         |command| format!("did you mean '{}'? usage: {}", command.name(), command.usage),
     );
-    UsageError::new(format!("there is no command '{}'", shown(word)), hint)
+    UsageError::new(format!("unknown command '{}'", shown(word)), hint)
 }
 
 /// What other programs call a command.

@@ -1,4 +1,4 @@
-//! What is said about a line that is no command.
+//! Usage errors: the message and hint for a line that does not parse.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! What is typed and kept: ports, values, texts and times, and how each is written again.
+//! Parses and formats arguments: values, strings, numbers and durations.
 
 use std::fmt;
 use std::time::Duration;

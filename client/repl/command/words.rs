@@ -1,7 +1,7 @@
-//! Cutting a line into words, the one place that knows about quotes.
+//! The tokenizer: splits a line into words, and is the only code that handles quotes.
 //!
-//! The parser, completion and hints all look at a line through [`Words`], so they cannot disagree about where a quoted
-//! value ends. A quote means something only at the start of a word: `it's` is a plain word.
+//! The parser, completion and hints all use [`Words`], so they agree on where a quoted value ends. A quote is special only
+//! at the start of a word: `it's` is a plain word.
 
 use std::borrow::Cow;
 

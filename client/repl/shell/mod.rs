@@ -1,7 +1,7 @@
-//! The shell: takes lines from a prompt or a script, and has each command run.
+//! The shell loop: reads lines from the prompt or a script, and runs each command.
 //!
-//! What is about the shell itself (`help`, `history`, `sleep`, `exit`) happens here; everything else goes to an
-//! [`Executor`]. At the prompt a failing command is just an answer; in a script it is the end, unless told to go on.
+//! `help`, `history`, `sleep` and `exit` are handled here; everything else goes to an [`Executor`]. A failed command does
+//! not end an interactive shell, but it ends a script unless `--keep-going` is set.
 
 mod completion;
 mod script;

@@ -1,4 +1,4 @@
-//! Lines from `-c`, a file or a pipe.
+//! Reads and runs lines from `-c`, a file or a pipe.
 
 use std::io::{self, BufRead};
 
@@ -20,7 +20,7 @@ pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str
             Ok(Some(Err(error))) => session.usage(error, Some((name, number))),
             Ok(None) => break,
             Err(error) => {
-                let error = UsageError::new(format!("cannot read on: {error}"), "");
+                let error = UsageError::new(format!("cannot read the script: {error}"), "");
                 session.usage(error, Some((name, number)));
                 return first_failure.unwrap_or(Status::Usage);
             }

@@ -1,4 +1,4 @@
-//! The prompt: rustyline around the pure functions of [`assist`].
+//! The interactive prompt: rustyline, with completion and hints from [`completion`].
 
 use std::borrow::Cow;
 use std::fs;
@@ -46,11 +46,11 @@ pub(super) fn run(mut session: Session<'_>, history: Option<&Path>) -> Status {
             Err(error) if is_broken_pipe(&error) => return Status::Done,
             Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 if let Err(error) = drop_line() {
-                    log::debug!("cannot throw away what was typed: {error}");
+                    log::debug!("cannot discard pending input: {error}");
                 }
                 drop(editor);
                 _ = writeln!(io::stdout());
-                let step = session.usage(UsageError::new("the line is not UTF-8 text; it was dropped", ""), None);
+                let step = session.usage(UsageError::new("the line is not UTF-8 text; it was discarded", ""), None);
                 let Some(reopened) = open(&mut session, history).filter(|_| step != Step::Leave) else {
                     return Status::Unavailable;
                 };
@@ -125,7 +125,7 @@ fn open(session: &mut Session<'_>, history: Option<&Path>) -> Option<LineEditor>
                 log::debug!("cannot print above the prompt: {error}");
             }
         })),
-        Err(error) => log::debug!("nothing can be printed above the prompt: {error}"),
+        Err(error) => log::debug!("cannot create a printer for output above the prompt: {error}"),
     }
     load(&mut editor, history);
     if history.is_none() {
@@ -154,7 +154,7 @@ fn load(editor: &mut LineEditor, history: Option<&Path>) {
     if let Some(path) = history
         && let Err(error) = drop_what_is_no_text(path).map_err(Into::into).and_then(|()| editor.load_history(path))
     {
-        log::debug!("no history from {}: {error}", path.display());
+        log::debug!("cannot load the history from {}: {error}", path.display());
     }
 }
 
@@ -166,7 +166,7 @@ fn drop_what_is_no_text(path: &Path) -> io::Result<()> {
     }
     let lines: Vec<&[u8]> = kept.split_inclusive(|byte| *byte == b'\n').collect();
     let text: Vec<&[u8]> = lines.iter().copied().filter(|line| str::from_utf8(line).is_ok()).collect();
-    log::warn!("{} lines of {} are no UTF-8, and were taken out", lines.len() - text.len(), path.display());
+    log::warn!("removed {} non-UTF-8 lines from {}", lines.len() - text.len(), path.display());
     fs::write(path, text.concat())
 }
 
@@ -178,12 +178,12 @@ fn remember(editor: &mut LineEditor, history: Option<&Path>, line: &str) {
     match editor.add_history_entry(line) {
         Ok(true) => {}
         Ok(false) => return, // the same line again
-        Err(error) => return log::debug!("the history does not take a line: {error}"),
+        Err(error) => return log::debug!("cannot add a line to the history: {error}"),
     }
     if let Some(path) = history
         && let Err(error) = editor.append_history(path)
     {
-        log::debug!("cannot keep the history in {}: {error}", path.display());
+        log::debug!("cannot save the history to {}: {error}", path.display());
     }
 }
 

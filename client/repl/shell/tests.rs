@@ -82,7 +82,7 @@ fn a_script_runs_to_its_end() {
 fn a_script_stops_at_the_first_failure() {
     check("status\ncrash 1\nstatus\n", Status::Unavailable, &["status", "crash 1"]);
     check("start 1\nstatus\n", Status::Refused, &["start 1"]);
-    check("status\nstatsu\nstatus", Status::Usage, &["status", "script:2: there is no command 'statsu'"]);
+    check("status\nstatsu\nstatus", Status::Usage, &["status", "script:2: unknown command 'statsu'"]);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn keep_going_runs_all_and_returns_the_first_failure() {
     check_keep_going(
         "crash 1\nnonsense\nstart 1\nstatus",
         Status::Unavailable,
-        &["crash 1", "script:2: there is no command 'nonsense'", "start 1", "status"],
+        &["crash 1", "script:2: unknown command 'nonsense'", "start 1", "status"],
     );
     check_keep_going("status", Status::Done, &["status"]);
     check_keep_going("start 1\nexit\nstatus", Status::Refused, &["start 1"]);
@@ -111,7 +111,7 @@ fn broken_lines_are_usage_errors() {
     let mut longest = b"crash 1".to_vec();
     longest.resize(MAX_LINE, b' ');
     check(longest, Status::Unavailable, &["crash 1"]);
-    check("\0", Status::Usage, &["script:1: there is no command '\\u{0}'"]);
+    check("\0", Status::Usage, &["script:1: unknown command '\\u{0}'"]);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_script_in_utf16_is_told_once() {
     let text = "\u{feff}status\r\nstatus\r\n";
     let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    let told = format!("script:1: cannot read on: {}", crate::encoding::UTF16);
+    let told = format!("script:1: cannot read the script: {}", crate::encoding::UTF16);
     for script in [&little[..], &little[2..], &big, &big[2..]] {
         check_keep_going(script, Status::Usage, &[&told]);
     }
@@ -137,7 +137,7 @@ fn a_source_that_fails_is_reported() {
     let source = Source::Lines(Box::new(BufReader::new(Broken)), "script".to_owned());
     let status = run(source, &mut recorder, true, None, &AtomicBool::new(false));
     assert_eq!(status, Status::Usage);
-    assert_eq!(recorder.log, ["script:1: cannot read on: the disk is gone"]);
+    assert_eq!(recorder.log, ["script:1: cannot read the script: the disk is gone"]);
 }
 
 #[test]
@@ -284,8 +284,10 @@ fn completion() {
         "session",
         "sleep",
         "shell",
+        "security",
         "seeing",
         "scripts",
+        "storage",
         "simulation",
     ];
     check_completion("help s|", 5, &topics);

@@ -7,12 +7,12 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "cut <ports> -> <ports>",
     summary: "cut links, in one direction or both",
     help: "\
-What the first says no longer reaches the second, answers included; what the
-second says still arrives. With <-> both directions are cut, and 'all' stands
-for all other nodes.
+Messages from the first nodes to the second are lost, including responses. The
+opposite direction still works; use <-> to cut both. 'all' means all other
+nodes.
 
-Watch for: a node that hears but is not heard, or the other way round, must
-not upset the rest.
+Watch for: a node that can receive but not send, or the reverse, must not
+disrupt the others.
 
 Examples:
   cut 8000 -> 8001

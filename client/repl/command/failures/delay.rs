@@ -1,4 +1,4 @@
-//! `delay`: makes links slow.
+//! `delay`: adds latency to links.
 
 use synod::lab::links::MAX_DELAY;
 
@@ -7,9 +7,9 @@ use crate::repl::command::{Command, Definition};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "delay <time> <ports> -> <ports>",
-    summary: "make links slow",
+    summary: "add latency to links",
     help: "\
-What the first says reaches the second so much later, up to a minute.
+Delays messages from the first nodes to the second, by up to a minute.
 
 Examples:
   delay 200ms 8000 -> 8001
@@ -17,7 +17,7 @@ Examples:
     parse: |words| {
         let (ms, way) = (words.milliseconds("delay", MAX_DELAY)?, way(words)?);
         Ok(Command::new(format!("delay {ms}ms {way}"), (ms, way), |lab, (ms, way)| {
-            way.call(lab, &format!("takes {ms} ms longer"), |to| ("lab.link.delay", (to, *ms, TTL_MS)))
+            way.call(lab, &format!("is delayed by {ms} ms"), |to| ("lab.link.delay", (to, *ms, TTL_MS)))
         }))
     },
     complete: |typed| complete_way(typed, 2),

@@ -1,4 +1,4 @@
-//! `drop`: makes links lose messages by chance.
+//! `drop`: makes links lose messages at random.
 
 use super::{TTL_MS, complete_way, way};
 use crate::repl::command::values::whole_number;
@@ -8,7 +8,7 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "drop <percent> <ports> -> <ports>",
     summary: "make links lose messages",
     help: "\
-So many of a hundred messages are lost, by chance.
+Each message on these links is lost with the given probability.
 
 Examples:
   drop 30% 8000 -> 8001
@@ -16,7 +16,7 @@ Examples:
     parse: |words| {
         let (percent, way) = (percent(words)?, way(words)?);
         Ok(Command::new(format!("drop {percent}% {way}"), (percent, way), |lab, (percent, way)| {
-            let what = format!("loses {percent}% of the messages");
+            let what = format!("loses {percent}% of messages");
             way.call(lab, &what, |to| ("lab.link.drop", (to, *percent, TTL_MS)))
         }))
     },
@@ -29,6 +29,6 @@ fn percent(words: &mut Arguments<'_>) -> Result<u32, UsageError> {
     let word = words.word("percentage")?;
     let number = word.raw.strip_suffix('%').filter(|digits| !digits.is_empty()).and_then(whole_number);
     number.filter(|percent| *percent <= 100).ok_or_else(|| {
-        words.error(&format!("how much is lost is written 30%, from 0% to 100%, not '{}'", shown(word.raw)))
+        words.error(&format!("expected a percentage from 0% to 100%, such as 30%, got '{}'", shown(word.raw)))
     })
 }

@@ -1,4 +1,4 @@
-//! `faults`: lists what is broken.
+//! `faults`: lists the active faults.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Status};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "faults",
-    summary: "list what is broken",
+    summary: "list the active faults",
     help: "\
-Lists the links with which something is wrong and for how much longer, the
-messages that are held, and the nodes that are down or stand still.
+Lists faulty links with the time until they heal, held messages, and nodes that
+are down or paused.
 
 Example:
   faults",
@@ -27,7 +27,7 @@ fn faults(lab: &mut Lab, (): &()) -> Ended {
     for port in lab.cluster.ports() {
         if lab.cluster.is_paused(port) {
             rows.push(json!({ "node": port.number(), "state": "paused" }));
-            lines.push(format!("{port} stands still: 'resume {port}' lets it go on."));
+            lines.push(format!("{port} is paused: 'resume {port}' resumes it."));
             continue;
         }
         let Some(member) = lab.cluster.member(port) else { continue };
@@ -52,16 +52,16 @@ fn faults(lab: &mut Lab, (): &()) -> Ended {
             failing.push((port, link));
         }
         for GateRow { method, to, held } in gates {
-            let messages = if held == 1 { "message waits" } else { "messages wait" };
+            let messages = if held == 1 { "message waiting" } else { "messages waiting" };
             lines.push(format!("{port} → {to}: {method} is held; {held} {messages}."));
             rows.push(json!({ "from": port.number(), "to": to.number(), "holds": method, "held": held }));
         }
     }
     let groups = LinkGroup::of(&failing.iter().map(|(from, link)| (from.number(), link)).collect::<Vec<_>>());
-    let line = |LinkGroup { links, fault, ttl_ms }| format!("{links}: {fault}, for {} more.", time(ttl_ms));
+    let line = |LinkGroup { links, fault, ttl_ms }| format!("{links}: {fault}; heals in {}.", time(ttl_ms));
     let lines: Vec<String> = groups.into_iter().map(line).chain(lines).collect();
     if lines.is_empty() {
-        lab.console.say_good("Nothing is broken: all links work, nothing is held, and all nodes are up.");
+        lab.console.say_good("No faults: all links work, no messages are held, and all nodes are up.");
     }
     lab.console.put("faults", json!(rows));
     lines.into_iter().for_each(|line| lab.console.say(line));

@@ -1,4 +1,4 @@
-//! `heal`: mends all links.
+//! `heal`: heals all links.
 
 use serde_json::json;
 
@@ -7,10 +7,10 @@ use crate::repl::command::{Command, Definition, Ended, Lab, Status};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "heal",
-    summary: "mend all links",
+    summary: "heal all links",
     help: "\
-Ends what 'partition', 'cut', 'delay' and 'drop' did. Messages that were lost
-stay lost: the protocols have to cope.
+Undoes 'partition', 'cut', 'delay' and 'drop'. Lost messages stay lost: the
+protocols must recover by themselves.
 
 Example:
   heal",
@@ -22,9 +22,9 @@ fn heal(lab: &mut Lab, (): &()) -> Ended {
     let healed = count_on_all(lab, "lab.link.heal", "healed")?;
     lab.console.put("healed", json!(healed));
     lab.console.say_good(match healed {
-        0 => "No link was broken.".to_owned(),
-        1 => "1 link is mended.".to_owned(),
-        _ => format!("{healed} links are mended."),
+        0 => "No links to heal.".to_owned(),
+        1 => "Healed 1 link.".to_owned(),
+        _ => format!("Healed {healed} links."),
     });
     Ok(Status::Done)
 }

@@ -1,4 +1,4 @@
-//! `hold`: holds messages of one kind back.
+//! `hold`: holds back messages of one kind.
 
 use synod::protocol::delivery::Kind;
 
@@ -7,16 +7,15 @@ use crate::repl::command::{Arguments, Command, Definition, UsageError, shown};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "hold <kind> <ports> -> <ports>",
-    summary: "hold one kind of message back",
+    summary: "hold back one kind of message",
     help: "\
-Messages of one kind stay with their sender until 'step' delivers the one that
-has waited the longest, or 'release' lets all go. That is how the races are
-made. The kinds are the methods' names: prepare, accept, commit and learn of
-single decisions, log.accept and others of the log, bully.heartbeat and others
-of the election. Answers, such as promises, come back with the call and are
-not held.
+Queues messages of one kind at the sender, until 'step' delivers the oldest or
+'release' delivers them all. The races are staged this way. A kind is a method
+name: prepare, accept, commit or learn for Paxos instances, log.accept etc. for
+the replicated log, bully.heartbeat etc. for leader election. Responses, such
+as promises, cannot be held.
 
-A proposer whose messages are held waits, so propose from another shell:
+A proposer blocks while its messages are held, so propose from another shell:
 synod -c 'set value 5 on 8000'.
 
 Examples:
@@ -25,7 +24,7 @@ Examples:
     parse: |words| {
         let (kind, way) = (kind(words)?, way(words)?);
         Ok(Command::new(format!("hold {kind} {way}"), (kind, way), |lab, (kind, way)| {
-            way.call(lab, &format!("holds {kind}"), |to| ("lab.gate.hold", (kind.as_str(), to, TTL_MS)))
+            way.call(lab, &format!("holds {kind} messages"), |to| ("lab.gate.hold", (kind.as_str(), to, TTL_MS)))
         }))
     },
     complete: |typed| match typed.words {
@@ -38,14 +37,14 @@ Examples:
 
 /// A method's name: `accept`, `log.accept`.
 fn kind(words: &mut Arguments<'_>) -> Result<String, UsageError> {
-    let word = words.word("kind of message")?;
+    let word = words.word("message kind")?;
     let kind = word.raw.to_lowercase();
     if kind.parse::<Kind>().is_ok() {
         return Ok(kind);
     }
     Err(words.error(&format!(
-        "what is held is prepare, accept, commit, learn, or one of the log's or the election's messages such as \
-         log.accept or bully.heartbeat, not '{}'",
+        "expected prepare, accept, commit, learn, or a log or election message such as log.accept or \
+         bully.heartbeat, got '{}'",
         shown(word.raw)
     )))
 }

@@ -1,4 +1,4 @@
-//! About what breaks: links that are cut, slow or lossy, messages that are held, processes that stand still.
+//! Fault injection commands: cut, slow or lossy links, held messages and paused processes.
 
 pub(super) mod cut;
 pub(super) mod delay;
@@ -54,13 +54,13 @@ fn way(words: &mut Arguments<'_>) -> Result<Way, UsageError> {
     let rest = words.rest();
     let (both, arrow) = if rest.contains("<->") { (true, "<->") } else { (false, "->") };
     let Some((from, to)) = rest.split_once(arrow) else {
-        return Err(words.error("a link is written 8000 -> 8001, and 8000 <-> 8001 is both directions"));
+        return Err(words.error("expected a link such as 8000 -> 8001, or 8000 <-> 8001 for both directions"));
     };
     let (from, to) = (ends(words, from)?, ends(words, to)?);
     if let Some([port]) = from.as_deref()
         && from == to
     {
-        return Err(words.error(&format!("{port} always hears itself: a link has two ends")));
+        return Err(words.error(&format!("a link needs two different nodes, but both ends are {port}")));
     }
     Ok(Way { from, to, both })
 }
@@ -140,7 +140,7 @@ fn call<T: DeserializeOwned>(
     match lab.member(port)?.quick.call(method, params) {
         Ok(answer) => Ok(Some(answer)),
         Err(CallError::Unreachable(_)) => {
-            let line = format!("Node {port} is down: what it says once it is started goes as it should.");
+            let line = format!("Node {port} is down; it will start with no faults on its outgoing links.");
             if !lab.console.has_said(&line) {
                 lab.console.say_bad(line);
             }

@@ -1,4 +1,4 @@
-//! `partition`: cuts the cluster into parts.
+//! `partition`: splits the cluster into isolated groups.
 
 use std::collections::BTreeSet;
 
@@ -9,16 +9,16 @@ use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, P
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "partition <ports> | <ports>",
-    summary: "cut the cluster into parts",
+    summary: "split the cluster into isolated groups",
     help: "\
-Nodes in different parts no longer hear each other, whatever they say: ballots,
-the log, heartbeats. Faults that were on the links before end. The shell still
-reaches all of them.
+Drops all messages between nodes in different groups: Paxos, the replicated log
+and heartbeats. Replaces any earlier link faults. The shell can still reach
+every node.
 
-Watch for: only a part with a majority decides anything; the other one answers
-that it is unavailable. After 'heal' it learns what it missed.
+Watch for: only a group with a majority can choose a value; the others report
+that they are unavailable. After 'heal' they learn what they missed.
 
-'restart' also mends everything, and so do ten minutes.
+The partition also heals on 'restart', or after ten minutes.
 
 Example:
   partition 8000,8001 | 8002,8003,8004",
@@ -36,12 +36,12 @@ Example:
 fn parts(words: &mut Arguments<'_>) -> Result<Vec<Vec<Port>>, UsageError> {
     let parts: Vec<&str> = words.rest().split('|').collect();
     if parts.len() < 2 {
-        return Err(words.error("a partition has at least two parts, with '|' between them"));
+        return Err(words.error("a partition needs at least two groups, separated by '|'"));
     }
     let parts = parts.into_iter().map(|part| ports(words, part)).collect::<Result<Vec<_>, _>>()?;
     let mut seen = BTreeSet::new();
     match parts.iter().flatten().find(|port| !seen.insert(**port)) {
-        Some(port) => Err(words.error(&format!("{port} is in two parts"))),
+        Some(port) => Err(words.error(&format!("node {port} is listed twice"))),
         None => Ok(parts),
     }
 }
@@ -52,7 +52,9 @@ fn partition(lab: &mut Lab, parts: &[Vec<Port>]) -> Ended {
         return Err(Failed::unknown_node(unknown_node, &ports));
     }
     if let Some(left) = ports.iter().find(|port| !parts.iter().flatten().any(|known| known == *port)) {
-        return Err(Failed::usage(format!("{left} is in no part; every node must be in one; nothing was done")));
+        return Err(Failed::usage(format!(
+            "node {left} is not listed; every node must be in a group; nothing was done"
+        )));
     }
     let mut links = Vec::new();
     for (at, part) in parts.iter().enumerate() {
@@ -66,8 +68,8 @@ fn partition(lab: &mut Lab, parts: &[Vec<Port>]) -> Ended {
     call_links(lab, &links, |to| ("lab.link.cut", (to, TTL_MS)))?;
     for part in parts {
         let names: Vec<String> = part.iter().map(Port::to_string).collect();
-        let majority = if part.len() * 2 > ports.len() { ": a majority" } else { "" };
-        lab.console.say(format!("{} hear only each other{majority}.", names.join(", ")));
+        let majority = if part.len() * 2 > ports.len() { " (a majority)" } else { "" };
+        lab.console.say(format!("Isolated group: {}{majority}.", names.join(", ")));
     }
     Ok(Status::Done)
 }

@@ -1,4 +1,4 @@
-//! `pause`: stops a node's process without its noticing.
+//! `pause`: suspends a node's process with SIGSTOP.
 
 use rustix::process::Signal;
 
@@ -7,21 +7,21 @@ use crate::repl::command::{Command, Definition};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "pause <port>",
-    summary: "stop a node without its noticing",
+    summary: "suspend a node's process",
     help: "\
-The node's process stands still, as a machine that swaps or a program in a
-debugger does. It does not answer, but its connections stay open. When it goes
-on, it believes that no time has passed.
+Freezes the process, as heavy swapping or a debugger would. The node does not
+respond, but its connections stay open. After 'resume' it continues from its
+old state, unaware of what happened meanwhile.
 
-Watch for: a leader that wakes up after another was elected. It must not be
-able to do harm with what it believes.
+Watch for: a leader that resumes after another was elected. It still acts as
+the leader, and must not be able to do any harm.
 
-This works only on nodes that this shell has started.
+Works only on nodes that this shell started.
 
 Example:
   pause 8004",
     parse: |words| {
-        let pause = words.only_port(|lab, &port| signal(lab, port, Signal::STOP, "stands still, and does not notice"));
+        let pause = words.only_port(|lab, &port| signal(lab, port, Signal::STOP, "is paused"));
         pause.map(Command::beginning_a_run)
     },
     complete: |typed| typed.only_port(),

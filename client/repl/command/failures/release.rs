@@ -1,4 +1,4 @@
-//! `release`: lets go what is held, and holds no more.
+//! `release`: delivers all held messages and stops holding.
 
 use serde_json::json;
 
@@ -7,10 +7,9 @@ use crate::repl::command::{Command, Definition, Ended, Lab, Status};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "release",
-    summary: "let go what is held",
+    summary: "deliver all held messages",
     help: "\
-Sends all messages that are held, in the order in which they came, and holds
-no more.
+Delivers all held messages in their original order, and cancels every 'hold'.
 
 Example:
   release",
@@ -22,6 +21,6 @@ fn release(lab: &mut Lab, (): &()) -> Ended {
     let released = count_on_all(lab, "lab.gate.clear", "released")?;
     lab.console.put("released", json!(released));
     let messages = if released == 1 { "message was" } else { "messages were" };
-    lab.console.say_good(format!("Nothing is held any more; {released} {messages} sent."));
+    lab.console.say_good(format!("All holds are released; {released} {messages} sent."));
     Ok(Status::Done)
 }

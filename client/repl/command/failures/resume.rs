@@ -1,4 +1,4 @@
-//! `resume`: lets a stopped node go on.
+//! `resume`: resumes a paused node.
 
 use rustix::process::Signal;
 
@@ -7,11 +7,11 @@ use crate::repl::command::Definition;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "resume <port>",
-    summary: "let a stopped node go on",
+    summary: "resume a paused node",
     help: "\
 Example:
   resume 8004",
-    parse: |words| words.only_port(|lab, &port| signal(lab, port, Signal::CONT, "goes on")),
+    parse: |words| words.only_port(|lab, &port| signal(lab, port, Signal::CONT, "has resumed")),
     complete: |typed| typed.only_port(),
     ..Definition::COMMON
 };

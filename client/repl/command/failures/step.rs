@@ -1,4 +1,4 @@
-//! `step`: delivers the message that is held the longest.
+//! `step`: delivers the oldest held message.
 
 use serde_json::json;
 use synod::api::NextRow;
@@ -11,7 +11,7 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "step",
     summary: "deliver the next held message",
     help: "\
-Sends the one message that has been held the longest, whichever node holds it.
+Delivers the oldest held message, whichever node holds it.
 
 Example:
   step",
@@ -31,7 +31,7 @@ fn step(lab: &mut Lab, (): &()) -> Ended {
         }
     }
     let Some((_, port, NextRow { method: Some(kind), to: Some(to), .. })) = oldest else {
-        return Err(Failed::refused("nothing is held; 'hold accept 8000 -> 8001' holds something"));
+        return Err(Failed::refused("no messages are held; try 'hold accept 8000 -> 8001' first"));
     };
     let _: Option<Wire> = call(lab, port, "lab.gate.release", &(&kind, to, 1))?;
     lab.console.put_all(json!({ "from": port.number(), "to": to.number(), "kind": kind }));

@@ -10,13 +10,13 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "crash <port>",
     summary: "kill a node without warning",
     help: "\
-The node's process is killed on the spot, as if the power had failed. What it
-had promised or accepted is on its disk and is there again after 'start'. With
-two of five nodes down the others still agree; with three down no node can, and
-proposals say so.
+Kills the node's process at once, like a power failure. Its promises and
+accepted values are on disk, and 'start' recovers them. With two of five nodes
+down, the rest can still choose a value; with three down there is no majority,
+and proposals fail.
 
-This works from any shell that reaches the lab, if a shell or 'synod up' has
-started its nodes.
+Works from any shell connected to the lab, provided that a shell or 'synod up'
+started the nodes.
 
 Example:
   crash 8002",

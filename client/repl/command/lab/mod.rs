@@ -1,4 +1,4 @@
-//! About the nodes, and the single values that they agree on.
+//! Commands that control the nodes and propose values in a Paxos instance.
 
 pub(super) mod crash;
 pub(super) mod restart;

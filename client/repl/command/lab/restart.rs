@@ -1,4 +1,4 @@
-//! `restart`: lets the agreement begin anew, or wipes the nodes.
+//! `restart`: resets the Paxos instances, or wipes the nodes.
 
 use std::io::{self, IsTerminal};
 
@@ -8,20 +8,20 @@ use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Status, and}
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "restart [--all]",
-    summary: "let the agreement begin anew",
+    summary: "reset the Paxos state of all nodes",
     forms: &[
-        ("restart", "let the agreement begin anew; keys and files stay"),
+        ("restart", "reset the Paxos state; keep keys and files"),
         ("restart --all [--yes]", "also delete keys, files, boards and locks"),
     ],
     help: "\
-Every node forgets what it promised, accepted and decided, so that you can try
-something else. Broken links and held messages end, and the nodes elect their
-leader anew. A node that is down does the same when it is started. A real
-cluster must never do this: forgetting a promise is how two different values
-get chosen.
+Every node discards its promises and its accepted and learned values, so that
+you can try another run. Link faults and holds are cleared, and the nodes hold
+a new leader election. A node that is down is reset when it next starts. A
+production cluster must never do this: if an acceptor loses a promise, two
+different values can be chosen.
 
-Keys, files, boards, locks and members stay. With --all nothing stays; in a
-terminal the shell asks first, unless --yes follows.
+Keys, files, boards, locks and members are kept. --all wipes those too; in a
+terminal it prompts for confirmation, unless you add --yes.
 
 Examples:
   restart
@@ -41,7 +41,9 @@ fn wipe(lab: &mut Lab, &is_sure: &bool) -> Ended {
     if !is_sure && lab.can_ask() && io::stdin().is_terminal() && io::stdout().is_terminal() {
         let answer = lab.ask("Delete all keys, files, boards and locks of this lab? [y/N] ").unwrap_or_default();
         if !["y", "yes"].contains(&answer.to_lowercase().as_str()) {
-            return Err(Failed::refused("nothing was deleted; 'restart' alone keeps keys, files, boards and locks"));
+            return Err(Failed::refused(
+                "nothing was deleted; 'restart' without --all keeps keys, files, boards and locks",
+            ));
         }
     }
     restart(lab, &Scope::All)

@@ -1,4 +1,4 @@
-//! `set value`: has one node get a value agreed on. `set diagram`: whether every race is drawn.
+//! `set value`: proposes a value at one node. `set diagram`: turns the drawing of races on or off.
 
 use serde_json::json;
 use synod::api::{Proposed, Whose};
@@ -10,21 +10,21 @@ use crate::repl::command::{
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "set value <v> on <port>",
-    summary: "ask one node to get a value agreed on",
+    summary: "propose a value at one node",
     help: "\
-The node at <port> becomes a proposer. It picks a ballot (a number that no node
-has used before) and asks every node to promise to ignore lower ballots. When
-a majority has promised, it asks them to accept the value. When a majority has
-accepted, the value is chosen, and that can never change.
+The node at <port> becomes a proposer. It picks a ballot (a unique number) and
+sends Prepare to every node, requesting a promise to reject lower ballots. Once
+a majority has promised, it sends Accept with the value. Once a majority has
+accepted, the value is chosen, and a chosen value never changes.
 
-If the promises tell of a value that a node accepted before, the proposer
-must carry on with that one instead of its own. So once a value is chosen,
-every later 'set value' answers with that value and says that yours was not
-chosen. That is not a failure: it is what agreement means.
+If any promise reports an accepted value, the proposer must adopt the one with
+the highest ballot instead of its own. So once a value is chosen, every later
+'set value' returns that value and reports that yours was not chosen. This is
+not a failure: it is the guarantee that consensus gives.
 
-A value is a number or a text. Write it as it is, or in quotes: \"...\" knows
-\\\" \\\\ \\n \\t \\r, and '...' takes everything as it stands. 5 is a number;
-007 and \"5\" are texts; \"\" is the empty text.
+A value is an integer or a string. Quotes are optional: \"...\" supports the
+escapes \\\" \\\\ \\n \\t \\r, and '...' is literal. 5 is an integer; 007 and \"5\" are
+strings; \"\" is the empty string.
 
 Examples:
   set value 5 on 8000
@@ -43,18 +43,18 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         return draw_races(words);
     }
     if !words.takes("value") {
-        return Err(words.error("after 'set' comes the word 'value', or 'diagram'"));
+        return Err(words.error("expected 'value' or 'diagram' after 'set'"));
     }
     let (value, on) = if words.words.at_quote() {
         let value = words.value("value")?;
         if !words.takes("on") {
-            return Err(words.error("after the closing quote comes 'on <port>'; put the quotes around the whole value"));
+            return Err(words.error("expected 'on <port>' after the closing quote; quote the whole value"));
         }
         (value, words.port("port")?)
     } else {
         bare_value(words)?
     };
-    words.end("behind the port")?;
+    words.end("after the port")?;
     Ok(Command::new(format!("set value {value} on {on}"), (value, on), propose).beginning_a_run())
 }
 
@@ -66,9 +66,9 @@ fn bare_value(words: &mut Arguments<'_>) -> Result<(Literal, Port), UsageError> 
         return Ok((words.unless_empty(value, "value")?, words.to_port(port, "port")?));
     }
     Err(words.error(if port.eq_ignore_ascii_case("on") {
-        "the port behind 'on' is missing"
+        "expected a port after 'on'"
     } else {
-        "the line must end with 'on <port>', the node that shall propose the value"
+        "the line must end with 'on <port>' to name the proposer"
     }))
 }
 
@@ -84,12 +84,12 @@ fn split_last_word(text: &str) -> (&str, &str) {
 fn draw_races(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let on = words.takes("on");
     if !on && !words.takes("off") {
-        return Err(words.error("after 'set diagram' comes 'on' or 'off'"));
+        return Err(words.error("expected 'on' or 'off' after 'set diagram'"));
     }
-    words.end("behind the port")?;
+    words.end("for 'set diagram'")?;
     Ok(Command::new(format!("set diagram {}", if on { "on" } else { "off" }), on, |lab, &on| {
         lab.trace_cache.draws_races = on;
-        lab.console.say(if on { "Every race is drawn when it has ended." } else { "Races are not drawn." });
+        lab.console.say(if on { "Each race will end with a diagram." } else { "Races will not be drawn." });
         Ok(Status::Done)
     }))
 }
@@ -132,8 +132,8 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
         return Ok(Status::Done);
     }
     lab.console.say_bad(format!(
-        "Your value '{}' was not chosen: '{}' had been, and a decision is for good (ballot {}). Type restart to \
-         begin anew.",
+        "Your value '{}' was not chosen: '{}' was already chosen (ballot {}), and a chosen value never changes. Type \
+         'restart' to start over.",
         shown(&value),
         shown(&proposed.value),
         proposed.ballot

@@ -1,4 +1,4 @@
-//! `start`: starts a node that was killed.
+//! `start`: starts a crashed node.
 
 use synod::control;
 
@@ -6,13 +6,13 @@ use crate::repl::command::{Definition, Ended, Lab, Port, Status};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "start <port>",
-    summary: "start a node again that was killed",
+    summary: "start a crashed node",
     help: "\
-The node reads from its disk what it had promised and accepted, and learns
-from the others what was decided while it was away.
+The node recovers its promises and accepted values from disk, and learns from
+its peers what was chosen while it was down.
 
-This works from any shell that reaches the lab, if a shell or 'synod up' has
-started its nodes.
+Works from any shell connected to the lab, provided that a shell or 'synod up'
+started the nodes.
 
 Example:
   start 8002",

@@ -1,4 +1,4 @@
-//! `status`: what each node knows, of the single value and of the replicated log.
+//! `status`: shows each node's state in the default Paxos instance and in the replicated log.
 
 use serde_json::{Value as Json, json};
 use synod::api::{InstanceRow, Status as NodeStatus, StrongStatus};
@@ -18,22 +18,22 @@ type Answer = (Port, Result<NodeStatus, CallError>);
 pub(crate) const COMMAND: Definition = Definition {
     usage: "status",
     aliases: &["show"],
-    summary: "show what each node knows",
+    summary: "show the state of each node",
     help: "\
-One line for each node: whether it is up, the highest ballot it has promised,
-what it has accepted and at which ballot, and the value it knows to be
-decided. A ballot such as 3.8000 is round 3 of the node 8000.
+The first table shows, for each node: whether it is up, the highest ballot it
+has promised, the value it has accepted and in which ballot, and the value it
+has learned (knows to be chosen). Ballot 3.8000 is round 3 of node 8000.
 
-Watch for: a node may have accepted a value without knowing that it is
-decided, and a node that was down shows nothing until it has learned what it
-missed. A node that is 'closed' is up, but does not serve you: why, and how to
-call it, is said below. For nodes that are no lab, the cluster's ID is shown.
+Watch for: a node can accept a value without learning that it is chosen, and a
+node that was down shows no learned value until it catches up. A 'closed' node
+is up but not accessible to you; the reason and the fix appear below the
+tables. For production nodes, the cluster ID is shown too.
 
-A second table is about the replicated log: whom each node takes for the
-leader and in which epoch, how far the log is committed (chosen, as the node
-knows) and applied there, and whether the node votes. A node whose memory was
-wiped or damaged does not vote until the others have repaired it. Below it is
-said if keys and values have nearly reached a limit: see 'limits'.
+The second table shows the replicated log: each node's view of the leader and
+epoch, the highest index it knows to be committed, the highest it has applied,
+and whether it votes. A node with wiped or corrupt state does not vote until
+its peers have repaired it. A warning follows if the key-value store is close
+to a limit: see 'limits'.
 
 Example:
   status",
@@ -65,7 +65,7 @@ fn status(lab: &mut Lab, (): &()) -> Ended {
         nodes.push(as_json(*port, row, status));
     }
     lab.console.put("nodes", json!(nodes));
-    lab.console.table(["node", "state", "promised", "accepted", "decided", "generation"], &[2, 5], rows, "");
+    lab.console.table(["node", "state", "promised", "accepted", "learned", "generation"], &[2, 5], rows, "");
     show_logs(&mut lab.console, &statuses);
     tell_of_nodes(lab, &statuses);
     if let Some(id) = lab.cluster.id() {
@@ -76,7 +76,7 @@ fn status(lab: &mut Lab, (): &()) -> Ended {
         }
     }
     if more > 1 {
-        lab.console.tell(format!("This is the instance 'default', one of {more}."));
+        lab.console.tell(format!("Showing Paxos instance 'default', one of {more}."));
     }
     let (is_enough, text) = summary(&statuses);
     if is_enough {
@@ -91,14 +91,13 @@ fn status(lab: &mut Lab, (): &()) -> Ended {
 fn tell_of_nodes(lab: &mut Lab, statuses: &[Answer]) {
     for (port, status) in statuses {
         let text = match status {
-            Ok(status) => status.certificate_expiry_s.and_then(expiry).map(|when| {
-                format!(
-                    "The certificate of node {port} {when}: put a new one in its place, and send the node a SIGHUP."
-                )
-            }),
+            Ok(status) => status
+                .certificate_expiry_s
+                .and_then(expiry)
+                .map(|when| format!("The certificate of node {port} {when}: replace it and send the node SIGHUP.")),
             Err(error) if is_closed(error) => {
                 let why = lab.cluster.member(*port).map(|member| lab.cluster.why(member, error));
-                why.map(|why| format!("Node {port} is closed to you: {why}."))
+                why.map(|why| format!("Node {port} is up but not accessible: {why}."))
             }
             Err(_) => None,
         };
@@ -116,10 +115,10 @@ fn summary(statuses: &[Answer]) -> (bool, String) {
     };
     let (up, voting) = (count(|_| true), count(|status| status.log.as_ref().is_none_or(|log| log.votes)));
     let (total, majority) = (statuses.len(), statuses.len() / 2 + 1);
-    let without = if voting == up { String::new() } else { format!(", {} of them without a vote", up - voting) };
+    let without = if voting == up { String::new() } else { format!(", {} of them not voting", up - voting) };
     match voting.checked_sub(majority) {
         Some(spare) => (true, format!("{up} of {total} nodes are up{without}; {spare} more may fail.")),
-        None => (false, format!("{up} of {total} nodes are up{without}, and a decision takes {majority}.")),
+        None => (false, format!("{up} of {total} nodes are up{without}; a quorum needs {majority}.")),
     }
 }
 
@@ -196,7 +195,7 @@ fn show_logs(console: &mut Console, statuses: &[Answer]) {
             if log.votes { "yes" } else { "no" }.to_owned(),
         ]
     });
-    let header = ["log of", "leader", "epoch", "election", "committed", "applied", "votes"];
+    let header = ["replica", "leader", "epoch", "election", "committed", "applied", "voting"];
     console.table(header, &[2, 4, 5], rows, "");
     // All nodes keep the same; the newest is the one that has applied most.
     let newest = logs.iter().filter_map(|(_, log)| *log).max_by_key(|log| log.applied);
@@ -205,8 +204,8 @@ fn show_logs(console: &mut Console, statuses: &[Answer]) {
     }
     for (port, _) in logs.iter().filter(|(_, log)| log.is_some_and(|log| !log.votes)) {
         console.say_bad(format!(
-            "Node {port} does not vote: its memory was wiped or damaged, or it has not proved yet that it was not; \
-             the others repair it. For whom it waits, its status says under 'memory'; if those have lost it, too, there is \
+            "Node {port} does not vote: its persistent state is wiped, corrupt or not yet verified. Its peers \
+             will repair it; 'memory' in its status lists the ones it is waiting for. If they have lost state too, see \
              'synod recover'."
         ));
     }
@@ -240,13 +239,13 @@ mod tests {
             (vec![up(true), up(true), down()], (true, "2 of 3 nodes are up; 0 more may fail.")),
             (
                 vec![up(true), up(true), up(false)],
-                (true, "3 of 3 nodes are up, 1 of them without a vote; 0 more may fail."),
+                (true, "3 of 3 nodes are up, 1 of them not voting; 0 more may fail."),
             ),
             (
                 vec![up(true), up(false), up(false)],
-                (false, "3 of 3 nodes are up, 2 of them without a vote, and a decision takes 2."),
+                (false, "3 of 3 nodes are up, 2 of them not voting; a quorum needs 2."),
             ),
-            (vec![up(true), down(), down()], (false, "1 of 3 nodes are up, and a decision takes 2.")),
+            (vec![up(true), down(), down()], (false, "1 of 3 nodes are up; a quorum needs 2.")),
         ] {
             let nodes: Vec<Answer> = (1..).filter_map(Port::new).zip(nodes).collect();
             let (is_enough, text) = summary(&nodes);

@@ -1,4 +1,4 @@
-//! `dht`: keys in a distributed hash table, and the ring on which they are found.
+//! `dht`: stores keys in a distributed hash table (Chord), and shows its ring.
 
 use serde_json::json;
 use synod::api::{FingerRow, RingAnswer};
@@ -9,25 +9,25 @@ use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab,
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "dht set|get|ring|leave|... [...]",
-    summary: "keys in a distributed hash table",
+    summary: "use a distributed hash table (Chord)",
     forms: &[
-        ("dht set <key> <v> [port]", "set a key; its three owners save it"),
+        ("dht set <key> <v> [port]", "set a key on its three replicas"),
         ("dht get <key> [port]", "show a value, and the route to its owner"),
         ("dht remove <key> [port]", "remove a key"),
-        ("dht ring [port]", "show the ring as a node knows it"),
+        ("dht ring [port]", "show a node's view of the ring"),
         ("dht fingers [port]", "show a node's finger tables"),
-        ("dht leave <port>", "have a node hand over its keys and leave the ring"),
-        ("dht join <port>", "make a node part of the ring again"),
+        ("dht leave <port>", "hand off a node's keys and leave the ring"),
+        ("dht join <port>", "rejoin the ring"),
     ],
     help: "\
-Keys and nodes stand on one ring of hashes, each node at four places. A key
-belongs to the first three nodes behind its own place (Chord). No node knows
-all others when there are many; each knows some that are ever farther away, so
-that every step of a lookup halves what is left of the way. With a port that
-node is asked, otherwise any. Words with spaces need quotes.
+Keys and nodes are hashed onto a ring, with four virtual nodes per node. A key
+is stored on the first three nodes after its position. In a large ring no node
+knows all the others. Each has a finger table of nodes at doubling distances,
+so every hop of a lookup halves the remaining distance. The request goes to the
+given port, or else to any node. Quote arguments that contain spaces.
 
-Watch for: the route from different nodes ends at the same owner. Crash two
-nodes at once, and the key is still found.
+Watch for: routes from different nodes end at the same owner. Crash two nodes
+at once, and the key is still found.
 
 Examples:
   dht set color blue
@@ -59,14 +59,14 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 
 fn join(lab: &mut Lab, &on: &Option<Port>) -> Ended {
     let done = call(lab, "dht", "join", &(), on)?;
-    lab.console.say_good(format!("Node {} is part of the ring.", done.node));
+    lab.console.say_good(format!("Node {} has joined the ring.", done.node));
     Ok(Status::Done)
 }
 
 fn leave(lab: &mut Lab, &on: &Option<Port>) -> Ended {
     let done = call(lab, "dht", "leave", &(), on)?;
     let keys = many(done.answer.copies, "key", "keys");
-    lab.console.say_good(format!("Node {} has handed over {keys} and left the ring.", done.node));
+    lab.console.say_good(format!("Node {} has handed off {keys} and left the ring.", done.node));
     Ok(Status::Done)
 }
 
@@ -84,7 +84,7 @@ fn ring(lab: &mut Lab, &on: &Option<Port>) -> Ended {
         let next = own.map_or_else(String::new, |own| listed(&own.successors));
         [point.position.to_string(), point.node.to_string(), next]
     });
-    lab.console.table(["position", "node", "successors as it knows them"], &[1], rows, "");
+    lab.console.table(["position", "node", "known successors"], &[1], rows, "");
     Ok(Status::Done)
 }
 
@@ -100,6 +100,6 @@ fn fingers(lab: &mut Lab, &on: &Option<Port>) -> Ended {
         [row.position.to_string(), plus, row.start.to_string(), row.node.to_string(), row.at.to_string()]
     });
     let none = format!("Node {node} has no fingers.");
-    lab.console.table(["position", "plus", "from", "node", "at"], &[1, 3], cells, &none);
+    lab.console.table(["position", "offset", "start", "node", "node position"], &[1, 3], cells, &none);
     Ok(Status::Done)
 }

@@ -1,20 +1,20 @@
-//! `flood`: keys that are found by asking around.
+//! `flood`: looks up keys by flooding an unstructured overlay.
 
 use super::{OF_KEYS, complete, missing, of_keys};
 use crate::repl::command::Definition;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "flood set|get|remove <key> [...]",
-    summary: "keys that are found by asking around",
+    summary: "look up keys by flooding",
     forms: &[
-        ("flood set <key> <v> [port]", "set a key on the node that is asked"),
-        ("flood get <key> [port]", "ask the neighbours, and they ask theirs"),
-        ("flood remove <key> [port]", "have all holders in reach forget a key"),
+        ("flood set <key> <v> [port]", "store a key on one node"),
+        ("flood get <key> [port]", "flood a query through the neighbours"),
+        ("flood remove <key> [port]", "remove a key from all reachable nodes"),
     ],
     help: "\
-There is no order: a node that is asked passes the question on to a few
-neighbours, at most seven hops far, and no node passes on a question twice.
-What is not found may be there, but too far away, or on a node that is down.
+The overlay is unstructured: each node forwards a query to a few neighbours,
+for at most seven hops, and never forwards the same query twice. A key that is
+not found may still exist, too far away or on a node that is down.
 
 Examples:
   flood set song tune 8002

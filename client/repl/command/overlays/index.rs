@@ -1,21 +1,21 @@
-//! `index`: keys whose holders one node knows.
+//! `index`: looks up keys in a central index.
 
 use super::{OF_KEYS, complete, missing, of_keys};
 use crate::repl::command::Definition;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "index set|get|remove <key> [...]",
-    summary: "keys whose holders one node knows",
+    summary: "look up keys in a central index",
     forms: &[
-        ("index set <key> <v> [port]", "set a key on the node that is asked"),
-        ("index get <key> [port]", "ask the index, then the holder"),
-        ("index remove <key> [port]", "take a key out of the index"),
+        ("index set <key> <v> [port]", "store a key on one node"),
+        ("index get <key> [port]", "query the index, then the key's holder"),
+        ("index remove <key> [port]", "remove a key from the index"),
     ],
     help: "\
-One node, the one with the lowest id, is the index: it knows who holds which
-key. That takes two hops, however many nodes there are.
+The node with the lowest ID is the index: it records which node holds each key.
+A lookup takes two hops, whatever the number of nodes.
 
-Watch for: crash the index, and nothing is found any more.
+Watch for: the index is a single point of failure. Crash it, and lookups fail.
 
 Examples:
   index set song tune 8002

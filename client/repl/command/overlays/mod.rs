@@ -1,4 +1,4 @@
-//! About the overlays: who holds which key, and by which way it is found.
+//! Commands for the peer-to-peer overlays, which store keys and show the route of each lookup.
 
 pub(super) mod dht;
 pub(super) mod flood;
@@ -74,7 +74,7 @@ fn set(lab: &mut Lab, (key, value): &(Key, Literal)) -> Ended {
     let done = call(lab, key.overlay, "set", &(&key.name, &value), key.on)?;
     let (key, value, route) = (one_line(&key.name), one_line(&shown(&value)), route(&done.answer.hops));
     let copies = many(done.answer.copies, "copy", "copies");
-    lab.console.say_good(format!("Key '{key}' is '{value}', in {copies}. {route}"));
+    lab.console.say_good(format!("Key '{key}' is '{value}' ({copies}). {route}"));
     Ok(Status::Done)
 }
 
@@ -83,7 +83,7 @@ fn get(lab: &mut Lab, key: &Key) -> Ended {
     lab.console.put("found", json!(got.found));
     let Some(value) = got.value else {
         let (key, overlay, route) = (one_line(&key.name), key.overlay, route(&got.hops));
-        return Err(Failed::refused(format!("{overlay} finds no key '{key}'. {route}")));
+        return Err(Failed::refused(format!("key '{key}' not found by {overlay}. {route}")));
     };
     let value = shown(&value);
     lab.console.put("value", json!(value));
@@ -95,7 +95,7 @@ fn get(lab: &mut Lab, key: &Key) -> Ended {
 fn remove(lab: &mut Lab, key: &Key) -> Ended {
     let done = call(lab, key.overlay, "remove", &(&key.name,), key.on)?;
     let (key, copies) = (one_line(&key.name), many(done.answer.copies, "copy", "copies"));
-    lab.console.say_good(format!("Key '{key}' was removed, {copies} of it. {}", route(&done.answer.hops)));
+    lab.console.say_good(format!("Key '{key}' was removed ({copies}). {}", route(&done.answer.hops)));
     Ok(Status::Done)
 }
 

@@ -9,23 +9,23 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "livelock <p1> <p2> <v1> <v2> [rounds]",
     // The course spells it so.
     aliases: &["Licelock"],
-    summary: "race: they keep blocking each other",
+    summary: "race: p1 and p2 pre-empt each other",
     help: "\
-Result: both answer the same value.
+Result: both return the same value.
 
-Each proposer gets its promises just before the other one's accepts arrive, so
-all those accepts are refused and each must try again with a higher ballot.
-Nothing wrong is ever decided, but nothing is decided at all. After the given
-rounds (1 to 50, or 9 if you do not say) one of them waits, so that the other
-gets through alone. With --rounds forever they go on until Ctrl-C, a round
-each second or at the given --pace.
+Each proposer collects its promises just before the other's Accepts arrive, so
+those Accepts are rejected and the other retries with a higher ballot. Safety
+holds, but there is no progress: no value is chosen. After the given number of
+rounds (1 to 50, default 9) one proposer backs off and the other succeeds. With
+--rounds forever they continue until Ctrl-C, at one round per second or at the
+given --pace.
 
-Watch for: the ballots that climb while nothing is accepted. Outside a race,
-random pauses decide which proposer waits; here p1 wins after an odd number of
-rounds, and p2 after an even one. This is why real systems elect a leader.
+Watch for: ballots rise while nothing is accepted. Normally, random backoff
+breaks the tie; here p1 wins after an odd number of rounds, and p2 after an
+even number. This is why production systems elect a leader.
 
-To follow it step by step, add --pace 1s, or --step to go on with Enter. With
---quiz you predict each turning point. --diagram draws the race at its end.
+To follow the race step by step, add --pace 1s, or --step to advance with
+Enter. --quiz lets you predict each turning point. --diagram draws the race.
 
 Examples:
   livelock 8000 8001 red blue

@@ -1,4 +1,4 @@
-//! The commands of the textbook races, which [`synod::control::race`] plays.
+//! Commands for the textbook races, which [`synod::control::race`] runs.
 
 pub(super) mod a_wins;
 pub(super) mod b_wins;
@@ -65,10 +65,10 @@ fn parse(words: &mut Arguments<'_>, case: Case) -> Result<Command, UsageError> {
     }
     words.end(&format!("for '{}'; a value with spaces needs quotes", case.name()))?;
     if playback.step && playback.pace.is_some() {
-        return Err(words.error("--step waits for Enter and --pace for a time; give one of them"));
+        return Err(words.error("--step and --pace cannot be used together"));
     }
     if length == Some(Rounds::Forever) && playback.asks() {
-        return Err(words.error("--step and --quiz take a livelock that ends; give a number of rounds"));
+        return Err(words.error("--step and --quiz need a finite livelock; give a number of rounds"));
     }
     let count = and(length.map(|length| match length {
         Rounds::Count(count) => count.to_string(),
@@ -86,7 +86,8 @@ fn rounds(words: &mut Arguments<'_>) -> Result<Rounds, UsageError> {
         Some(count @ 1..=MAX_ROUNDS) => Ok(Rounds::Count(count)),
         _ if word.is("forever") => Ok(Rounds::Forever),
         _ => Err(words.error(&format!(
-            "the number of rounds must be from 1 to {MAX_ROUNDS} or forever, not '{}'; a value with spaces needs quotes",
+            "the number of rounds must be from 1 to {MAX_ROUNDS} or forever, not '{}'; a value with spaces needs \
+             quotes",
             shown(word.raw)
         ))),
     }
@@ -109,14 +110,13 @@ fn complete(typed: &Typed<'_>) -> Vec<String> {
 fn run(lab: &mut Lab, request: &Request) -> Ended {
     let Request { case, ports, values: [v1, v2], playback, diagram } = request;
     if playback.asks() && !lab.can_ask() {
-        let text =
-            "--step and --quiz ask on stdout and read stdin: use them at the prompt or with -c, and without JSON";
+        let text = "--step and --quiz are interactive: use them at the prompt or with -c, and without JSON output";
         return Err(Failed::usage(text));
     }
     let race = Race { case: *case, proposers: ports.map(Port::node), values: [v1.encoded()?, v2.encoded()?] };
     let endless = (*case == Case::Livelock(Rounds::Forever)).then(|| playback.pace.unwrap_or(ROUND));
     if endless.is_some() {
-        lab.console.say("Ctrl-C ends the livelock.");
+        lab.console.say("Press Ctrl-C to end the livelock.");
     }
     let is_live = endless.is_some() || *playback == Playback::default();
     let mut narrator = Narrator { console: &mut lab.console, interrupted: &lab.interrupted, is_live, endless };
@@ -190,15 +190,18 @@ fn check_files(lab: &Lab, played: &Played) -> Result<String, Failed> {
     let up: Vec<Port> =
         lab.cluster.acceptors().into_iter().filter(|port| !played.down.contains(&port.node())).collect();
     let which = if played.down.is_empty() { "" } else { " that are up" };
-    let checked = format!("Checked: all {} nodes{which} have decided '{}'", up.len(), played.value);
+    let checked = format!("Checked: all {} nodes{which} have learned '{}'", up.len(), played.value);
     let Some(data) = lab.cluster.data() else { return Ok(format!("{checked}.")) };
     let wanted = Line::new(Instance::default(), "", &played.value).text;
     for port in up {
         let path = data.join(port.to_string()).join("decided").join("default.txt");
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         if !text.trim_end_matches('\n').ends_with(&wanted) {
-            return Err(Failed::refused(format!("{} reads {text:?}, and must end with {wanted:?}", path.display())));
+            return Err(Failed::refused(format!(
+                "{} contains {text:?}; expected it to end with {wanted:?}",
+                path.display()
+            )));
         }
     }
-    Ok(format!("{checked}, and so say their files."))
+    Ok(format!("{checked}, and their decided files agree."))
 }

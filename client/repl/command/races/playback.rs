@@ -1,5 +1,5 @@
-//! `--pace`, `--step` and `--quiz`: shows a race step by step. The nodes have played it by then, so no gate stays closed
-//! while a person thinks.
+//! `--pace`, `--step` and `--quiz`: replays a race step by step. The nodes have already finished it, so no messages are
+//! held while the shell waits for the user.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,7 +44,7 @@ impl Playback {
     /// Shows the steps, and then the narration. Ctrl-C, Ctrl-D and `q` skip the rest of the steps.
     pub(super) fn show(&self, lab: &mut Lab, played: &Played) {
         if self.asks() {
-            let step = if self.step { "Enter shows the next step. " } else { "" };
+            let step = if self.step { "Press Enter for the next step. " } else { "" };
             let quiz = if self.quiz { "Answer each question with a number. " } else { "" };
             lab.console.tell(format!("{step}{quiz}Type q to skip to the end."));
         }
@@ -52,9 +52,9 @@ impl Playback {
         self.show_steps(lab, played, &mut answers);
         if !answers.is_empty() {
             let right = answers.iter().filter(|is_right| **is_right).count();
-            lab.console.say(format!("You predicted {right} of {} right.", answers.len()));
+            lab.console.say(format!("You predicted {right} of {} correctly.", answers.len()));
         }
-        lab.console.say("In short:");
+        lab.console.say("Summary:");
         played.narration.iter().for_each(|line| lab.console.tell(&line.text));
     }
 
@@ -96,9 +96,9 @@ fn ask(lab: &mut Lab, question: &Question) -> Option<bool> {
         }
     };
     if is_right {
-        lab.console.say_good(format!("Right. {explanation}"));
+        lab.console.say_good(format!("Correct. {explanation}"));
     } else {
-        lab.console.say_bad(format!("No, answer {} is right. {explanation}", right + 1));
+        lab.console.say_bad(format!("No, the correct answer is {}. {explanation}", right + 1));
     }
     lab.console.say("");
     Some(is_right)

@@ -1,19 +1,19 @@
-//! `append`: adds a line to a file.
+//! `append`: appends a line to a file.
 
 use super::change_file;
 use crate::repl::command::{Command, Definition, Kind, word_of};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "append <file> <text>",
-    summary: "add a line to a file",
+    summary: "append a line to a file",
     help: "\
-The text is the rest of the line as typed, or one text in quotes.
+The text is the rest of the line as typed, or one quoted string.
 
 Examples:
   append file.txt Lorem ipsum dolor sit amet
   append file.txt \"  with spaces around it  \"",
     parse: |words| {
-        let (name, line) = (words.text("file's name")?, words.rest_of_line("line")?.into_text());
+        let (name, line) = (words.text("file name")?, words.rest_of_line("line")?.into_text());
         let spelling = format!("append {} {}", word_of(&name), word_of(&line));
         let append = Command::new(spelling, (name, line), |lab, (name, line)| {
             change_file(lab, "files.append", |options| (name, line, options))

@@ -1,16 +1,16 @@
-//! `cas`: sets a key if it still has a version; 0 if it must not exist.
+//! `cas`: sets a key only if it has the given version; version 0 means that the key must not exist.
 
 use super::put_key;
 use crate::repl::command::{Command, Definition, Kind, word_of};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "cas <key> <version> <v>",
-    summary: "set a key unless it has changed",
+    summary: "set a key if its version matches",
     help: "\
-Compare and set: the key gets the value only if it still has the version;
-version 0 says that it must not exist. If another program was quicker, the
-command is refused and names the version that the key has now. So two programs
-that both read, change and write cannot overwrite each other.
+Compare-and-set: writes the value only if the key still has the given version.
+Version 0 means that the key must not exist. If another client wrote first, the
+command fails and reports the current version. This prevents lost updates when
+two clients read, modify and write the same key.
 
 Examples:
   cas color 0 blue

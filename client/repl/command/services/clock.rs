@@ -1,4 +1,4 @@
-//! `clock`: each node's logical clocks.
+//! `clock`: shows each node's logical clocks.
 
 use serde_json::json;
 
@@ -9,11 +9,11 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "clock",
     summary: "show each node's logical clocks",
     help: "\
-Each event of a node raises its clocks; each message carries its sender's, and
-its receiver goes on from the higher ones. Lamport's clock is a number:
-what could have caused something has a lower one. The vector clock counts each
-node's events apart: of two events one could have caused the other exactly if
-its clock is nowhere higher.
+Each event advances a node's clocks. Each message carries the sender's clocks,
+and the receiver takes the maximum. The Lamport clock is one number: if event A
+happened before B, A's is lower. The vector clock counts events per node: A
+happened before B exactly if A's vector is lower in some component and higher
+in none.
 
 Example:
   clock",

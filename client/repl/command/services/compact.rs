@@ -1,4 +1,4 @@
-//! `compact`: has the nodes forget the past of keys.
+//! `compact`: discards old key history.
 
 use synod::api::Wrote;
 
@@ -6,17 +6,17 @@ use super::{log_position, put_wrote};
 use crate::repl::command::{Answered, Command, Definition, Ended, Lab, Status};
 
 pub(crate) const COMMAND: Definition = Definition {
-    usage: "compact <counter>",
-    summary: "forget the past of keys",
+    usage: "compact <revision>",
+    summary: "discard old key history",
     help: "\
-All nodes forget what the keys were before this entry of the log. A read or a
-watch that goes back further is refused from then on. The nodes also forget by
-themselves: 'limits' says when.
+Discards the key history before this revision on all nodes. Reads and watches
+at earlier revisions then fail. The nodes also compact automatically: see
+'limits'.
 
 Example:
   compact 17",
     parse: |words| {
-        let counter = words.number("counter")?;
+        let counter = words.number("revision")?;
         Ok(Command::new(format!("compact {counter}"), counter, compact).beginning_a_run())
     },
     ..Definition::COMMON
@@ -25,6 +25,7 @@ Example:
 fn compact(lab: &mut Lab, counter: &u64) -> Ended {
     let done: Answered<Wrote> = lab.caller.write("kv.compact", |options| (counter, options))?;
     put_wrote(&mut lab.console, &done);
-    lab.console.say_good(format!("What was before counter {counter} is forgotten ({}).", log_position(&done.answer)));
+    lab.console
+        .say_good(format!("Compacted the key history before revision {counter} ({}).", log_position(&done.answer)));
     Ok(Status::Done)
 }

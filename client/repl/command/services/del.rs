@@ -25,9 +25,9 @@ fn del(lab: &mut Lab, key: &str) -> Ended {
     match done.answer.version {
         Some(version) => {
             lab.console.put("version", json!(version));
-            lab.console.say_good(format!("Key '{key}' was deleted, in its version {version} ({position})."));
+            lab.console.say_good(format!("Key '{key}' was deleted (version {version}; {position})."));
         }
-        None => lab.console.say(format!("There was no key '{key}' ({position}).")),
+        None => lab.console.say(format!("Key '{key}' did not exist ({position}).")),
     }
     Ok(Status::Done)
 }

@@ -11,7 +11,7 @@ Example:
   delete file.txt",
     parse: |words| {
         let delete =
-            words.only_text("file's name", |lab, name| change_file(lab, "files.delete", |options| (name, options)));
+            words.only_text("file name", |lab, name| change_file(lab, "files.delete", |options| (name, options)));
         delete.map(Command::beginning_a_run)
     },
     complete: |typed| typed.known(1, Kind::File),

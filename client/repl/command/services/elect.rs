@@ -1,4 +1,4 @@
-//! `elect`: has a node hold an election.
+//! `elect`: starts a leader election at a node.
 
 use std::thread;
 use std::time::Instant;
@@ -11,15 +11,14 @@ use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Port, Status
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "elect <port>",
-    summary: "hold an election at a node",
+    summary: "start a leader election at a node",
     help: "\
-The node at <port> begins an election although a leader may live. By the
-rules of Bully the node that knows most wins, and among those that know as
-much the one with the highest id: so the one that calls the election need not
-be the one that wins it, and a living leader of higher rank just leads on.
-Nothing that was answered is lost by it.
+The node at <port> starts an election, even if the leader is up. Under the
+Bully algorithm, the node with the most up-to-date log wins, and the highest ID
+breaks ties. So the node that starts the election may not win it, and a running
+leader of higher rank stays the leader. No acknowledged write is lost.
 
-Watch for: the epoch in 'leader' and 'status' grows with each new leader.
+Watch for: the epoch in 'leader' and 'status' increases with each new leader.
 
 Example:
   elect 8001",
@@ -36,14 +35,13 @@ fn elect(lab: &mut Lab, &port: &Port) -> Ended {
         Err(error) => return Err(Failed::of(port, &error)),
         Ok(status) if !status.eligible => {
             return Err(Failed::refused(format!(
-                "node {port} held no election: it hears no majority of the nodes, so it could not win one; nothing \
-                 has changed"
+                "node {port} did not start an election: it cannot reach a majority; nothing was changed"
             )));
         }
         Ok(_) => {}
     }
     lab.console.put("node", json!(port.number()));
-    lab.console.say(format!("Node {port} holds an election."));
+    lab.console.say(format!("Node {port} started an election."));
     let majority = lab.cluster.ports().len() / 2 + 1;
     let deadline = Instant::now() + ELECTION;
     loop {
@@ -54,14 +52,14 @@ fn elect(lab: &mut Lab, &port: &Port) -> Ended {
             lab.console.put_all(json!({ "leader": leader, "epoch": epoch }));
             let same = before.is_some_and(|before| (before.0, before.1) == (leader, epoch));
             lab.console.say_good(if same {
-                format!("{leader} leads on in epoch {epoch}: it lives, and its rank is higher.")
+                format!("{leader} remains the leader in epoch {epoch}: it is up, and {port} does not outrank it.")
             } else {
-                format!("{leader} has won, and leads in epoch {epoch}: so say {count} nodes.")
+                format!("{leader} won and is the leader in epoch {epoch}, according to {count} nodes.")
             });
             return Ok(Status::Done);
         }
         if Instant::now() > deadline || lab.is_interrupted() {
-            let text = "outcome unknown: no leader is known to a majority yet; 'leader' tells who leads by then";
+            let text = "outcome unknown: no majority agrees on a leader yet; check again with 'leader'";
             return Err(Failed::new(Status::Unknown, text));
         }
         thread::sleep(POLL);

@@ -1,4 +1,4 @@
-//! `election`: who leads among clients.
+//! `election`: leader election among clients.
 
 use std::time::{Duration, Instant};
 
@@ -14,19 +14,19 @@ const WAIT: Duration = Duration::from_millis(500);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "election campaign|resign|leader ...",
-    summary: "who leads among clients",
+    summary: "elect a leader among clients",
     forms: &[
-        ("election campaign <name> <who> <s>", "lead for a time, if no other does"),
-        ("election resign <name> <who>", "lead no longer"),
-        ("election leader <name>", "show who leads"),
-        ("election observe <name> <s>", "show each leader, for a time"),
+        ("election campaign <name> <who> <s>", "lead for <s> seconds, if vacant"),
+        ("election resign <name> <who>", "give up leadership"),
+        ("election leader <name>", "show the leader"),
+        ("election observe <name> <s>", "watch the leader for <s> seconds"),
     ],
     help: "\
-Programs elect one of themselves this way. It has nothing to do with the
-leader of the nodes: for that, see 'leader' and 'elect'.
+Lets client programs elect one of themselves. This is unrelated to the leader
+of the cluster: for that, see 'leader' and 'elect'.
 
-An election is the lock of the same name. So the leader has a fencing token,
-and 'locks' shows the candidates that wait.
+An election is a lock of the same name, so the leader has a fencing token, and
+'locks' shows the waiting candidates.
 
 Examples:
   election campaign scheduler ann 60
@@ -53,7 +53,7 @@ Examples:
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let verb = words.keyword(&["campaign", "resign", "leader", "observe"])?;
-    let name = words.text("election's name")?;
+    let name = words.text("election name")?;
     let spelling = format!("election {verb} {}", word_of(&name));
     if verb == "leader" {
         return Ok(Command::new(spelling, name, leader));
@@ -125,6 +125,6 @@ fn say_leader(lab: &mut Lab, name: &str, answer: &LeaderAnswer) {
     let name = one_line(name);
     match answer.leader.as_ref().zip(answer.token) {
         Some((leader, token)) => lab.console.say(format!("'{}' leads '{name}', with token {token}.", one_line(leader))),
-        None => lab.console.tell(format!("No candidate leads '{name}'.")),
+        None => lab.console.tell(format!("Election '{name}' has no leader.")),
     }
 }

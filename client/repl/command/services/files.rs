@@ -1,4 +1,4 @@
-//! `files history`: lists what was done to files.
+//! `files history`: lists the changes to files.
 
 use serde_json::json;
 use synod::api::History;
@@ -7,17 +7,17 @@ use crate::repl::command::{Command, Definition, Ended, Lab, Status, and};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "files history [since]",
-    summary: "list what was done to files",
+    summary: "list the changes to files",
     help: "\
-One line for each change: the command, the leader's epoch, and the counter,
-which is the entry's place in the log. The order is the same on every node.
-With a counter only what came after it is listed.
+Prints one line per change: the command, the leader's epoch and the revision.
+The order is the same on every node. If you give a revision, only later changes
+are listed.
 
 Example:
   files history",
     parse: |words| {
         words.keyword(&["history"])?;
-        let since = if words.is_at_end() { None } else { Some(words.number("counter")?) };
+        let since = if words.is_at_end() { None } else { Some(words.number("revision")?) };
         Ok(Command::new(format!("files history{}", and(since)), since, history))
     },
     complete: |typed| typed.first(&["history"]),
@@ -41,7 +41,7 @@ fn history(lab: &mut Lab, &since: &Option<u64>) -> Ended {
     }
     lab.console.put("history", json!(all));
     if all.is_empty() {
-        lab.console.tell("Nothing was done to files.");
+        lab.console.tell("No changes to files.");
     }
     all.into_iter().for_each(|line| lab.console.say(line));
     Ok(Status::Done)

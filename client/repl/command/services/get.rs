@@ -14,15 +14,14 @@ pub(crate) const COMMAND: Definition = Definition {
     summary: "show a key's value",
     forms: &[
         ("get <key>", "show a key's value"),
-        ("get <key> at <counter>", "show it as it was after an entry"),
-        ("get <key> within <s>", "show it as it was at most so long ago"),
+        ("get <key> at <revision>", "show its value at a past revision"),
+        ("get <key> within <s>", "allow a read up to <s> seconds stale"),
     ],
     help: "\
-Prints the value and nothing else, so that scripts can use it. A key that
-does not exist is refused.
+Prints only the value, for use in scripts. Fails if the key does not exist.
 
-With 'within' a node answers by itself if it knows that it is no more than so
-many seconds behind. The output as JSON says how far it was, as behind_ms.
+With 'within', a node serves the read locally if it knows that it is at most
+<s> seconds behind. The JSON output reports the staleness as behind_ms.
 
 Examples:
   get color
@@ -37,7 +36,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let (key, mut options) = (words.text("key")?, KeyOptions::default());
     let mut spelling = format!("get {}", word_of(&key));
     if words.takes("at") {
-        let counter = words.number("counter")?;
+        let counter = words.number("revision")?;
         options.at = Some(Revision::At(counter));
         spelling.push_str(&format!(" at {counter}"));
     } else if words.takes("within") {
@@ -56,7 +55,7 @@ fn get(lab: &mut Lab, (key, wanted): &(String, KeyOptions)) -> Ended {
         lab.console.put("behind_ms", json!(behind_ms));
     }
     let Some(value) = got.value else {
-        return Err(Failed::refused(format!("there is no key '{}'; 'list' shows which there are", one_line(key))));
+        return Err(Failed::refused(format!("key '{}' not found; 'list' shows all keys", one_line(key))));
     };
     let value = shown(&value);
     lab.console.put_all(json!({ "value": value, "version": got.version }));

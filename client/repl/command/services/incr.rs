@@ -1,4 +1,4 @@
-//! `incr`: counts.
+//! `incr`: increments an atomic counter.
 
 use serde_json::json;
 use synod::api::Wrote;
@@ -11,11 +11,10 @@ use crate::repl::command::{
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "incr <key> [by]",
-    summary: "add to a number, and show the sum",
+    summary: "increment an atomic counter",
     help: "\
-Adds 1, or the given integer, to the number that the key holds; a key that
-does not exist counts as 0. Prints the sum and nothing else. So clients that
-all add 1 get a sequence in which no number comes twice.
+Adds 1, or the given integer, to the key's value, and prints only the result. A
+missing key counts as 0. Clients that each add 1 never get the same number.
 
 Examples:
   incr visitors
@@ -28,7 +27,7 @@ Examples:
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let key = words.text("key")?;
     let by = words.optional_text("number")?.map(|text| text.parse::<i64>()).transpose();
-    let by = by.map_err(|_| words.error("what is added must be an integer such as 3 or -3"))?;
+    let by = by.map_err(|_| words.error("the increment must be an integer such as 3 or -3"))?;
     Ok(Command::new(format!("incr {}{}", word_of(&key), and(by)), (key, by.unwrap_or(1)), incr).beginning_a_run())
 }
 

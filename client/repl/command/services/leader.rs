@@ -1,4 +1,4 @@
-//! `leader`: who leads the replicated log; `leader <port>` has another node lead.
+//! `leader`: shows the leader of the replicated log; `leader <port>` transfers leadership.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -20,17 +20,17 @@ type Leadership = (u32, u64);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "leader [<port>]",
-    summary: "who leads the replicated log",
-    forms: &[("leader", "who leads, as each node says"), ("leader <port>", "have this node lead")],
+    summary: "show the leader or transfer leadership",
+    forms: &[("leader", "show each node's view of the leader"), ("leader <port>", "transfer leadership to this node")],
     help: "\
-Files, board, keys and locks stand on a replicated log: one node, the leader,
-puts all writes in one order, and a write is answered when a majority has it
-on disk. This asks every node whom it takes for the leader, and since which
-epoch (each new leader begins a new one).
+Files, the board, keys and locks are built on a replicated log. One node, the
+leader, orders all writes, and acknowledges each once a majority has it on
+disk. This command queries every node for its view of the leader and the epoch
+(each new leader starts a new epoch).
 
-With a port the leader hands its place over to that node, once the node has
-all of the log. Writes wait for a few milliseconds, and none is lost. A node
-does the same by itself when SIGTERM stops it.
+With a port, leadership is transferred to that node once it has the whole log.
+Writes pause for a few milliseconds, and none is lost. A leader also transfers
+leadership when SIGTERM stops it.
 
 Examples:
   leader
@@ -54,7 +54,7 @@ fn transfer(lab: &mut Lab, &port: &Port) -> Ended {
     let status: StrongStatus = client.call("cluster.transfer", &params).map_err(|error| Failed::of(port, &error))?;
     let epoch = status.epoch.map_or(0, |epoch| epoch.round);
     lab.console.put_all(json!({ "leader": port.number(), "epoch": epoch }));
-    lab.console.say_good(format!("{port} leads, in epoch {epoch}."));
+    lab.console.say_good(format!("{port} is the leader in epoch {epoch}."));
     Ok(Status::Done)
 }
 
@@ -90,21 +90,23 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
         return Err(Failed::new(
             Status::Unavailable,
             format!(
-                "unavailable: no leader is known ({up} of {total} nodes are up, and a leader takes {}); start the nodes \
-             that are down, or try again in a moment",
+                "unavailable: no leader is known ({up} of {total} nodes are up, and an election needs {}); start the \
+                 nodes that are down, or retry shortly",
                 total / 2 + 1
             ),
         ));
     };
     lab.console.put_all(json!({ "leader": leader, "epoch": epoch }));
-    lab.console.say_good(format!("{leader} leads, in epoch {epoch}: so say {count} of {total} nodes."));
+    lab.console.say_good(format!("{leader} is the leader in epoch {epoch}, according to {count} of {total} nodes."));
     for (port, view) in &leader_views {
         match view {
             LeaderView::Silent => lab.console.say_bad(format!("Node {port} is down.")),
-            LeaderView::Closed => lab.console.say_bad(format!("Node {port} is closed to you: 'status' says why.")),
-            LeaderView::NamesNone => lab.console.say_bad(format!("Node {port} knows no leader.")),
+            LeaderView::Closed => {
+                lab.console.say_bad(format!("Node {port} is up but not accessible; 'status' shows why."))
+            }
+            LeaderView::NamesNone => lab.console.say_bad(format!("Node {port} has no leader.")),
             LeaderView::Names(other) if *other != (leader, epoch) => {
-                lab.console.say_bad(format!("Node {port} says {}, in epoch {}.", other.0, other.1));
+                lab.console.say_bad(format!("Node {port} reports leader {} in epoch {}.", other.0, other.1));
             }
             LeaderView::Names(_) => {}
         }

@@ -1,4 +1,4 @@
-//! `limits`: how many keys there may be, and how large they may be with their values.
+//! `limits`: shows or sets the limits of the key-value store and its key history.
 
 use serde_json::json;
 use synod::api::{HistoryRow, KvUsage, LimitsAnswer, LimitsChange, Wrote};
@@ -10,21 +10,20 @@ const NAMES: [&str; 5] = ["keys", "bytes", "value", "history_ms", "history_bytes
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "limits [keys|bytes|value <n>]",
-    summary: "how many keys there may be",
+    summary: "show or set storage limits",
     forms: &[
-        ("limits", "what is used, and the limits"),
-        ("limits keys <n>", "allow so many keys"),
-        ("limits bytes <n>", "allow so many bytes of keys and values"),
-        ("limits value <n>", "allow so many bytes in one value"),
-        ("limits history_ms <n>", "keep the past of keys for so long"),
-        ("limits history_bytes <n>", "keep so many bytes of it"),
+        ("limits", "show usage and limits"),
+        ("limits keys <n>", "set the maximum number of keys"),
+        ("limits bytes <n>", "set the maximum total size of keys and values"),
+        ("limits value <n>", "set the maximum size of one value"),
+        ("limits history_ms <n>", "set how long key history is retained"),
+        ("limits history_bytes <n>", "set the maximum size of the key history"),
     ],
     help: "\
-The limits are the cluster's: a change is an entry of the log like any other,
-and all nodes refuse the same writes. When 80 % are used, the nodes warn in
-their logs, and 'status' says so. Beyond the limit, writes are refused and
-nothing is lost. A limit may be set below what is used: then only what needs
-more room is refused.
+Limits are cluster-wide: a change goes through the replicated log, so all nodes
+reject the same writes. At 80% of a limit, 'status' and the diagnostic logs
+show a warning. Writes beyond the limit are rejected, and no data is lost. If
+you set a limit below current usage, only writes that increase usage fail.
 
 Watch for: the nodes keep all keys in memory.
 
@@ -59,14 +58,14 @@ fn list(lab: &mut Lab, (): &()) -> Ended {
     lab.console.put_all(json!({ "limits": limits, "used": used }));
     let rows = [
         ["keys".to_owned(), used.keys.to_string(), limits.keys.to_string()],
-        ["bytes in all".to_owned(), used.bytes.to_string(), limits.bytes.to_string()],
-        ["bytes in one value".to_owned(), String::new(), limits.value_bytes.to_string()],
+        ["total bytes".to_owned(), used.bytes.to_string(), limits.bytes.to_string()],
+        ["bytes per value".to_owned(), String::new(), limits.value_bytes.to_string()],
     ];
-    lab.console.table(["keys and values", "used", "at most"], &[1, 2], rows, "");
+    lab.console.table(["keys and values", "used", "limit"], &[1, 2], rows, "");
     if let Some(history @ HistoryRow { history_ms, history_bytes, used, oldest }) = history {
         lab.console.put("history", json!(history));
         lab.console.say(format!(
-            "The past is kept from counter {oldest} on: {used} of {history_bytes} bytes, for {history_ms} ms."
+            "Key history starts at revision {oldest}: {used} of {history_bytes} bytes, retained for {history_ms} ms."
         ));
     }
     if let Some(alarm) = (KvUsage { limits, used }).alarm() {

@@ -10,18 +10,18 @@ use crate::repl::command::{
 };
 
 pub(crate) const COMMAND: Definition = Definition {
-    usage: "list [prefix] [at <counter>] ...",
+    usage: "list [prefix] [at <revision>] ...",
     summary: "list keys and values",
     help: "\
-Lists the keys that begin with the prefix, or all. Behind the prefix, which may
-be \"\", these words can stand, in any order:
+Lists all keys, or those with the prefix. These options can follow the prefix
+(which may be \"\"), in any order:
 
-  at <counter>   as they were after this entry of the log
-  from <key>     from this key on
-  until <key>    only those before this key
-  newest         in the order in which they were written, the newest first
-  keys           only the keys, without their values
-  count          only how many there are
+  at <revision>  list the keys as of this revision
+  from <key>     start at this key
+  until <key>    stop before this key
+  newest         sort by last write, newest first
+  keys           omit the values
+  count          print only the number of keys
 
 Examples:
   list
@@ -43,7 +43,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         let keyword = words.keyword(&["at", "from", "until", "newest", "keys", "count"])?;
         let value = match keyword {
             "at" => {
-                let counter = words.number("counter")?;
+                let counter = words.number("revision")?;
                 options.at = Some(Revision::At(counter));
                 Some(counter.to_string())
             }
@@ -92,7 +92,7 @@ fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
     }
     let none = match prefix.as_str() {
         "" => "There are no keys.".to_owned(),
-        prefix => format!("There are no keys that begin with '{}'.", one_line(prefix)),
+        prefix => format!("There are no keys with the prefix '{}'.", one_line(prefix)),
     };
     if wanted.keys.is_some() {
         lab.console.put("keys", json!(keys));

@@ -9,9 +9,9 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "locks",
     summary: "list the locks that are held",
     help: "\
-One line for each holder of a lock: the token, for how long it has had it,
-when it ends unless it is renewed, and, in the first line of the lock, who
-waits for it.
+Prints one line per holder: its fencing token, how long it has held the lock,
+and when the lease expires unless renewed. A lock's first line also lists its
+waiters.
 
 Example:
   locks",
@@ -36,6 +36,6 @@ fn locks(lab: &mut Lab, (): &()) -> Ended {
             .map_or_else(|| format!("in {}", seconds(lock.expires_in_ms)), |id| format!("with session {id}"));
         [name, one_line(&lock.owner), lock.token.to_string(), held, ends, queue]
     });
-    lab.console.table(["lock", "holder", "token", "held for", "ends", "waiting"], &[2], rows, "No lock is held.");
+    lab.console.table(["lock", "holder", "token", "held for", "expires", "waiting"], &[2], rows, "No lock is held.");
     Ok(Status::Done)
 }

@@ -9,7 +9,7 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "ls [prefix]",
     summary: "list the files",
     help: "\
-Lists the files whose names begin with the prefix, or all.
+Lists all files, or those whose names start with the prefix.
 
 Examples:
   ls
@@ -32,7 +32,7 @@ fn ls(lab: &mut Lab, prefix: &String) -> Ended {
     });
     let none = match prefix.as_str() {
         "" => "There are no files.".to_owned(),
-        prefix => format!("There are no files that begin with '{}'.", one_line(prefix)),
+        prefix => format!("There are no files with the prefix '{}'.", one_line(prefix)),
     };
     lab.console.table(["file", "lines", "bytes", "changed"], &[1, 2], rows, &none);
     Ok(Status::Done)

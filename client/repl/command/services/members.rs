@@ -1,4 +1,4 @@
-//! `members`: who belongs to the cluster; `members add`, `learn`, `promote` and `remove`.
+//! `members`: lists or changes the cluster's membership.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,31 +18,34 @@ const POLL: Duration = Duration::from_millis(20);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "members [add|learn|remove|... <node>]",
-    summary: "who belongs to the cluster",
+    summary: "list or change the cluster's members",
     forms: &[
-        ("members", "list the members, by the log"),
-        ("members add <node> [host:port]", "make a node a member"),
-        ("members learn <node> [host:port]", "make a node a learner, without a vote"),
-        ("members promote <node>", "make a learner a member"),
-        ("members remove <node>", "take a node out, also one that is down"),
+        ("members", "list the members and learners"),
+        ("members add <node> [host:port]", "add a voting member"),
+        ("members learn <node> [host:port]", "add a learner (non-voting member)"),
+        ("members promote <node>", "promote a learner to voting member"),
+        ("members remove <node>", "remove a node, even if it is down"),
     ],
     help: "\
-Members change one at a time, and the change is an entry of the log like any
-other. A shell that has started the cluster starts the node that is added, on
-this machine, and stops it when it is removed. Otherwise it is started first:
+Membership changes one node at a time, through the replicated log. If this
+shell started the cluster, it starts an added node on this machine, and stops
+it on removal. Otherwise, start the joining node first:
+
   synod serve --id 8005 --listen 127.0.0.1:8005 --join \\
       --member 8000=127.0.0.1:8000
-The leader brings it up to date, and only then it counts. Without an address
-127.0.0.1 and the node's id as port are meant. A leader that is removed steps
-down when its removal is committed. Single values ('set') and registers follow
-the members; the command waits up to 10 seconds for that handoff. An initial
-member runs on when it is removed, because 'restart --all' brings it back.
 
-A learner gets the log and answers reads like a member, but has no vote: no
-write waits for it, and the cluster can lose it without harm.
+The node counts towards quorums only after the leader has brought it up to
+date. The default address is 127.0.0.1, with the node ID as the port. A removed
+leader steps down once its removal is committed. Paxos instances ('set') and
+registers are handed off to the new members; the command waits up to 10 seconds
+for that. A removed initial member keeps running, because 'restart --all'
+restores it.
 
-Watch for: of two members one that is down cannot be removed, since both are
-needed to commit that.
+A learner replicates the log and serves reads, but does not vote: no write
+waits for it, and its failure does not affect availability.
+
+Watch for: in a cluster of two, a member that is down cannot be removed,
+because both are needed to commit the change.
 
 Examples:
   members add 8005
@@ -84,7 +87,7 @@ fn list(lab: &mut Lab, (): &()) -> Ended {
         lab.console.table(["learner", "address"], &[], rows, "");
     }
     if found.changing {
-        lab.console.say("The last change is not committed yet.");
+        lab.console.say("The last membership change is not committed yet.");
     }
     Ok(Status::Done)
 }
@@ -107,14 +110,14 @@ fn join(lab: &mut Lab, (node, address): &(Port, Option<String>), options: AddOpt
     let address = address.as_ref().unwrap_or(&local);
     let started = lab.cluster.enlist(*node, address)?;
     if started {
-        lab.console.say(format!("Node {node} was started, to join."));
+        lab.console.say(format!("Started joining node {node}."));
     }
     let params = (node.number(), address, options);
     let status = change(lab, "cluster.add", &params).unwrap_or_else(|failed| lab.fail(&failed));
     // One that may yet be a member goes on.
     if started && !matches!(status, Status::Done | Status::Unknown) {
         lab.cluster.dismiss(*node);
-        lab.console.say(format!("Node {node} is stopped again."));
+        lab.console.say(format!("Stopped node {node}."));
     }
     Ok(status)
 }
@@ -123,10 +126,10 @@ fn remove(lab: &mut Lab, node: &Port) -> Ended {
     let status = change(lab, "cluster.remove", &(node.number(),))?;
     if status == Status::Done && lab.cluster.is_joining(*node) {
         lab.cluster.dismiss(*node);
-        lab.console.say(format!("Node {node} is stopped. What it had is on its disk."));
+        lab.console.say(format!("Stopped node {node}; its data directory is kept."));
     }
     if status == Status::Done && lab.cluster.is_own() && lab.cluster.initial_members().contains(node) {
-        lab.console.tell("It runs on, if it is up: it is an initial member, and 'restart --all' brings it back.");
+        lab.console.tell("The node was not stopped: it is an initial member, and 'restart --all' restores it.");
     }
     Ok(status)
 }
@@ -163,7 +166,7 @@ fn wait_for_handoff(lab: &mut Lab) -> Result<(), Failed> {
     while lab.cluster.is_in_handoff() {
         if Instant::now() >= deadline || lab.is_interrupted() {
             lab.console
-                .say_bad("The handoff of single values and registers has not ended; keep removed nodes running.");
+                .say_bad("The handoff of Paxos instances and registers is incomplete; keep removed nodes running.");
             break;
         }
         thread::sleep(POLL);

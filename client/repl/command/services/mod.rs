@@ -1,5 +1,5 @@
-//! About what the nodes keep together: by the replicated log, whose leader puts all writes in one order; and, beside it,
-//! the eventual board, registers and clocks, which have no leader.
+//! Commands for the services of the replicated state machine, and for those without a leader: the eventual board,
+//! quorum registers, logical clocks and two-phase commit.
 
 pub(super) mod append;
 pub(super) mod board;
@@ -92,7 +92,7 @@ fn put_wrote(console: &mut Console, done: &Answered<Wrote>) {
 
 /// Where in the log a write stands, for people.
 fn log_position(wrote: &Wrote) -> String {
-    format!("epoch {}, counter {}", wrote.epoch, wrote.counter)
+    format!("epoch {}, revision {}", wrote.epoch, wrote.counter)
 }
 
 /// How a value is shown in a sentence.

@@ -1,4 +1,4 @@
-//! `mutex demo`: what a lock is for: several clients count up one number in one file, without and with it.
+//! `mutex demo`: demonstrates lost updates. Several clients increment a number in a file, without and then with a lock.
 
 use std::fs;
 use std::io;
@@ -27,11 +27,11 @@ const WAIT_MS: u64 = 3000;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "mutex demo [<clients>]",
-    summary: "show what a lock is for",
+    summary: "demonstrate mutual exclusion",
     help: "\
-Several clients count up one number in one file: each reads it, adds one, and
-writes it back. First they do it as they please, then each holds the lock
-'mutex-demo' meanwhile. Shows how many updates were lost.
+Several clients increment a number in one file: each reads it, adds one, and
+writes it back. They run first without a lock, then with the lock 'mutex-demo'.
+Shows how many updates were lost.
 
 Example:
   mutex demo",
@@ -44,7 +44,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     words.keyword(&["demo"])?;
     let clients = if words.is_at_end() { None } else { Some(words.number("number of clients")?) };
     if !(2..=MAX_CLIENTS).contains(&clients.unwrap_or(CLIENTS)) {
-        return Err(words.error(&format!("the demonstration has 2 to {MAX_CLIENTS} clients")));
+        return Err(words.error(&format!("the number of clients must be from 2 to {MAX_CLIENTS}")));
     }
     Ok(Command::new(format!("mutex demo{}", and(clients)), clients, demo))
 }
@@ -53,14 +53,13 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
     let clients = clients.unwrap_or(CLIENTS);
     let file = File(std::env::temp_dir().join(format!("synod-mutex-demo-{}", std::process::id())));
     let expected = clients * TIMES;
-    lab.console.say(format!("{clients} clients count up the number in one file, {TIMES} times each."));
+    lab.console.say(format!("{clients} clients increment a number in one file, {TIMES} times each."));
     let callers = || (0..clients).map(|_| None).collect();
     let without = count(&file, callers())?;
     let lost = expected.saturating_sub(without);
     lab.console.put_all(json!({ "expected": expected, "without": without }));
-    let text = format!(
-        "Without the lock: {without} of {expected}; {lost} updates were lost, each one overwritten by a client that had read before it."
-    );
+    let text =
+        format!("Without the lock: {without} of {expected}; {lost} updates were lost to writes based on stale reads.");
     if lost > 0 {
         lab.console.say_bad(text)
     } else {
@@ -74,7 +73,7 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
         lab.console.say_good(text);
         Ok(Status::Done)
     } else {
-        Err(Failed::refused(format!("{text} A lock must not lose any: this is a bug")))
+        Err(Failed::refused(format!("{text} No update may be lost under a lock: this is a bug")))
     }
 }
 
@@ -87,9 +86,9 @@ fn count(file: &File, callers: Vec<Option<Caller>>) -> Result<u64, Failed> {
             scope.spawn(move || (0..TIMES).try_for_each(|_| once(file, caller.as_mut(), &owner)))
         };
         let threads: Vec<_> = callers.into_iter().enumerate().map(client).collect();
-        let ended = threads.into_iter().map(|thread| {
-            thread.join().unwrap_or_else(|_| Err(Failed::refused("a client of the demonstration panicked")))
-        });
+        let ended = threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap_or_else(|_| Err(Failed::refused("a demo client panicked"))));
         ended.collect::<Result<(), Failed>>()
     })?;
     file.read().map_err(|error| file.failed(&error))
@@ -124,7 +123,7 @@ struct File(PathBuf);
 impl File {
     fn read(&self) -> io::Result<u64> {
         let text = fs::read_to_string(&self.0)?;
-        text.trim().parse().map_err(|_| io::Error::other(format!("'{}' is no number", text.trim())))
+        text.trim().parse().map_err(|_| io::Error::other(format!("'{}' is not a number", text.trim())))
     }
 
     /// Written whole, so that no client reads half a number.

@@ -1,4 +1,4 @@
-//! `outcome`: what became of a write.
+//! `outcome`: looks up the outcome of a write by its request ID.
 
 use serde_json::json;
 use synod::api::OutcomeAnswer;
@@ -8,15 +8,15 @@ use crate::repl::command::{Definition, Ended, Lab, Status, one_line};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "outcome <request>",
-    summary: "what became of a write",
+    summary: "look up the outcome of a write",
     help: "\
-Every write of this shell has a request id, and is done once however often it
-has to be sent. When no node could say how a write ended, the message names
-its id; ask for it here as soon as a majority is up again.
+Every write of this shell has a request ID, and is applied at most once however
+often it is retried. If the outcome of a write is unknown, the error message
+gives its ID. Look it up here once a majority is up again.
 
 Example:
   outcome shell-5f3a91c20b7d/3",
-    parse: |words| words.only_text("request", |lab, request| outcome(lab, request)),
+    parse: |words| words.only_text("request ID", |lab, request| outcome(lab, request)),
     ..Definition::COMMON
 };
 
@@ -26,9 +26,9 @@ fn outcome(lab: &mut Lab, request: &str) -> Ended {
     lab.console.put("applied", json!(outcome.applied));
     let refusal = outcome.fault_string.filter(|_| outcome.fault_code != Some(RESULT_EVICTED.code));
     match (outcome.applied, refusal) {
-        (true, Some(fault)) => lab.console.say(format!("{request} was refused: {fault}")),
-        (true, None) => lab.console.say_good(format!("{request} was done.")),
-        (false, _) => lab.console.say(format!("{request} was not done so far.")),
+        (true, Some(fault)) => lab.console.say(format!("{request} was rejected: {fault}")),
+        (true, None) => lab.console.say_good(format!("{request} was applied.")),
+        (false, _) => lab.console.say(format!("{request} has not been applied so far.")),
     }
     Ok(Status::Done)
 }

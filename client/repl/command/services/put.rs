@@ -18,11 +18,11 @@ pub(crate) const COMMAND: Definition = Definition {
     summary: "set a key to a value",
     forms: &[
         ("put <key> <v>", "set a key to a value"),
-        ("put --ttl <s> <key> <v>", "set a key that is deleted after a time"),
+        ("put --ttl <s> <key> <v>", "set a key that expires after <s> seconds"),
     ],
     help: "\
-The value is the rest of the line as typed, or one text in quotes; a number
-is kept as a number, as with 'set value'. Each change gives the key a new
+The value is the rest of the line as typed, or one quoted string. As with 'set
+value', an integer is stored as an integer. Each write gives the key a new
 version.
 
 Examples:

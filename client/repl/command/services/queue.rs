@@ -1,4 +1,4 @@
-//! `queue`: items that wait for a client.
+//! `queue`: work queues, whose items are leased to one client at a time.
 
 use std::time::Duration;
 
@@ -17,21 +17,21 @@ const DEFAULT_TTL: Duration = Duration::from_secs(30);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "queue put|take|ack|list <name> [...]",
-    summary: "items, each for one client",
+    summary: "use a work queue",
     forms: &[
         ("queue put <name> <v>", "add an item"),
-        ("queue take <name> [s]", "take the first item for a time"),
-        ("queue ack <name> <token>", "remove an item that is done"),
+        ("queue take <name> [s]", "lease the oldest available item"),
+        ("queue ack <name> <token>", "acknowledge and remove an item"),
         ("queue list <name>", "show the items"),
     ],
     help: "\
-Each item is one client's at a time, the oldest first. Who has taken an item
-has so many seconds (30 if you do not say) to do the work and to acknowledge
-the item with its token. If that does not come, the item goes to the next
-client. A queue needs not be made: it is there with its first item.
+Items are leased to one client at a time, oldest first. The client has [s]
+seconds (default 30) to process the item and acknowledge it with its token.
+Otherwise the item is redelivered to the next client. A queue is created with
+its first item.
 
-A queue is the lock of the same name: 'locks' shows who has items, and
-'unlock <name>' gives one back at once.
+A queue is a lock of the same name: 'locks' shows who holds items, and
+'unlock <name>' returns one to the queue at once.
 
 Examples:
   queue put mails to ann
@@ -52,7 +52,7 @@ Examples:
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let verb = words.keyword(&["put", "take", "ack", "list"])?;
-    let name = words.text("queue's name")?;
+    let name = words.text("queue name")?;
     let spelling = format!("queue {verb} {}", word_of(&name));
     Ok(match verb {
         "put" => {
@@ -89,17 +89,17 @@ fn take(lab: &mut Lab, (name, ttl): &(String, Option<Duration>)) -> Ended {
         lab.caller.fork().until(&lab.interrupted).write::<_, LockAnswer>("queue.take", params)?;
     lab.console.put_all(json!({ "node": node.number(), "taken": answer }));
     let (Some(item), Some(token)) = (answer.item, answer.token) else {
-        return Err(Failed::refused(format!("queue '{}' has no item that no client has; try again", one_line(name))));
+        return Err(Failed::refused(format!("queue '{}' has no available item; try again", one_line(name))));
     };
     let (value, seconds) = (value_line(&item.value), decimal_seconds(ttl));
-    lab.console.say_good(format!("Item {} is '{value}', yours for {seconds} s, with token {token}.", item.id));
+    lab.console.say_good(format!("Item {} is '{value}', leased for {seconds} s, with token {token}.", item.id));
     Ok(Status::Done)
 }
 
 fn acknowledge(lab: &mut Lab, (name, token): &(String, u64)) -> Ended {
     let done: Answered<Wrote> = lab.caller.write("queue.ack", |options| (name, token, options))?;
     put_wrote(&mut lab.console, &done);
-    lab.console.say_good(format!("The item is done, and no longer in queue '{}'.", one_line(name)));
+    lab.console.say_good(format!("The item was acknowledged and removed from queue '{}'.", one_line(name)));
     Ok(Status::Done)
 }
 
@@ -116,6 +116,6 @@ fn list(lab: &mut Lab, name: &String) -> Ended {
         [item.id.to_string(), value_line(&item.value), item.deliveries.to_string(), owner, token]
     });
     let none = format!("Queue '{}' has no items.", one_line(name));
-    lab.console.table(["item", "value", "taken so often", "taken by", "token"], &[0, 2, 4], rows, &none);
+    lab.console.table(["item", "value", "deliveries", "holder", "token"], &[0, 2, 4], rows, &none);
     Ok(Status::Done)
 }

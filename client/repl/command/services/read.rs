@@ -9,12 +9,12 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "read <file>",
     summary: "show a file",
     help: "\
-Shows the file with everything in it that was answered before you asked,
-whichever node you ask.
+The read is linearizable: whichever node serves it, it includes every write
+that was acknowledged before it started.
 
 Example:
   read file.txt",
-    parse: |words| words.only_text("file's name", |lab, name| read(lab, name)),
+    parse: |words| words.only_text("file name", |lab, name| read(lab, name)),
     complete: |typed| typed.known(1, Kind::File),
     ..Definition::COMMON
 };

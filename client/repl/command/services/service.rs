@@ -1,4 +1,4 @@
-//! `service`: where the instances of a service answer.
+//! `service`: service discovery.
 
 use serde_json::json;
 use synod::api::{EndpointRow, ListedEndpoints, ReadOptions, WriteOptions, Wrote};
@@ -11,15 +11,15 @@ use crate::repl::command::{
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "service register|list <name> [...]",
-    summary: "where a service answers",
+    summary: "register and discover services",
     forms: &[
         ("service register <name> <id> <address> <session>", "add an instance"),
         ("service list <name>", "show the instances"),
     ],
     help: "\
-An instance of a service is listed as long as its session lives: see 'help
-session'. It is the key service/<name>/<id>, so 'watch service/<name>/' shows
-instances come and go, and 'del' takes one away.
+A service instance is listed while its session is open: see 'help session'. It
+is stored as the key service/<name>/<id>, so 'watch service/<name>/' shows
+instances joining and leaving, and 'del' removes one.
 
 Examples:
   service register mail first 10.0.0.7:25 12
@@ -37,12 +37,12 @@ Examples:
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let verb = words.keyword(&["register", "list"])?;
-    let name = words.text("service's name")?;
+    let name = words.text("service name")?;
     let spelling = format!("service {verb} {}", word_of(&name));
     if verb == "list" {
         return Ok(Command::new(spelling, name, list));
     }
-    let (id, address, session) = (words.text("instance's id")?, words.value("address")?, words.number("session's id")?);
+    let (id, address, session) = (words.text("instance ID")?, words.value("address")?, words.number("session ID")?);
     let spelling = format!("{spelling} {} {address} {session}", word_of(&id));
     Ok(Command::new(spelling, (name, id, address, session), register).beginning_a_run())
 }
@@ -53,7 +53,7 @@ fn register(lab: &mut Lab, (name, id, address, session): &(String, String, Liter
     let done: Answered<Wrote> = lab.caller.guarded("service.register", params)?;
     put_wrote(&mut lab.console, &done);
     let (name, id, address) = (one_line(name), one_line(id), value_line(&address));
-    lab.console.say_good(format!("Instance '{id}' of '{name}' is at {address}, as long as session {session} lives."));
+    lab.console.say_good(format!("Instance '{id}' of '{name}' is at {address} until session {session} ends."));
     Ok(Status::Done)
 }
 

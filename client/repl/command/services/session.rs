@@ -1,4 +1,4 @@
-//! `session`: what ends when nothing is heard of a client any more.
+//! `session`: sessions, whose keys and locks expire when the client stops renewing them.
 
 use std::time::Duration;
 
@@ -14,23 +14,22 @@ use crate::repl::command::{
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "session open|put|lock|close|... [...]",
-    summary: "what ends with a client",
+    summary: "tie keys and locks to a client session",
     forms: &[
         ("session open <s> [name]", "open a session"),
-        ("session renew <id>", "let it live for its time again"),
-        ("session put <id> <key> <v>", "set a key that ends with it"),
-        ("session lock <id> <name>", "take a lock that ends with it"),
-        ("session close <id>", "end it, with its keys and locks"),
+        ("session renew <id>", "reset its TTL"),
+        ("session put <id> <key> <v>", "set a key that expires with it"),
+        ("session lock <id> <name>", "acquire a lock that expires with it"),
+        ("session close <id>", "close it, removing its keys and locks"),
         ("session show", "list the open sessions"),
     ],
     help: "\
-A session stands for a client that is alive. It ends when no call has named it
-for its time, in seconds, and then its keys are deleted and its locks released,
-all at once. A new leader gives every session its full time again.
+A session represents a running client. It expires when no request has used it
+for its TTL of <s> seconds. Its keys are then deleted and its locks released,
+atomically. A new leader resets the TTL of every session.
 
-A program keeps its session alive by itself, as the client for Python does.
-This shell does not: a session that it opens ends after its time, unless you
-renew it.
+A program renews its session in the background, as the Python client does. This
+shell does not: a session that it opens expires unless you renew it.
 
 Examples:
   session open 60 worker
@@ -66,21 +65,21 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             Command::new(spelling, (ttl, name), open).beginning_a_run()
         }
         "renew" => {
-            let id = words.number("session's id")?;
+            let id = words.number("session ID")?;
             Command::new(format!("session renew {id}"), id, renew).beginning_a_run()
         }
         "put" => {
-            let (id, key) = (words.number("session's id")?, words.text("key")?);
+            let (id, key) = (words.number("session ID")?, words.text("key")?);
             let value = words.rest_of_line("value")?;
             let spelling = format!("session put {id} {} {value}", word_of(&key));
             Command::new(spelling, (id, key, value), put).beginning_a_run()
         }
         "lock" => {
-            let (id, name) = (words.number("session's id")?, words.text("lock's name")?);
+            let (id, name) = (words.number("session ID")?, words.text("lock name")?);
             Command::new(format!("session lock {id} {}", word_of(&name)), (id, name), lock).beginning_a_run()
         }
         "close" => {
-            let id = words.number("session's id")?;
+            let id = words.number("session ID")?;
             Command::new(format!("session close {id}"), id, close).beginning_a_run()
         }
         _ => Command::new("session show", (), show),
@@ -94,7 +93,7 @@ fn open(lab: &mut Lab, (ttl, name): &(Duration, Option<String>)) -> Ended {
     put_wrote(&mut lab.console, &done);
     lab.console.put("id", json!(id));
     let (ttl, position) = (decimal_seconds(*ttl), log_position(&done.answer));
-    lab.console.say_good(format!("Session {id} is open until {ttl} s after its last call ({position})."));
+    lab.console.say_good(format!("Session {id} is open, with a TTL of {ttl} s ({position})."));
     Ok(Status::Done)
 }
 
@@ -103,7 +102,7 @@ fn renew(lab: &mut Lab, id: &u64) -> Ended {
     let ttl_ms = done.answer.ttl_ms;
     lab.console.put_all(json!({ "node": done.node.number(), "ttl_ms": ttl_ms }));
     let ttl = decimal_seconds(Duration::from_millis(ttl_ms));
-    lab.console.say_good(format!("Session {id} lives for {ttl} s from now on."));
+    lab.console.say_good(format!("Session {id} was renewed for {ttl} s."));
     Ok(Status::Done)
 }
 
@@ -127,15 +126,17 @@ fn lock(lab: &mut Lab, (id, name): &(u64, String)) -> Ended {
             answer.holder.map_or_else(|| "another owner".to_owned(), |holder| format!("'{}'", one_line(&holder)));
         return Err(Failed::refused(format!("lock '{name}' was not granted: {holder} holds it; try again")));
     };
-    lab.console.say_good(format!("Lock '{name}' is held as long as session {id} lives, with token {token}."));
+    lab.console.say_good(format!("Lock '{name}' is held until session {id} ends, with token {token}."));
     Ok(Status::Done)
 }
 
 fn close(lab: &mut Lab, id: &u64) -> Ended {
     let done: Answered<Wrote> = lab.caller.write("session.close", |options| (id, options))?;
     put_wrote(&mut lab.console, &done);
-    lab.console
-        .say_good(format!("Session {id} has ended, with all that lived by it ({}).", log_position(&done.answer)));
+    lab.console.say_good(format!(
+        "Session {id} is closed, and its keys and locks are removed ({}).",
+        log_position(&done.answer)
+    ));
     Ok(Status::Done)
 }
 
@@ -150,6 +151,6 @@ fn show(lab: &mut Lab, (): &()) -> Ended {
         let (name, ttl) = (one_line(row.name.as_deref().unwrap_or("-")), Duration::from_millis(row.ttl_ms));
         [row.id.to_string(), name, format!("{} s", decimal_seconds(ttl)), row.keys.to_string(), row.locks.to_string()]
     });
-    lab.console.table(["session", "name", "time to live", "keys", "locks"], &[0, 3, 4], rows, "No session is open.");
+    lab.console.table(["session", "name", "TTL", "keys", "locks"], &[0, 3, 4], rows, "No session is open.");
     Ok(Status::Done)
 }

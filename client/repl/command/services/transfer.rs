@@ -10,14 +10,14 @@ use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Port, Status
 
 pub(crate) const ACCOUNTS: Definition = Definition {
     usage: "accounts [open <name> <n> on <port>]",
-    summary: "the money on each node",
+    summary: "list or open accounts",
     forms: &[
-        ("accounts", "show what each node holds"),
+        ("accounts", "show the balances on each node"),
         ("accounts open <account> <balance> on <port>", "open an account on a node"),
     ],
     help: "\
-Each account is on one node alone, and 'transfer' moves money between them. A
-transfer that waits is shown with the node that it waits for, and why.
+Each account is stored on a single node, and 'transfer' moves money between
+accounts. A blocked transfer is shown with the node it is waiting for, and why.
 
 Examples:
   accounts open A 100 on 8001
@@ -28,7 +28,7 @@ Examples:
             return Ok(Command::new("accounts", (), accounts));
         }
         words.keyword(&["open"])?;
-        let (name, balance) = (words.text("account's name")?, words.number("balance")?);
+        let (name, balance) = (words.text("account name")?, words.number("balance")?);
         words.keyword(&["on"])?;
         let port = words.port("port")?;
         Ok(Command::new(format!("accounts open {} {balance} on {port}", word_of(&name)), (name, balance, port), open))
@@ -39,20 +39,20 @@ Examples:
 
 pub(crate) const TRANSFER: Definition = Definition {
     usage: "transfer <n> from <a> on <port> ...",
-    summary: "move money between two nodes",
+    summary: "move money with two-phase commit",
     help: "\
   transfer <n> from <name> on <port> to <name> on <port> [by <port>]
 
-Two-phase commit: the node that is named behind 'by', or the one that pays,
-coordinates. It asks both nodes whether they can do their part; each that can
-locks its account, saves that, and votes yes. When both have, the coordinator
-saves that the transfer commits, and tells them. If one says no, or does not
-answer in time, nothing is moved on either.
+Two-phase commit. The coordinator is the node after 'by', or else the paying
+node. It sends a prepare request to both participants. Each one that can commit
+locks its account, persists that, and votes yes. If both vote yes, the
+coordinator persists the commit decision and notifies them. If one votes no or
+times out, the transfer aborts on both.
 
-Watch for: a node that has voted may not end the transfer by itself. Type
-'hold tpc.prepare 8000 -> 8002', transfer by 8000 from another shell, and crash
-8000: 'accounts' shows 8001 locked until 8000 is back. Two-phase commit blocks
-where Paxos goes on.
+Watch for: a participant that has voted yes cannot commit or abort on its own.
+Type 'hold tpc.prepare 8000 -> 8002', transfer by 8000 from another shell, and
+crash 8000: 'accounts' shows 8001 locked until 8000 is back. Two-phase commit
+blocks where Paxos makes progress.
 
 Examples:
   transfer 20 from A on 8001 to B on 8002
@@ -61,7 +61,7 @@ Examples:
         let amount = words.number("amount")?;
         let mut side = |keyword| {
             words.keyword(&[keyword])?;
-            let account = words.text("account's name")?;
+            let account = words.text("account name")?;
             words.keyword(&["on"])?;
             Ok((account, words.port("port")?))
         };
@@ -81,7 +81,7 @@ fn open(lab: &mut Lab, (name, balance, port): &(String, u64, Port)) -> Ended {
     let answer = lab.wait().call::<_, i64>((*port, &lab.member(*port)?.service), "tpc.open", &(name, balance));
     let balance = answer.map_err(|error| Failed::of(*port, &error))?;
     lab.console.put_all(json!({ "node": port.number(), "balance": balance }));
-    lab.console.say_good(format!("Account {} is open on node {port} and holds {balance}.", one_line(name)));
+    lab.console.say_good(format!("Account {} is open on node {port} with balance {balance}.", one_line(name)));
     Ok(Status::Done)
 }
 
@@ -97,7 +97,7 @@ fn transfer(lab: &mut Lab, (amount, from, to, by): &(u64, Side, Side, Option<Por
     lab.console.put_all(json!({ "node": coordinator.number(), "id": id, "silent": silent }));
     lab.console.say_good(format!("Transaction {id} is committed: {amount} moved from {} to {}.", from.0, to.0));
     if !silent.is_empty() {
-        lab.console.say_bad(format!("{} has yet to hear of that, and will be told.", silent.join(", ")));
+        lab.console.say_bad(format!("Not yet acknowledged by {}; the coordinator will retry.", silent.join(", ")));
     }
     Ok(Status::Done)
 }
@@ -114,7 +114,7 @@ fn accounts(lab: &mut Lab, (): &()) -> Ended {
                 nodes.push(json!({ "node": port.number(), "accounts": accounts, "pending": pending }));
                 let cells = |(name, balance): (String, i64)| [port.to_string(), one_line(&name), balance.to_string()];
                 rows.extend(accounts.into_iter().map(cells));
-                waits.extend(pending.into_iter().map(|pending| format!("{} waits: {}.", pending.id, pending.why)));
+                waits.extend(pending.into_iter().map(|pending| format!("{} is waiting: {}.", pending.id, pending.why)));
             }
             Err(CallError::Unreachable(_)) => lab.console.say_bad(format!("Node {port} is down.")),
             Err(error) => worst = worst.max(lab.fail(&Failed::of(port, &error))),

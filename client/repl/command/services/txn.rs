@@ -1,4 +1,4 @@
-//! `txn`: compares keys, and does several writes at once or others.
+//! `txn`: compares keys, and atomically applies one of two lists of operations.
 
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -9,15 +9,16 @@ use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab,
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "txn <compare> <then> [else]",
-    summary: "several writes at once, or none",
+    summary: "run an atomic transaction",
     help: "\
-Each argument is a list in JSON, in single quotes. If all comparisons of the
-first one hold, the operations of the second are done, and otherwise those of
-the third. All of them are done at one moment, or none if one is refused.
+Each argument is a JSON array in single quotes. If all comparisons in the first
+hold, the operations in the second are applied; otherwise those in the third.
+They are applied atomically: if one is rejected, none takes effect.
 
-A comparison has a key, and a value, a version (0: no such key) or exists. An
-operation is get, put with value, delete, incr with by, append to a file with
-line, or post. A put may have ttl_ms or session, and its key then ends so.
+A comparison has a key and one of value, version (0: no such key) or exists.
+The operations are get, put (with value), delete, incr (with by), append (to a
+file, with line) and post. A put may have ttl_ms or session, to make its key
+expire.
 
 Examples:
   txn '[]' '[{\"put\": \"a\", \"value\": 1}, {\"put\": \"b\", \"value\": 2}]'
@@ -30,7 +31,7 @@ type Lists = (Vec<CompareRow>, Vec<OperationRow>, Vec<OperationRow>);
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let (compare, then) = (words.text("list of comparisons")?, words.text("list of operations")?);
-    let otherwise = words.optional_text("other list of operations")?;
+    let otherwise = words.optional_text("list of else operations")?;
     let others = otherwise.as_deref().map(|text| list(words, text)).transpose()?.unwrap_or_default();
     let lists: Lists = (list(words, &compare)?, list(words, &then)?, others);
     let spelling = format!("txn {} {}{}", word_of(&compare), word_of(&then), and(otherwise.as_deref().map(word_of)));
@@ -38,7 +39,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 }
 
 fn list<T: DeserializeOwned>(words: &Arguments<'_>, text: &str) -> Result<Vec<T>, UsageError> {
-    serde_json::from_str(text).map_err(|error| words.error(&format!("'{text}' is no list for a transaction: {error}")))
+    serde_json::from_str(text).map_err(|error| words.error(&format!("invalid transaction argument '{text}': {error}")))
 }
 
 fn transact(lab: &mut Lab, (compare, then, otherwise): &Lists) -> Ended {
@@ -48,7 +49,7 @@ fn transact(lab: &mut Lab, (compare, then, otherwise): &Lists) -> Ended {
     lab.console.put_all(json!({ "node": node.number(), "epoch": epoch, "counter": counter }));
     lab.console.put_all(json!({ "succeeded": succeeded, "results": lines }));
     let held = if succeeded { "All comparisons held" } else { "Not all comparisons held" };
-    lab.console.say_good(format!("{held} (epoch {epoch}, counter {counter})."));
+    lab.console.say_good(format!("{held} (epoch {epoch}, revision {counter})."));
     lines.into_iter().for_each(|line| lab.console.say(line));
     Ok(Status::Done)
 }

@@ -1,4 +1,4 @@
-//! `unlock`: lets go of a lock.
+//! `unlock`: releases a lock.
 
 use synod::api::Wrote;
 use synod::protocol::faults::NOT_HOLDER;
@@ -9,16 +9,16 @@ use crate::repl::command::{Answered, Command, Definition, Ended, Failed, Kind, L
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "unlock <name> [owner]",
-    summary: "let go of a lock",
+    summary: "release a lock",
     help: "\
-Lets go of a lock that this shell, or the named owner, holds. The next one
-who waits for it gets it.
+Releases a lock held by this shell or by the named owner. The next waiter
+acquires it.
 
 Examples:
   unlock printer
   unlock printer alice",
     parse: |words| {
-        let (name, owner) = (words.text("lock's name")?, words.optional_text("owner")?);
+        let (name, owner) = (words.text("lock name")?, words.optional_text("owner")?);
         let spelling = format!("unlock {}{}", word_of(&name), and(owner.as_deref().map(word_of)));
         Ok(Command::new(spelling, (name, owner), unlock).beginning_a_run())
     },
@@ -30,7 +30,7 @@ Examples:
 fn unlock(lab: &mut Lab, (name, owner): &(String, Option<String>)) -> Ended {
     let owner = owner.clone().unwrap_or_else(|| lab.caller.name().to_owned());
     release(lab, name, &owner).map_err(|failed| {
-        let hint = "; name its owner, 'unlock <name> <owner>', as 'locks' shows it";
+        let hint = "; use 'unlock <name> <owner>' with the owner that 'locks' shows";
         let hint = if failed.is(NOT_HOLDER) { hint } else { "" };
         Failed { text: format!("{}{hint}", failed.text), ..failed }
     })?;

@@ -1,12 +1,12 @@
-//! `unwatch`: no longer shows changes of keys.
+//! `unwatch`: stops a watch.
 
 use crate::repl::command::{Command, Definition, Ended, Lab, Status, and, one_line, word_of};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "unwatch [prefix]",
-    summary: "stop showing changes",
+    summary: "stop watching keys",
     help: "\
-Stops the 'watch' of that prefix, or every one.
+Stops the watch on this prefix, or all watches.
 
 Examples:
   unwatch color
@@ -22,8 +22,8 @@ fn unwatch(lab: &mut Lab, prefix: &Option<String>) -> Ended {
     let stopped = lab.watches.stop(prefix.as_deref());
     let stopped: Vec<String> = stopped.iter().map(|prefix| format!("'{}'", one_line(prefix))).collect();
     match stopped.as_slice() {
-        [] => lab.console.tell("Nothing was watched."),
-        stopped => lab.console.tell(format!("No longer watched: {}.", stopped.join(", "))),
+        [] => lab.console.tell("No watch to stop."),
+        stopped => lab.console.tell(format!("Stopped watching {}.", stopped.join(", "))),
     }
     Ok(Status::Done)
 }

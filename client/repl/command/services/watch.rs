@@ -1,4 +1,4 @@
-//! `watch`: shows changes of keys; in a script for a time, at the prompt in a thread that prints above it.
+//! `watch`: streams changes to keys. In a script it blocks; at the prompt a background thread prints above the prompt.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,16 +26,15 @@ const WAIT: Duration = Duration::from_millis(500);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "watch <prefix> [seconds]",
-    summary: "show changes of keys as they come",
+    summary: "stream changes to keys",
     forms: &[
-        ("watch <prefix> [seconds]", "show changes of keys as they come"),
-        ("watch <prefix> [s] since <counter>", "begin with those after an entry"),
+        ("watch <prefix> [seconds]", "stream changes to keys"),
+        ("watch <prefix> [s] since <revision>", "start after a past revision"),
     ],
     help: "\
-Shows what happens from now on to the keys that begin with the prefix; \"\" is
-every key. At the prompt the changes appear above it while you go on typing,
-until 'unwatch' or until the seconds are over. In a script the command waits:
-for that many seconds, or 10 if you do not say. Ctrl-C ends it early.
+Shows new changes to the keys with the prefix; \"\" matches every key. At the
+prompt, the watch runs in the background until 'unwatch' or the given time. In
+a script it blocks for the given seconds (default 10), or until Ctrl-C.
 
 Examples:
   watch color
@@ -44,7 +43,7 @@ Examples:
     parse: |words| {
         let prefix = words.text("prefix")?;
         let time = if words.peek().is_none_or(|word| word.is("since")) { None } else { Some(words.seconds()?) };
-        let since = if words.takes("since") { Some(words.number("counter")?) } else { None };
+        let since = if words.takes("since") { Some(words.number("revision")?) } else { None };
         let rest = and(time.map(decimal_seconds)) + &and(since.map(|counter| format!("since {counter}")));
         let spelling = format!("watch {}{rest}", word_of(&prefix));
         Ok(Command::new(spelling, (prefix, time, since), |lab, (prefix, time, since)| lab.watch(prefix, *time, *since)))
@@ -116,13 +115,13 @@ impl Follow {
 
     fn restarted(&self) -> String {
         format!(
-            "watch '{}': the nodes have begun anew, and some changes may be missed; going on from the beginning",
+            "watch '{}': the cluster was reset and changes may have been missed; resuming from the beginning",
             one_line(&self.prefix)
         )
     }
 
     fn gap(&self) -> String {
-        format!("watch '{}': not all changes are kept, and some were missed; going on from now", one_line(&self.prefix))
+        format!("watch '{}': missed some compacted changes; resuming from the current revision", one_line(&self.prefix))
     }
 }
 
@@ -160,7 +159,7 @@ impl Lab {
             }
         };
         if events.is_empty() {
-            self.console.tell(format!("Nothing has changed under '{}'.", one_line(&follow.prefix)));
+            self.console.tell(format!("No changes under '{}'.", one_line(&follow.prefix)));
         }
         self.console.put("events", json!(events));
         Ok(status)
@@ -172,7 +171,7 @@ impl Lab {
         let (seen, deadline, json) = (running.clone(), time.map(|time| Instant::now() + time), self.console.is_json());
         let thread = thread::Builder::new().name("watch".to_owned());
         if let Err(error) = thread.spawn(move || print_above(follow, deadline, &seen, &printer, json)) {
-            self.console.error(&format!("cannot start a thread: {error}; nothing is watched"));
+            self.console.error(&format!("cannot start a thread: {error}; the watch was not started"));
             return Status::Unavailable;
         }
         let until = time.map_or_else(
@@ -226,7 +225,7 @@ fn print_above(
             }
             Err(failed) => {
                 if !std::mem::replace(&mut troubled, true) {
-                    (printer.lock())(&format!("watch '{}': {}; still trying", one_line(&follow.prefix), failed.text));
+                    (printer.lock())(&format!("watch '{}': {}; retrying", one_line(&follow.prefix), failed.text));
                 }
                 thread::sleep(WAIT);
             }
@@ -237,10 +236,10 @@ fn print_above(
 /// A change, for people.
 pub(crate) fn line_of(event: &EventRow) -> String {
     let key = one_line(&event.key);
-    let (version, position) = (event.version, format!("epoch {}, counter {}", event.epoch, event.counter));
+    let (version, position) = (event.version, format!("epoch {}, revision {}", event.epoch, event.counter));
     match &event.value {
         Some(value) => format!("Key '{key}' is now '{}' (version {version}; {position}).", value_line(value)),
-        None => format!("Key '{key}' was deleted, in its version {version} ({position})."),
+        None => format!("Key '{key}' was deleted (version {version}; {position})."),
     }
 }
 

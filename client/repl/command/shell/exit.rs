@@ -1,14 +1,14 @@
-//! `exit`: leaves the shell.
+//! `exit`: exits the shell.
 
 use crate::repl::command::{Command, Definition, Work};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "exit",
     aliases: &["quit"],
-    summary: "leave the shell",
+    summary: "exit the shell",
     help: "\
-Leaves the shell, as Ctrl-D does, and stops the nodes that it has started.
-Their state stays on disk and is there again next time.
+Exits the shell, like Ctrl-D, and stops the nodes that it started. Their state
+stays on disk for the next run.
 
 Example:
   exit",

@@ -1,4 +1,4 @@
-//! `history`: lists the commands given so far, or the changes of a key.
+//! `history`: lists past commands, or the history of a key.
 
 use synod::api::{EventRow, KeyHistory, KeyOptions, Revision};
 
@@ -7,14 +7,13 @@ use crate::repl::command::{Command, Definition, Ended, Kind, Lab, Status, Work, 
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "history [key]",
-    summary: "list commands, or a key's changes",
+    summary: "list past commands, or a key's history",
     help: "\
-At the prompt the list goes back to earlier sessions; in a script it has the
-lines of that script. At the prompt the arrow keys walk through it and Ctrl-R
-searches it.
+At the prompt, the list includes earlier sessions; browse it with the arrow
+keys and search it with Ctrl-R. In a script, it lists that script's lines.
 
-With a key, it lists the changes of that key that the nodes keep, the newest
-first. 'list <prefix> at <counter>' shows what was there after one of them.
+With a key, lists the retained changes to that key, newest first.
+'list <prefix> at <revision>' shows the keys as of one of those changes.
 
 Examples:
   history
@@ -41,7 +40,7 @@ fn changes(lab: &mut Lab, key: &str) -> Ended {
     }
     lab.console.put("changes", all.iter().map(json_of).collect());
     if all.is_empty() {
-        lab.console.tell(format!("No change of '{}' is kept.", one_line(key)));
+        lab.console.tell(format!("No history for key '{}'.", one_line(key)));
     }
     all.iter().for_each(|change| lab.console.say(line_of(change)));
     Ok(Status::Done)

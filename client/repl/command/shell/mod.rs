@@ -1,4 +1,4 @@
-//! About the shell itself: what it does without any node.
+//! Commands that the shell handles itself. Only `history <key>` calls a node.
 
 pub(super) mod exit;
 pub(crate) mod help;

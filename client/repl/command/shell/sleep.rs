@@ -5,10 +5,9 @@ use crate::repl::command::{Command, Definition, Work};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "sleep <seconds>",
-    summary: "wait, for scripts",
+    summary: "wait for a number of seconds",
     help: "\
-Waits for that many seconds, from 0 to 86400; fractions are fine. Ctrl-C ends
-it early.
+Waits for 0 to 86400 seconds; fractions are allowed. Ctrl-C interrupts it.
 
 Example:
   sleep 0.5",

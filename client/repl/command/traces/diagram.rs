@@ -1,4 +1,4 @@
-//! `diagram`: draws what happened.
+//! `diagram`: draws a trace as a sequence diagram.
 
 use std::fs;
 use std::io;
@@ -29,29 +29,28 @@ const KEYWORDS: [&str; 6] = ["all", "--all", "--dark", "--size ", "--names ", "-
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "diagram [all] [file]",
-    summary: "draw what happened",
+    summary: "draw the last run as a sequence diagram",
     forms: &[
         ("diagram", "draw in the terminal"),
-        ("diagram all", "also draw the other protocols"),
-        ("diagram <file>.png", "write a picture that fills a slide"),
-        ("diagram <file>.pdf", "the same, sharp at any size"),
-        ("diagram <file>.svg", "write a picture, for a handout"),
-        ("diagram <file>.html", "write a page to step through"),
-        ("diagram <file>.mmd", "write a diagram for Mermaid"),
-        ("diagram <file>.log", "write a log for ShiViz"),
-        ("diagram <file> --size 1280x720", "fit a PNG, PDF or SVG into that many pixels"),
-        ("diagram <file> --dark", "draw light on dark"),
-        ("diagram --names S1,S2,S3,S4,S5", "call the nodes as your slides do"),
-        ("diagram --all", "go on after the last answer"),
-        ("diagram --from <file>", "draw a saved trace, or a failing seed's"),
+        ("diagram all", "include the other protocols"),
+        ("diagram <file>.png", "write a slide-sized image"),
+        ("diagram <file>.pdf", "write a slide-sized vector image"),
+        ("diagram <file>.svg", "write a vector image for a handout"),
+        ("diagram <file>.html", "write an interactive page"),
+        ("diagram <file>.mmd", "write a Mermaid diagram"),
+        ("diagram <file>.log", "write a ShiViz log"),
+        ("diagram <file> --size 1280x720", "set the size of a PNG, PDF or SVG in pixels"),
+        ("diagram <file> --dark", "use a dark theme"),
+        ("diagram --names S1,S2,S3,S4,S5", "rename the nodes"),
+        ("diagram --all", "include messages after the last response"),
+        ("diagram --from <file>", "draw a saved or simulated trace"),
     ],
     help: "\
-A lane for each node, time runs down, a message is an arrow; what is lost ends
-in a cross. What one node says to several is one row, and so is what several
-answer to one. The picture ends with the last answer to a client.
+Each node has a lane, and time runs downwards. A message is an arrow; a lost
+message ends in a cross. A broadcast takes one row, and so do its responses.
+The diagram ends at the last response to a client.
 
-'set diagram on' draws every race when it has ended, and '--diagram' behind a
-race draws that one.
+'set diagram on' draws every race; '--diagram' after a race draws that one.
 
 Examples:
   diagram
@@ -92,10 +91,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         } else if words.takes("--size") {
             request.size = Some(size(words)?);
         } else if words.takes("--names") {
-            request.names = Some(words.text("list behind --names")?);
+            request.names = Some(words.text("list after --names")?);
         } else if word.raw.starts_with("--") {
             let known = "--all, --dark, --size, --names and --from";
-            return Err(words.error(&format!("there is no option '{}'; there are {known}", shown(word.raw))));
+            return Err(words.error(&format!("unknown option '{}'; the options are {known}", shown(word.raw))));
         } else if request.file.is_none() {
             request.file = Some(words.text("file")?);
         } else {
@@ -107,11 +106,11 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 }
 
 fn size(words: &mut Arguments<'_>) -> Result<(u32, u32), UsageError> {
-    let text = words.word("size behind --size")?.raw;
+    let text = words.word("size after --size")?.raw;
     let side = |text: &str| text.parse().ok().filter(|side| SIDE.contains(side));
     text.split_once(['x', 'X', '×']).and_then(|(width, height)| side(width).zip(side(height))).ok_or_else(|| {
         let (least, most) = SIDE.into_inner();
-        words.error(&format!("a size looks like 1280x720, each side from {least} to {most}, not '{}'", shown(text)))
+        words.error(&format!("expected a size such as 1280x720, each side {least} to {most}, got '{}'", shown(text)))
     })
 }
 
@@ -139,7 +138,7 @@ impl Request {
             _ if self.size.is_some() => "--size needs a file that ends in .png, .pdf or .svg",
             "html" | "htm" => return Ok(ending),
             _ if self.theme == Theme::Dark => "--dark needs a file that ends in .png, .pdf, .svg or .html",
-            "log" if self.names.is_some() => "a log for ShiViz keeps the nodes' numbers: leave --names out",
+            "log" if self.names.is_some() => "--names cannot be used with a ShiViz log, which uses node IDs",
             _ => return Ok(ending),
         };
         Err(Failed::usage(wrong))
@@ -176,9 +175,7 @@ fn render(svg: &str, format: &str) -> Result<(Vec<u8>, bool), String> {
 
 #[cfg(not(feature = "slides"))]
 fn render(_: &str, _: &str) -> Result<(Vec<u8>, bool), String> {
-    Err("this program was built for servers, without PNG and PDF; write .svg or .html, or use the program that cargo \
-         builds"
-        .to_owned())
+    Err("this server build has no PNG or PDF support; write .svg or .html, or use a default cargo build".to_owned())
 }
 
 fn run(lab: &mut Lab, request: &Request) -> Ended {
@@ -209,7 +206,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
         ("log", _) => Ok(shiviz::draw(&trace).into()),
         _ => {
             let endings = ".png, .pdf, .svg, .html, .mmd (Mermaid) or .log (ShiViz)";
-            return Err(Failed::usage(format!("a picture's file ends in {endings}; nothing was written")));
+            return Err(Failed::usage(format!("the file name must end in {endings}; nothing was written")));
         }
     };
     bytes
@@ -217,15 +214,13 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
         .and_then(|bytes| fs::write(file, bytes))
         .map_err(|error| unwritten(file, &error))?;
     lab.console.put("file", json!(file));
-    lab.console.say(format!("{file} is written."));
+    lab.console.say(format!("Wrote {file}."));
     if lacks_characters {
-        lab.console
-            .tell("The font lacks some of its characters, which are boxes; a file that ends in .svg shows them.");
+        lab.console.tell("Characters missing from the font are drawn as boxes; use .svg to show them.");
     }
     if slide.is_some_and(|slide| slide.is_crowded) {
         let rows = picture.rows.len();
-        lab.console
-            .tell(format!("Its {rows} rows make the text small; a file that ends in .html shows them one by one."));
+        lab.console.tell(format!("With {rows} rows the text is small; use .html to step through them."));
     }
     Ok(Status::Done)
 }
@@ -235,13 +230,13 @@ fn lines(lab: &mut Lab, picture: &Picture) -> Vec<String> {
     let text = terminal::draw(picture, screen::width());
     lab.console.put("diagram", json!(text));
     let later =
-        (picture.later > 0).then(|| "'diagram --all' also draws the messages after the last answer.".to_owned());
+        (picture.later > 0).then(|| "'diagram --all' also draws the messages after the last response.".to_owned());
     text.lines().chain([""]).map(str::to_owned).chain(terminal::legend(picture, screen::width())).chain(later).collect()
 }
 
 fn title(trace: &Trace) -> String {
     match trace.header.seed {
         Some(seed) => format!("Simulated run, seed {seed}"),
-        None => format!("What happened at {} nodes", trace.header.nodes.len()),
+        None => format!("Trace of {} nodes", trace.header.nodes.len()),
     }
 }

@@ -1,4 +1,4 @@
-//! `explain`: tells in words what happened, and answers the questions that every learner asks by it.
+//! `explain`: describes the last run in prose, and uses it to answer common questions about Paxos.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,20 +19,20 @@ const POLL: Duration = Duration::from_millis(100);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "explain [question]",
-    summary: "tell in words what happened, and why",
+    summary: "explain what happened in the last run",
     help: "\
-After any command: which ballots ran, who promised what, why a proposer had to
-adopt the value it did, which majority chose it, and how the other value could
-have won, proved by a simulation.
+After a proposal or a race: which ballots ran, which nodes promised, why a
+proposer had to adopt a value, which majority chose it, and how the other value
+could have won, verified by simulation.
 
-After a leader died: who missed it, why the new one won, and what its epoch had
-to repair. Of the eventual board: what was done to an entry without knowing of
-the rest, and which stamp beat which.
+After a leader failure: which nodes detected it, why the new leader won, and
+what it had to recover. For the eventual board: which updates to an entry were
+concurrent, and which timestamp won.
 
-The questions that every learner asks are answered by your own last run:
-roles, adopt, ballots, majority, livelock.
+Name a topic to have it explained with your last run as the example: roles,
+adopt, ballots, majority or livelock.
 
-With '--from FILE' at its end it tells of a trace in a file.
+Add '--from FILE' at the end to explain a saved trace.
 
 Examples:
   explain
@@ -61,7 +61,7 @@ fn question(words: &Arguments<'_>, text: &str) -> Result<Question, UsageError> {
     let found = Question::ALL.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
     found.map(|(_, question)| *question).ok_or_else(|| {
         let known: Vec<&str> = Question::ALL.iter().map(|(word, _)| *word).collect();
-        words.error(&format!("what can be explained is {}, not '{}'", known.join(", "), shown(text)))
+        words.error(&format!("expected one of {}, got '{}'", known.join(", "), shown(text)))
     })
 }
 
@@ -104,5 +104,5 @@ fn last_story(lab: &Lab) -> Option<Trace> {
 }
 
 fn nothing() -> Vec<String> {
-    vec!["No ballot and no change of leader is in what the nodes keep: there is nothing to explain.".to_owned()]
+    vec!["Nothing to explain: the trace contains no ballot and no leader change.".to_owned()]
 }

@@ -1,4 +1,4 @@
-//! `happened-before`: whether one event could have caused another.
+//! `happened-before`: compares two events by their vector clocks.
 
 use serde_json::json;
 use synod::protocol::clock::Relation;
@@ -8,12 +8,11 @@ use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, S
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "happened-before <event> <event>",
-    summary: "could one event have caused another?",
+    summary: "check the causal order of two events",
     help: "\
-Two events are named as 'trace show' names them. Their vector clocks tell
-whether the first could have caused the second, the second the first, or
-neither: then they are concurrent, and no clock on the wall says which was
-first.
+Name two events as 'trace show' prints them. Their vector clocks determine
+whether one happened before the other, and so could have caused it. If neither
+did, they are concurrent, whatever the wall clocks show.
 
 Example:
   happened-before 8000:17 8003:9",
@@ -35,7 +34,7 @@ fn event(words: &mut Arguments<'_>, what: &str) -> Result<String, UsageError> {
     if is_event {
         return Ok(word.raw.to_owned());
     }
-    let message = format!("an event is written 8000:17, as 'trace show' shows it, not '{}'", shown(word.raw));
+    let message = format!("expected an event from 'trace show', such as 8000:17, got '{}'", shown(word.raw));
     Err(words.error(&message))
 }
 
@@ -43,20 +42,18 @@ fn happened_before(lab: &mut Lab, (first, second, file): &(String, String, Optio
     let trace = if file.is_some() { lab.trace_of(file.as_deref())? } else { lab.race_or(Lab::whole_trace)? };
     let find = |name: &str| {
         let found = trace.events.iter().find(|event| trace.name_of(event).as_deref() == Some(name)).cloned();
-        found.ok_or_else(|| {
-            Failed::refused(format!("no event {name} is kept; 'trace show' lists the last ones with their names"))
-        })
+        found.ok_or_else(|| Failed::refused(format!("event {name} not found; 'trace show' lists the latest events")))
     };
     let (one, other) = (find(first)?, find(second)?);
     let relation = one.compare(&other);
     let verdict = match relation {
         Some(Relation::Before) => format!("{first} happened before {second}: it may have caused it."),
         Some(Relation::After) => format!("{second} happened before {first}: it may have caused it."),
-        Some(Relation::Equal) => format!("{first} and {second} are one event."),
+        Some(Relation::Equal) => format!("{first} and {second} are the same event."),
         Some(Relation::Concurrent) => {
             format!("{first} and {second} are concurrent: neither can have caused the other.")
         }
-        None => "one of them has no vector clock, so nothing is known".to_owned(),
+        None => "The order is unknown: one of the events has no vector clock.".to_owned(),
     };
     lab.console.put("relation", json!(relation.map(|relation| relation.to_string())));
     for event in [&one, &other] {

@@ -15,7 +15,7 @@ use crate::repl::command::{Arguments, Failed, Status, UsageError, and, word_of};
 
 /// `--from FILE`, if it comes next.
 fn from(words: &mut Arguments<'_>) -> Result<Option<String>, UsageError> {
-    if words.takes("--from") { words.text("file behind --from").map(Some) } else { Ok(None) }
+    if words.takes("--from") { words.text("file after --from").map(Some) } else { Ok(None) }
 }
 
 /// The same, as it is written.
@@ -36,5 +36,5 @@ fn line(trace: &Trace, event: &Event) -> String {
 }
 
 fn unwritten(file: &str, error: &io::Error) -> Failed {
-    Failed::new(Status::Unavailable, format!("{file} was not written: {error}"))
+    Failed::new(Status::Unavailable, format!("cannot write {file}: {error}"))
 }

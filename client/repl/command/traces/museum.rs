@@ -1,4 +1,4 @@
-//! `museum`: common mistakes, and the runs in which they do harm. `synod museum` prints the same.
+//! `museum`: common implementation mistakes, each with a counterexample. `synod museum` prints the same text.
 
 use synod::lab::diagram::terminal;
 use synod::lab::explain::wrap;
@@ -10,20 +10,20 @@ use crate::screen;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "museum [mistake]",
-    summary: "common mistakes, and how each breaks",
+    summary: "show common mistakes and their effects",
     help: "\
-Lists mistakes that people make when they implement these protocols. With a
-name it shows a short run in which that mistake does harm: the steps, a
-diagram, the reason, and what the paper says.
+Lists common mistakes in implementations of these protocols. With a name, shows
+a short counterexample: the steps, a diagram, the cause, and the rule from the
+paper.
 
-The run is simulated, so your nodes stay as they are. To change it step by
-step in a browser, use 'synod explore --museum NAME'.
+The run is simulated and does not affect your nodes. To modify it step by step
+in a browser, use 'synod explore --museum NAME'.
 
 Examples:
   museum
   museum value-not-adopted",
     parse: |words| {
-        let name = words.optional_text("the mistake")?;
+        let name = words.optional_text("mistake")?;
         let exhibit = name.as_deref().map(museum::find).transpose().map_err(|why| words.error(&why))?;
         let spelling = exhibit.map_or_else(|| "museum".to_owned(), |exhibit| format!("museum {}", exhibit.name));
         Ok(Command::of_shell(spelling, Work::Say(text(exhibit).map_err(|why| words.error(&why))?)))
@@ -58,7 +58,7 @@ fn show(exhibit: &Exhibit) -> Result<String, String> {
     let mark = if matches!(exhibit.protocol, Protocol::Log) { "      " } else { "      ✗ " };
     text.extend(view.conflict.map(|conflict| indented(mark, &conflict)));
     Ok(format!(
-        "{text}\n{}{}\n\nWhy it breaks\n{}\nWhat the paper says, in our words\n{}\n\
+        "{text}\n{}{}\n\nWhy it breaks\n{}\nThe rule in the paper, paraphrased\n{}\n\
          Step through it: synod explore --museum {}\n",
         terminal::draw(&picture, screen::width()),
         terminal::legend(&picture, screen::width()).join("\n"),

@@ -1,4 +1,4 @@
-//! `trace`: what the nodes keep of what happened.
+//! `trace`: controls, lists and saves the nodes' event traces.
 
 use std::fs::File;
 use std::io::BufWriter;
@@ -18,17 +18,17 @@ const DEFAULT_SHOWN: u32 = 20;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "trace on|off|clear|save|show",
-    summary: "what the nodes keep of what happened",
+    summary: "record, list or save events",
     forms: &[
         ("trace on|off", "start or stop recording"),
-        ("trace clear", "forget what was recorded"),
+        ("trace clear", "discard the recorded events"),
         ("trace show [n]", "list the last events of the last run"),
-        ("trace save <file>", "write the events of all nodes, in one causal order"),
+        ("trace save <file>", "write the events of all nodes in causal order"),
     ],
     help: "\
-Every node keeps its last 65536 events. 'show' lists 20 if you do not say how
-many, each with its name, such as 8000:17. 'save' writes JSON lines. After a
-race both have that race alone, with its events counted from 1.
+Each node retains its last 65536 events. 'show' lists 20 by default, each with
+a name such as 8000:17. 'save' writes JSON Lines. After a race, both cover only
+that race, with its events numbered from 1.
 
 Examples:
   trace save run.jsonl
@@ -60,7 +60,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 
 fn switch(lab: &mut Lab, &on: &bool) -> Ended {
     on_all_nodes(lab, "lab.trace.switch", &(on,))?;
-    lab.console.say(if on { "The nodes keep what happens." } else { "The nodes keep no more of what happens." });
+    lab.console.say(if on { "Tracing is on." } else { "Tracing is off." });
     Ok(Status::Done)
 }
 
@@ -69,7 +69,7 @@ fn clear(lab: &mut Lab, (): &()) -> Ended {
     lab.trace_cache.ended.clear();
     lab.trace_cache.ended_mark = 0;
     lab.trace_cache.race = None;
-    lab.console.say("What happened is forgotten.");
+    lab.console.say("Cleared the trace.");
     Ok(Status::Done)
 }
 
@@ -89,7 +89,7 @@ fn save(lab: &mut Lab, file: &str) -> Ended {
     written.map_err(|error| unwritten(file, &error))?;
     let count = trace.events.len();
     lab.console.put("events", json!(count));
-    lab.console.say(format!("{count} events are in {file}; 'diagram --from {}' draws them.", word_of(file)));
+    lab.console.say(format!("Wrote {count} events to {file}; 'diagram --from {}' draws them.", word_of(file)));
     Ok(Status::Done)
 }
 

@@ -1,4 +1,4 @@
-//! `xray`: which nodes could decide now, and which single crash would end that.
+//! `xray`: shows which nodes can reach a quorum, and which single crash would prevent that.
 
 use serde_json::json;
 use synod::api::{LinkRow, Status as NodeStatus};
@@ -11,14 +11,15 @@ use crate::screen;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "xray [instance]",
-    summary: "show which nodes could decide now",
+    summary: "show which nodes can reach a quorum",
     help: "\
-For Paxos, the log and the registers, on each side of a cut: which nodes reach
-a quorum, and which single crash would end that. Then the state of an instance
-('default' unless you name one): chosen, open or undecidable, and why.
+For Paxos, the replicated log and the registers, on each side of a partition:
+shows which nodes can reach a quorum, and which single crash would prevent
+that. Then shows the state of a Paxos instance ('default' unless you name one):
+chosen, open or undecidable, and why.
 
-Watch for: the x-ray looks into all nodes, which no node can do. So it sees
-that a value is chosen before any node knows it.
+Watch for: the x-ray has a global view, which no node has. So it can show that
+a value is chosen before any node has learned it.
 
 Examples:
   xray
@@ -31,7 +32,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let name = words.optional_text("instance")?;
     let instance = name.as_deref().map(str::parse::<Instance>).transpose();
     let instance = instance.map_err(|error| words.error(&error.to_string()))?.unwrap_or_default();
-    words.end("behind the instance")?;
+    words.end("after the instance")?;
     Ok(Command::new(format!("xray{}", and(name.as_deref().map(word_of))), instance, xray))
 }
 
@@ -60,7 +61,7 @@ fn xray(lab: &mut Lab, instance: &Instance) -> Ended {
         }
     }
     for node in &xray.down {
-        lab.console.say_bad(format!("{node} does not answer."));
+        lab.console.say_bad(format!("{node} is not responding."));
     }
     lab.console.say(format!("Instance {instance}: {} {}", xray.instance.what, xray.instance.why));
     Ok(Status::Done)

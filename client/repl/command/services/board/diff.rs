@@ -1,4 +1,4 @@
-//! Both boards, node by node: what each node shows now, asked of itself, so also while links are cut.
+//! `board diff`: compares both boards across the nodes. Reads are local, so it also works during a partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub(super) fn diff(lab: &mut Lab, (): &()) -> Ended {
     for (port, answer) in answers {
         let Ok((posts, rows)) = answer else {
             nodes.push(json!({ "node": port.number(), "up": false }));
-            lab.console.say_bad(format!("Node {port} does not answer."));
+            lab.console.say_bad(format!("Node {port} is not responding."));
             continue;
         };
         nodes.push(json!({ "node": port.number(), "up": true, "strong": posts, "eventual": rows }));
@@ -33,8 +33,8 @@ pub(super) fn diff(lab: &mut Lab, (): &()) -> Ended {
     }
     lab.console.put("nodes", json!(nodes));
     let apart_strong =
-        compare(&mut lab.console, "strong", "the rest of the leader's order is not known there yet", &strong);
-    let apart = compare(&mut lab.console, "eventual", "they will be told", &eventual);
+        compare(&mut lab.console, "replicated", "some nodes have not applied the whole log yet", &strong);
+    let apart = compare(&mut lab.console, "eventual", "the nodes have not converged yet", &eventual);
     lab.console.put_all(json!({ "strong_differs": apart_strong, "eventual_differs": apart }));
     Ok(Status::Done)
 }
@@ -58,7 +58,7 @@ fn compare<K: Ord + Clone + ToString>(
         return 0;
     }
     let (same, different) = (alike.len(), apart.len());
-    console.say_bad(format!("The {which} board: {same} posts are the same on all nodes, {different} are not; {why}."));
+    console.say_bad(format!("The {which} board: {same} posts match on all nodes, {different} differ; {why}."));
     let header = ["post", "node", "text"];
     let rows: Vec<[String; 3]> = apart
         .iter()

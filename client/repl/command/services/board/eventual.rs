@@ -1,4 +1,4 @@
-//! `board eventual`: the board without a quorum, where each node answers at once.
+//! `board eventual`: the eventually consistent board, where each node responds without waiting for a quorum.
 
 use serde::Serialize;
 use serde_json::json;
@@ -24,7 +24,7 @@ pub(super) fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             })
         }
         "modify" => {
-            let id = words.text("entry's id")?;
+            let id = words.text("entry ID")?;
             let (text, port) = rest_and_node(words, "text")?;
             let text = text.into_text();
             let spelling = format!("board eventual modify {} {}{}", word_of(&id), word_of(&text), on(port));
@@ -33,7 +33,7 @@ pub(super) fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             })
         }
         "delete" => {
-            let (id, port) = (words.text("entry's id")?, on_node(words)?);
+            let (id, port) = (words.text("entry ID")?, on_node(words)?);
             let spelling = format!("board eventual delete {}{}", word_of(&id), on(port));
             Command::new(spelling, (id, port), |lab, (id, port)| {
                 change(lab, *port, "board.eventual.delete", "deleted", &(id,))
@@ -51,7 +51,7 @@ fn change<P: Serialize>(lab: &mut Lab, on: Option<Port>, method: &str, what: &st
     let Answered { node, answer: entry } = lab.ask_one::<_, EntryRow>(on, method, params)?;
     lab.console.put_all(json!({ "node": node.number(), "entry": entry }));
     let stamp = format!("{}.{}", entry.clock, entry.server);
-    lab.console.say_good(format!("Entry {} was {what} at {node} (stamp {stamp}).", entry.id));
+    lab.console.say_good(format!("Entry {} was {what} at {node} (timestamp {stamp}).", entry.id));
     Ok(Status::Done)
 }
 
@@ -67,7 +67,7 @@ fn show(lab: &mut Lab, &on: &Option<Port>) -> Ended {
         [entry.id.to_string(), changed, entry.author.to_string(), one_line(entry.text.as_deref().unwrap_or(""))]
     });
     let none = format!("The eventual board of {node} is empty.");
-    lab.console.table(["entry", "changed", "by", "text"], &[], rows, &none);
+    lab.console.table(["entry", "timestamp", "author", "text"], &[], rows, &none);
     Ok(Status::Done)
 }
 
@@ -96,12 +96,12 @@ fn status(lab: &mut Lab, (): &()) -> Ended {
         };
         nodes.push(json!({ "node": port.number(), "up": true, "board": status }));
         let covers: Vec<String> = status.versions.iter().map(|(node, clock)| format!("{node}:{clock}")).collect();
-        let pending = if status.astray { "astray".to_owned() } else { status.pending.to_string() };
+        let pending = if status.astray { "needs resync".to_owned() } else { status.pending.to_string() };
         let (posts, clock) = (status.posts.to_string(), status.clock.to_string());
         rows.push([port.to_string(), posts, clock, covers.join(" "), status.digest, pending]);
     }
     lab.console.put("nodes", json!(nodes));
-    let header = ["node", "entries", "clock", "covers", "digest", "not yet everywhere"];
+    let header = ["node", "entries", "clock", "version vector", "digest", "pending"];
     lab.console.table(header, &[1, 2, 5], rows, "");
     Ok(Status::Done)
 }

@@ -1,4 +1,4 @@
-//! `board`: the boards that all nodes share. Behind `board` itself, the one whose order is the leader's.
+//! `board`: the message boards. Without `eventual`, its verbs use the replicated board, which the leader orders.
 
 mod diff;
 mod eventual;
@@ -17,27 +17,26 @@ const PAGE_POSTS: u32 = 1000;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "board post|modify|delete|show [...]",
-    summary: "the boards that all nodes share",
+    summary: "use the shared message boards",
     forms: &[
-        ("board post <text>", "post a text"),
-        ("board modify <id> <text>", "give a post another text"),
+        ("board post <text>", "post a message"),
+        ("board modify <id> <text>", "edit a post"),
         ("board delete <id>", "delete a post"),
-        ("board show", "show the posts of all nodes"),
-        ("board eventual post <text> [on <port>]", "post a text at one node"),
-        ("board eventual modify <id> <text> [on <port>]", "give a post another text"),
-        ("board eventual delete <id> [on <port>]", "delete a post, for good"),
-        ("board eventual show [on <port>]", "show the board of one node"),
-        ("board eventual status", "show how far each node is"),
+        ("board show", "show the replicated board"),
+        ("board eventual post <text> [on <port>]", "post a message at one node"),
+        ("board eventual modify <id> <text> [on <port>]", "edit a post"),
+        ("board eventual delete <id> [on <port>]", "delete a post permanently"),
+        ("board eventual show [on <port>]", "show one node's board"),
+        ("board eventual status", "show replication progress"),
         ("board diff", "compare all boards"),
     ],
     help: "\
-Every node shows the same posts in the same order, and an id is never used
-again. The second board, 'board eventual', asks no others: each node answers at
-once, also if it is cut off, and all come to show the same when they can reach
-each other.
+On the replicated board, every node shows the same posts in the same order, and
+IDs are never reused. The eventual board needs no quorum: each node responds at
+once, even during a partition, and the nodes converge when they reconnect.
 
-Without a port, the first node that answers is asked. The text is the rest of
-the line as typed, or one text in quotes.
+Without a port, the first reachable node is used. The text is the rest of the
+line as typed, or one quoted string.
 
 Examples:
   board post The lecture begins at nine
@@ -70,7 +69,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             post.beginning_a_run()
         }
         "modify" => {
-            let (id, text) = (words.number("post's id")?, words.rest_of_line("text")?.into_text());
+            let (id, text) = (words.number("post ID")?, words.rest_of_line("text")?.into_text());
             let spelling = format!("board modify {id} {}", word_of(&text));
             let modify = Command::new(spelling, (id, text), |lab, (id, text)| {
                 change(lab, "board.strong.modify", "modified", |options| (id, text, options))
@@ -78,7 +77,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             modify.beginning_a_run()
         }
         "delete" => {
-            let id = words.number("post's id")?;
+            let id = words.number("post ID")?;
             let delete = Command::new(format!("board delete {id}"), id, |lab, id| {
                 change(lab, "board.strong.delete", "deleted", |options| (id, options))
             });
@@ -120,6 +119,6 @@ fn show(lab: &mut Lab, (): &()) -> Ended {
         let position = format!("{} {}", post.epoch, post.counter);
         [post.id.to_string(), position, post.author.to_string(), one_line(&post.text)]
     });
-    lab.console.table(["post", "posted", "by", "text"], &[0], rows, "The board is empty.");
+    lab.console.table(["post", "posted", "author", "text"], &[0], rows, "The board is empty.");
     Ok(Status::Done)
 }

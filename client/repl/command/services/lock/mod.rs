@@ -1,4 +1,4 @@
-//! `lock`: takes a lock, or runs a program while one is held.
+//! `lock`: acquires a lock, or runs a program while holding one.
 
 mod options;
 mod process_tree;
@@ -28,41 +28,40 @@ const MIN_TTL: Duration = Duration::from_millis(100);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "lock <name> [owner] [s] [-- <cmd>]",
-    summary: "take a lock, or run a program with it",
+    summary: "take a lock, or run a program under it",
     help: "\
-Takes the lock for the given seconds (0.1 to 86400, or 30 if you do not say).
-If another owner holds it, the command is refused and says who. The answer has
-a token, a number that only grows. The owner is this shell unless you name
-one; a name that is a number needs quotes. Another shell with the same name
-is another owner, and waits.
+Acquires the lock with a TTL of [s] seconds (0.1 to 86400, default 30), and
+prints its fencing token, a number that only increases. If the lock is held,
+the command fails and names the holder. The owner is this shell unless you name
+one; quote a numeric name. Another shell that uses the same owner name is a
+different owner, and must wait.
 
-With '--' and a program: waits for the lock, first come first served, runs the
-program while the lock is held and renews it meanwhile, lets go of it
-afterwards, and ends with the program's code. The program finds the token in
-SYNOD_LOCK_TOKEN and the lock's name in SYNOD_LOCK. If the lock is lost, or a
-signal would end this shell, the program and all that it started get SIGTERM,
-and SIGKILL 5 seconds later. What it leaves running by itself keeps the lock,
-unless that is a daemon. No shell reads the program's words: for a pipe or a
-variable write sh -c '...'.
+With '--' and a program: waits for the lock in FIFO order, runs the program
+while renewing the lock, releases it, and exits with the program's exit code.
+The program gets the token in SYNOD_LOCK_TOKEN and the lock name in SYNOD_LOCK.
+If the lock is lost, or this shell receives a fatal signal, the program and its
+descendants get SIGTERM, then SIGKILL after 5 seconds. The lock stays held
+while any descendant other than a daemon runs. The program is run directly: for
+pipes or variables, use sh -c '...'.
 
-Before the '--' of a program there may be:
-  --wait 10        wait no longer than 10 seconds; 0 is not at all
-  --exit-code 75   the code if the lock was not free in that time; else 1
-  --signal INT     the signal instead of SIGTERM
-  --grace 60       the seconds until SIGKILL instead of 5
+Options for a program, before the '--':
+  --wait 10        wait at most 10 seconds for the lock; 0 does not wait
+  --exit-code 75   exit code if that wait times out (default 1)
+  --signal INT     signal to send instead of SIGTERM
+  --grace 60       seconds before SIGKILL (default 5)
 
-With '--shared' all who say so may hold the lock at the same time, like the
-readers of a file; who says nothing holds it alone. With '--holders 3' three
-may hold it at the same time, and all must say the same number. With
-'--together 3' the lock is a barrier: the program begins when three wait for
-it, and the next three get the lock when these have all ended.
+A lock is exclusive by default. With '--shared', any number of shared holders
+can hold it at once, like readers of a file. '--holders 3' makes it a semaphore
+for three holders; all must give the same number. '--together 3' makes it a
+barrier: the programs start when three are waiting, and the next three start
+when those have all finished.
 
-With '--steal' an administrator takes the lock from its holder, before all
-that wait for it.
+With '--steal', an administrator takes the lock from its holder, ahead of all
+waiters.
 
-A shell that finds SYNOD_LOCK_TOKEN sends it along with its writes to files
-and keys, and they are refused once the lock has been lost. That is what makes
-a lock safe when its holder was stopped for too long.
+If SYNOD_LOCK_TOKEN is set, a shell sends it with its writes to files and keys,
+and they are rejected once the lock is lost. This fencing keeps a lock safe
+when its holder is paused for longer than the TTL.
 
 Examples:
   lock printer
@@ -135,7 +134,7 @@ impl fmt::Display for Share {
 /// `<name> [owner] [seconds] [--steal|--shared|--holders <n>|--together <n>] [--<option> <value>…] [-- <program>
 /// <argument>…]`: a bare number is the time, a quoted one the owner.
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let name = words.text("lock's name")?;
+    let name = words.text("lock name")?;
     let (mut owner, mut ttl, mut program) = (None, None, Vec::new());
     let (mut steals, mut share, mut program_options) = (false, Share::Alone, ProgramOptions::default());
     let is_time = |word: &Word<'_>| word.shape == Shape::Bare && to_duration(word.raw).is_some();
@@ -145,7 +144,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
                 program.push(words.text("argument")?);
             }
             if program.is_empty() {
-                return Err(words.error("the program behind '--' is missing"));
+                return Err(words.error("expected a command after '--'"));
             }
         } else if words.takes("--steal") {
             steals = true;
@@ -161,15 +160,15 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         } else if owner.is_none() && ttl.is_none() {
             owner = Some(words.text("owner")?);
         } else {
-            let text = format!("'{}' is one word too many; a program goes behind '--'", shown(word.raw));
+            let text = format!("unexpected argument '{}'; put the command after '--'", shown(word.raw));
             return Err(words.error(&text));
         }
     }
     if program.is_empty() && (program_options != ProgramOptions::default() || matches!(share, Share::Together(_))) {
-        return Err(words.error("these options are for a program: give one behind '--'"));
+        return Err(words.error("these options need a command after '--'"));
     }
     if steals && share != Share::Alone {
-        return Err(words.error("a lock is stolen for one holder alone"));
+        return Err(words.error("--steal cannot be used with --shared, --holders or --together"));
     }
     let arguments = Lock { name, owner, ttl, steals, share, program_options, program };
     Ok(Command::new(arguments.spelling(), arguments, lock).beginning_a_run())
@@ -180,7 +179,7 @@ fn time_to_live(words: &mut Arguments<'_>) -> Result<Duration, UsageError> {
     if (MIN_TTL..=MAX_TIME).contains(&seconds) {
         return Ok(seconds);
     }
-    Err(words.error("a lock is held for 0.1 to 86400 seconds; an owner that is a number needs quotes"))
+    Err(words.error("the TTL must be from 0.1 to 86400 seconds; quote a numeric owner name"))
 }
 
 impl Lock {
@@ -247,7 +246,7 @@ fn take(lab: &mut Lab, lock: &Lock) -> Ended {
         || "another owner held it".to_owned(),
         |lock| {
             let left = lock.expires_in_ms as f64 / 1000.0;
-            format!("'{}' holds it, for another {left:.1} s unless it is renewed", one_line(&lock.owner))
+            format!("'{}' holds it for another {left:.1} s unless renewed", one_line(&lock.owner))
         },
     );
     Err(Failed::refused(format!(

@@ -1,4 +1,4 @@
-//! The options of a program under a lock: how long to wait for the lock, and how to end the program when it is lost.
+//! Options for running a program under a lock: how long to wait for the lock, and how to stop the program if it is lost.
 
 use std::fmt;
 use std::time::Duration;
@@ -43,8 +43,8 @@ impl ProgramOptions {
             self.wait = Some(seconds(words)?);
         } else if words.takes("--exit-code") {
             let code = words.number("exit code")?;
-            let code =
-                u8::try_from(code).map_err(|_| words.error(&format!("an exit code is at most 255, not {code}")))?;
+            let code = u8::try_from(code)
+                .map_err(|_| words.error(&format!("the exit code must be at most 255, not {code}")))?;
             self.exit_code = Some(code);
         } else if words.takes("--signal") {
             let name = words.text("signal")?;
@@ -53,7 +53,7 @@ impl ProgramOptions {
             let found = SIGNALS.iter().find(|(known, _)| *known == bare);
             let (_, signal) = found.ok_or_else(|| {
                 let known = SIGNALS.map(|(name, _)| name).join(", ");
-                words.error(&format!("the signal is one of {known}, not '{}'", shown(&name)))
+                words.error(&format!("the signal must be one of {known}, not '{}'", shown(&name)))
             })?;
             self.signal = Some(*signal);
         } else if words.takes("--grace") {

@@ -1,8 +1,8 @@
-//! The processes that run under a lock: a program and its descendants, including those whose parent has exited.
+//! The processes that run under a lock: a program and its descendants, including orphans.
 //!
-//! On Linux the shell becomes a subreaper, so that every orphan becomes its child. Other systems give orphans to `init`.
-//! There the shell remembers the descendants that it has seen, and scans for new ones every second. If it leads its
-//! process group, it also takes new orphans in that group for the program's.
+//! On Linux the shell becomes a subreaper, so every orphan becomes its child. Other systems reparent orphans to `init`.
+//! There the shell tracks the descendants it has seen, and scans for new ones every second. If it is the leader of its
+//! process group, it also counts new orphans in that group as descendants.
 //!
 //! # Caveat
 //!
@@ -58,7 +58,7 @@ impl ProcessTree {
     pub(super) fn new(nodes: Processes) -> Self {
         #[cfg(target_os = "linux")]
         if let Err(error) = rustix::process::set_child_subreaper(Some(getpid())) {
-            log::debug!("processes that a program leaves behind are not found: {error}");
+            log::debug!("cannot become a subreaper, so orphaned processes are not tracked: {error}");
         }
         let (source, shell) = (Source::NATIVE, getpid().as_raw_pid());
         let tracking = (!cfg!(target_os = "linux")).then(|| Tracking::new((getpgrp() == getpid()).then_some(shell)));
@@ -107,7 +107,7 @@ impl ProcessTree {
                 && let Some(pid) = Pid::from_raw(id)
                 && let Err(error) = kill_process(pid, signal)
             {
-                log::debug!("signal {} for process {id}: {error}", signal.as_raw());
+                log::debug!("cannot send signal {} to process {id}: {error}", signal.as_raw());
             }
         }
     }

@@ -1,19 +1,17 @@
-//! A program that runs while a lock is held.
+//! Runs a program while holding a lock.
 //!
-//! A thread renews the lock three times in its time to live. The lock counts as lost when the cluster says so, or when
-//! the time to live has passed since the *beginning* of the last call that renewed it: the log's clock began to count
-//! after that. Then the program gets SIGTERM, and whatever it still writes with its token is refused.
+//! A thread renews the lock three times per TTL. The lock counts as lost when the cluster rejects a renewal, or when the
+//! TTL has elapsed since the *start* of the last successful renewal: the cluster starts its own countdown later than
+//! that. The program then gets SIGTERM, and fencing rejects its writes once the lock has expired in the cluster.
 //!
-//! The lock is given back when the program *and all that it started* are gone. Processes that it leaves behind are
-//! waited for, unless they made themselves daemons, in a session of their own. When the lock is lost, or a signal comes
-//! that would end the shell, all of them get SIGTERM, and after a grace SIGKILL, the daemons too.
-//! [`ProcessTree`] finds them.
+//! The lock is released when the program *and all its descendants* have exited, except for daemons (processes in their
+//! own session). If the lock is lost or the shell receives a fatal signal, all of them, including daemons, get SIGTERM,
+//! then SIGKILL after a grace period. [`ProcessTree`] finds them.
 //!
 //! # Waiting
 //!
-//! A place in the queue is kept only for a little longer than the shell asks for it, and what is asked for is a short
-//! grant, which is renewed as soon as it is there. So a shell that was killed while it waited holds up the others for
-//! seconds, not for a whole time to live.
+//! A waiter's queue entry expires soon after its last request, and it requests only a short lease, which it renews as
+//! soon as it is granted. So a shell that is killed while waiting delays the others by seconds, not by a whole TTL.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -74,7 +72,7 @@ enum Waited {
 /// Who holds the lock that was not granted, in words.
 fn holder_in(answer: &LockAnswer) -> String {
     let Some(holder) = &answer.holder else { return String::new() };
-    let held = answer.held_for_ms.map_or_else(String::new, |ms| format!(", for {:.1} s now", ms as f64 / 1000.0));
+    let held = answer.held_for_ms.map_or_else(String::new, |ms| format!(" (acquired {:.1} s ago)", ms as f64 / 1000.0));
     format!(" '{}' holds it{held}.", one_line(holder))
 }
 
@@ -110,12 +108,13 @@ impl Lab {
                 Waited::Granted(token) => token,
                 Waited::Stopped => {
                     let name = one_line(name);
-                    self.console.error(&format!("lock '{name}': no longer waiting for it; nothing was run"));
+                    self.console.error(&format!("interrupted while waiting for lock '{name}'; nothing was run"));
                     return Ok(self.ending_signal().map_or(Status::Refused, |signal| Status::Program(128 | signal)));
                 }
                 Waited::TimedOut => {
                     let (name, seconds) = (one_line(name), lock.program_options.wait.unwrap_or_default().as_secs_f64());
-                    self.console.error(&format!("lock '{name}' was not free within {seconds} s; nothing was run"));
+                    self.console
+                        .error(&format!("timed out after {seconds} s waiting for lock '{name}'; nothing was run"));
                     return Ok(lock.program_options.exit_code.map_or(Status::Refused, Status::Program));
                 }
             };
@@ -189,7 +188,7 @@ impl Lab {
             if answer.position.is_some() && answer.position != reported {
                 reported = answer.position;
                 self.console.tell(format!(
-                    "Waiting for lock '{}', at place {} of its queue.{}",
+                    "Waiting for lock '{}', at position {} in the queue.{}",
                     one_line(name),
                     reported.unwrap_or(0),
                     holder_in(&answer)
@@ -199,8 +198,8 @@ impl Lab {
                 reported_deadlock = true;
                 let names: Vec<String> = owners.iter().map(|owner| format!("'{}'", one_line(owner))).collect();
                 self.console.error(&format!(
-                    "deadlock: {} wait for locks that the next of them holds, in a circle; end one of them, or let an \
-                     administrator take a lock with --steal",
+                    "deadlock: {} form a cycle, each waiting for a lock that the next holds; stop one of them, or \
+                     have an administrator take a lock with --steal",
                     names.join(", ")
                 ));
             }
@@ -226,7 +225,8 @@ impl Lab {
         let lost = renewing.lost.into_inner();
         self.console.put("lost", json!(lost.is_some()));
         let in_time = lost.is_none() && self.release(caller, held);
-        let code = ended.map(code_of).map_err(|error| Failed::refused(format!("cannot wait for it: {error}")))?;
+        let code =
+            ended.map(code_of).map_err(|error| Failed::refused(format!("cannot wait for the program: {error}")))?;
         self.console.put("program_code", json!(code));
         Ok(match code {
             0 if in_time => Status::Done,
@@ -257,7 +257,7 @@ impl Lab {
             if !lost && let Some(why) = renewing.why_lost(held) {
                 lost = true;
                 self.console.error(&format!(
-                    "lock '{}' is lost: {why}; the program gets SIG{}, and what it writes with token {} is refused",
+                    "lock '{}' was lost: {why}; sending SIG{} to the program; writes with token {} will be rejected",
                     one_line(held.name),
                     name_of(signal),
                     held.token
@@ -278,7 +278,7 @@ impl Lab {
                     if !killing {
                         killing = true;
                         self.console.error(&format!(
-                            "what runs under lock '{}' does not end within {} s of SIG{}, and is killed",
+                            "processes under lock '{}' did not exit within {} s of SIG{}; sending SIGKILL",
                             one_line(held.name),
                             grace.as_secs_f64(),
                             name_of(signal)
@@ -297,7 +297,7 @@ impl Lab {
                     reported = true;
                     let name = one_line(held.name);
                     self.console
-                        .tell(format!("The program has ended; lock '{name}' is held for {left} that it started."));
+                        .tell(format!("The program exited; holding lock '{name}' for {left} of its descendants."));
                 }
                 thread::sleep(if stopping.is_some() { POLL } else { REST_POLL });
                 continue;
@@ -312,18 +312,18 @@ impl Lab {
         let Err(failed) = caller.write::<_, Wrote>("lock.release", params) else { return true };
         let name = one_line(held.name);
         if failed.is(NOT_HOLDER) || failed.is(OTHER_CLUSTER) {
-            self.console.error(&format!("lock '{name}' was lost before the program ended: {}", failed.text));
+            self.console.error(&format!("lock '{name}' was lost before the program exited: {}", failed.text));
             return false;
         }
         let seconds = held.ttl.as_secs_f64();
-        self.console.error(&format!("lock '{name}' ends by itself within {seconds} s: {}", failed.text));
+        self.console.error(&format!("cannot release lock '{name}', which expires within {seconds} s: {}", failed.text));
         true
     }
 
     fn guard_against_signals(&mut self) -> Result<(), Failed> {
         if self.guard.is_none() {
-            let guard =
-                SignalGuard::new().map_err(|error| Failed::refused(format!("cannot watch for signals: {error}")))?;
+            let guard = SignalGuard::new()
+                .map_err(|error| Failed::refused(format!("cannot install signal handlers: {error}")))?;
             self.guard = Some(guard);
         }
         if let Some(guard) = &self.guard {
@@ -344,7 +344,7 @@ impl Held<'_> {
         let begun = Instant::now();
         let params = |options| (self.name, self.owner, self.token, millis(self.ttl), options);
         let answer: LockAnswer = caller.write_within(self.ttl.min(ATTEMPT), "lock.renew", params)?.answer;
-        if answer.granted { Ok(begun + self.ttl) } else { Err(Failed::refused("it was not renewed")) }
+        if answer.granted { Ok(begun + self.ttl) } else { Err(Failed::refused("the renewal was rejected")) }
     }
 }
 
@@ -378,7 +378,7 @@ fn keep(caller: &mut Caller, held: &Held<'_>, renewing: &Renewing) {
                 return;
             }
             // No node could say. While the lock's time runs, it is tried again.
-            Err(failed) => log::debug!("renewing '{}': {}", held.name, failed.text),
+            Err(failed) => log::debug!("cannot renew lock '{}': {}", held.name, failed.text),
         }
         if renewing.lost.lock().is_some() {
             return;
@@ -396,7 +396,7 @@ fn leave_queue(caller: &mut Caller, Lock { name, share, .. }: &Lock, owner: &str
         _ => Ok(()),
     });
     if let Err(failed) = left {
-        log::debug!("leaving the queue of '{name}': {}", failed.text);
+        log::debug!("cannot leave the queue of lock '{name}': {}", failed.text);
     }
 }
 

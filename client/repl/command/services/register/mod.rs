@@ -1,4 +1,4 @@
-//! `register`: values that are kept by quorums, without a leader.
+//! `register`: quorum registers, which need no leader.
 
 mod stale;
 
@@ -15,18 +15,18 @@ use crate::repl::command::{
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "register write|read|quorum [...]",
-    summary: "registers kept by quorums",
+    summary: "read and write quorum registers",
     forms: &[
         ("register write <name> <value> [on <port>]", "write to a write quorum"),
-        ("register read <name> [on <port>]", "ask a read quorum, and repair"),
+        ("register read <name> [on <port>]", "read a quorum, with read repair"),
         ("register quorum [<read> <write>]", "show or set the quorum sizes"),
-        ("register stale", "show what too small quorums do"),
+        ("register stale", "demonstrate a stale read"),
     ],
     help: "\
-A majority for both is the default: then any read meets any write. In service
-no size below a majority is taken. A lab takes any; 'register stale' sets both
-to one, holds some messages back, and shows a read that misses a write that
-was answered before it began.
+By default both quorums are majorities, so every read quorum intersects every
+write quorum. Production nodes reject sizes below a majority; lab nodes allow
+them. 'register stale' sets both sizes to one, holds back some messages, and
+shows a read that misses an acknowledged write.
 
 Examples:
   register write x 5
@@ -39,13 +39,13 @@ Examples:
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(match words.keyword(&["write", "read", "quorum", "stale"])? {
         "write" => {
-            let name = words.text("register's name")?;
+            let name = words.text("register name")?;
             let (value, port) = rest_and_node(words, "value")?;
             let spelling = format!("register write {} {value}{}", word_of(&name), on(port));
             Command::new(spelling, (name, value, port), write)
         }
         "read" => {
-            let (name, port) = (words.text("register's name")?, on_node(words)?);
+            let (name, port) = (words.text("register name")?, on_node(words)?);
             Command::new(format!("register read {}{}", word_of(&name), on(port)), (name, port), read)
         }
         "quorum" if words.is_at_end() => Command::new("register quorum", None, quorums),
@@ -96,7 +96,7 @@ fn quorums(lab: &mut Lab, sizes: &Option<(u64, u64)>) -> Ended {
                 nodes.push(json!({ "node": port.number(), "quorum": quorum }));
                 apart |= !quorum.intersect;
                 let Quorum { read, write, nodes, .. } = quorum;
-                lab.console.say(format!("Node {port}: a read asks {read} of {nodes}, a write {write}."));
+                lab.console.say(format!("Node {port}: read quorum {read} of {nodes}, write quorum {write}."));
             }
             Err(CallError::Unreachable(_)) => lab.console.say_bad(format!("Node {port} is down.")),
             Err(error) => worst = worst.max(lab.fail(&Failed::of(port, &error))),

@@ -1,4 +1,4 @@
-//! A stale read, step by step on the real nodes: with quorums that do not intersect, and then with ones that do.
+//! Demonstrates a stale read on the running nodes, first with disjoint quorums and then with intersecting ones.
 
 use std::time::{Duration, Instant};
 
@@ -25,13 +25,13 @@ const POLL: Duration = Duration::from_millis(5);
 pub(super) fn stale(lab: &mut Lab, (): &()) -> Ended {
     let ports = lab.cluster.acceptors();
     let [writer, reader, ..] = ports[..] else {
-        return Err(Failed::refused("a stale read takes at least two nodes".to_owned()));
+        return Err(Failed::refused("a stale read needs at least two nodes".to_owned()));
     };
     for (port, status) in lab.statuses_of_acceptors() {
         match status {
             Ok(status) if status.mode == "lab" => {}
             Ok(_) => {
-                let text = format!("node {port} was started for service, and takes no such sizes");
+                let text = format!("node {port} is a production node, and rejects quorums below a majority");
                 return Err(Failed::refused(text));
             }
             Err(error) => return Err(Failed::of(port, &error)),
@@ -55,26 +55,24 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
     let name = "stale-demo";
     lab.console.say(format!("1. 'old' is written at {writer}, to a majority."));
     let _: Written = on(lab, writer, "register.write", &(name, text("old")?, options()))?;
-    lab.console.say(format!(
-        "2. {writer} and {reader} now ask one node for a read and one for a write: 1 + 1 ≤ {}.",
-        ports.len()
-    ));
+    lab.console
+        .say(format!("2. {writer} and {reader} now use read and write quorums of one: 1 + 1 ≤ {}.", ports.len()));
     for port in [writer, reader] {
         let _: Quorum = on(lab, port, "register.quorum", &(1, 1))?;
     }
     until_held(lab, reader, name, "old")?;
-    lab.console.say(format!("3. What {writer} tells the others to hold is held up at its gates."));
+    lab.console.say(format!("3. Store messages from {writer} to the other nodes are held back."));
     hold_stores(lab, writer, &others)?;
     lab.console
-        .say(format!("4. 'new' is written at {writer}: its own copy is a write quorum, so the client is answered."));
+        .say(format!("4. 'new' is written at {writer}: its own copy is a write quorum, so the write is acknowledged."));
     let written: Written = on(lab, writer, "register.write", &(name, text("new")?, options()))?;
     let stale = read_demo(lab, reader, name)?;
     let found = stale.clone().unwrap_or_else(|| "nothing".to_owned());
-    lab.console.say(format!("5. A read at {reader} begins after that, asks {reader} alone, and returns '{found}'."));
+    lab.console.say(format!("5. A later read at {reader} queries only {reader}, and returns '{found}'."));
     let is_stale = stale.as_deref() == Some("old");
     lab.console.put_all(json!({ "stale": is_stale, "read": stale, "written": written.timestamp }));
     if is_stale {
-        lab.console.say_bad("That is a stale read: 'new' was written, and answered, before it began.");
+        lab.console.say_bad("That is a stale read: the write of 'new' was acknowledged before it started.");
     }
     for to in &others {
         let _: Wire = on(lab, writer, "lab.gate.release", &(GATE, to.number()))?;
@@ -83,8 +81,8 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
     hold_stores(lab, writer, &others)?;
     let majority = (ports.len() / 2 + 1) as u64;
     lab.console.say(format!(
-        "6. The rest has arrived, and is held up anew. With {majority} for both, {majority} + {majority} > {}: any \
-         read meets any write.",
+        "6. The held messages are delivered, and new ones are held. Both quorums are now {majority}, so they \
+         intersect: {majority} + {majority} > {}.",
         ports.len()
     ));
     for port in [writer, reader] {
@@ -92,17 +90,18 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
     }
     let short = RegisterOptions { deadline_ms: Some(SHORT), i8: None };
     match on::<_, Written>(lab, writer, "register.write", &(name, text("newest")?, short)) {
-        Ok(_) => return Err(Failed::refused("the write was answered although its messages were held")),
+        Ok(_) => return Err(Failed::refused("the write was acknowledged although its messages were held")),
         Err(failed) if failed.code.is_some() => {
-            lab.console.say(format!("7. 'newest' is written at {writer} in the same way, and is not answered:"));
+            lab.console.say(format!("7. 'newest' is written at {writer} in the same way, and is not acknowledged:"));
             lab.console.say(format!("   {}", failed.text));
         }
         Err(failed) => return Err(failed),
     }
     let after = read_demo(lab, reader, name)?.unwrap_or_else(|| "nothing".to_owned());
     lab.console.put("read_with_majorities", json!(after));
-    lab.console
-        .say(format!("8. A read at {reader} asks a majority and returns '{after}': nothing answered was missed."));
+    lab.console.say(format!(
+        "8. A read at {reader} queries a majority and returns '{after}': it misses no acknowledged write."
+    ));
     if is_stale { Ok(Status::Done) } else { Err(Failed::refused("the read was not stale; try again")) }
 }
 
@@ -117,7 +116,7 @@ fn until_held(lab: &Lab, port: Port, name: &str, value: &str) -> Result<(), Fail
     let deadline = Instant::now() + PATIENCE;
     while read_demo(lab, port, name)?.as_deref() != Some(value) {
         if Instant::now() > deadline {
-            return Err(Failed::refused(format!("{port} did not come to hold '{value}' in time; try again")));
+            return Err(Failed::refused(format!("timed out waiting for {port} to store '{value}'; try again")));
         }
         std::thread::sleep(POLL);
     }
