@@ -1,11 +1,11 @@
-//! Rules: the names that a caller may use, if it may not use all.
+//! Access rules: the names that a restricted user may read or write.
 //!
-//! A rule is a line such as `kv:app/* read,write`: a kind of names, a name or (with `*` at its end) all names that begin
-//! so, and what the caller may do with them. Each method says once, in its definition, which names a call of it
-//! concerns (see [`Object`]), and the service compares the two before it starts any call.
+//! A rule is a line such as `kv:app/* read,write`: a namespace, a name or (with a trailing `*`) a prefix, and a
+//! permission. Each method declares in its definition which names a call accesses (see [`Object`]), and the server
+//! checks them against the rules before it starts the call.
 //!
-//! A caller that may write a name may read it: answers to writes tell what was there. A list or a watch concerns all names that
-//! begin with its parameter, so only a rule for all of these allows it.
+//! Write access implies read access, because the result of a write reveals the previous state. A list or a watch
+//! accesses every name with the given prefix, so it needs a rule that covers the whole prefix.
 
 use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
@@ -197,19 +197,19 @@ impl FromStr for Rule {
                 text.escape_debug()
             )
         };
-        let (object, usage) = text.trim().rsplit_once(' ').ok_or_else(|| wrong("it does not say what is allowed"))?;
+        let (object, usage) = text.trim().rsplit_once(' ').ok_or_else(|| wrong("missing permission"))?;
         let writes = match usage {
             "read" => false,
             "read,write" | "write,read" => true,
-            "write" => return Err(wrong("who may write may read, too: say 'read,write'")),
-            _ => return Err(wrong("allowed can be 'read' or 'read,write'")),
+            "write" => return Err(wrong("write access implies read access: use 'read,write'")),
+            _ => return Err(wrong("the permission must be 'read' or 'read,write'")),
         };
-        let (space, name) = object.trim_end().split_once(':').ok_or_else(|| wrong("there is no ':' in it"))?;
+        let (space, name) = object.trim_end().split_once(':').ok_or_else(|| wrong("missing ':'"))?;
         let space = Space::ALL.into_iter().find(|(_, known, _)| *known == space);
-        let (space, ..) = space.ok_or_else(|| wrong("there are no such names"))?;
+        let (space, ..) = space.ok_or_else(|| wrong("unknown namespace"))?;
         let prefix = name.strip_suffix('*');
         if name.is_empty() {
-            return Err(wrong("the name is missing; '*' stands for all names"));
+            return Err(wrong("missing name; '*' matches all names"));
         }
         Ok(Self { space, name: prefix.unwrap_or(name).to_owned(), is_prefix: prefix.is_some(), writes })
     }
@@ -255,7 +255,7 @@ pub(crate) fn may_read_lock(rules: &Rules, name: &str) -> bool {
 #[doc(hidden)]
 pub fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<&[Object<'_>]>) -> Result<(), String> {
     let Some(objects) = objects else {
-        return Err(format!("{method} is for callers without rules, and '{caller}' may use only what its rules name"));
+        return Err(format!("{method} is only for users without access rules, and '{caller}' has access rules"));
     };
     let Some(missing) = objects.iter().find(|object| !rules.iter().any(|rule| rule.allows(object))) else {
         return Ok(());
@@ -265,17 +265,17 @@ pub fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<&[Objec
         Use::Read => format!("read the {thing} '{name}'"),
         Use::Write => format!("write the {thing} '{name}'"),
         Use::List if missing.name.is_empty() => format!("read all {thing}s"),
-        Use::List => format!("read all {thing}s that begin with '{name}'"),
+        Use::List => format!("read all {thing}s with prefix '{name}'"),
     };
     let hint = match missing.rule() {
         Some(rule) => {
             format!(
-                "an admin grants it with: synod credentials allow {} {}",
+                "an administrator can grant access with: synod credentials allow {} {}",
                 shell_word(caller),
                 shell_word(&rule.to_string())
             )
         }
-        None => "an admin grants it with a rule for a prefix of this name".to_owned(),
+        None => "an administrator can grant access with a rule for a prefix of this name".to_owned(),
     };
     Err(format!("'{caller}' may not {what}; {hint}"))
 }
@@ -295,13 +295,13 @@ mod tests {
         }
         assert_eq!(rule(" kv:x   write,read "), rule("kv:x read,write"));
         for (text, what) in [
-            ("kv:x", "does not say what is allowed"),
-            ("kv:x write", "say 'read,write'"),
+            ("kv:x", "missing permission"),
+            ("kv:x write", "use 'read,write'"),
             ("kv:x all", "'read' or 'read,write'"),
-            ("kv read", "no ':'"),
-            ("keys:x read", "no such names"),
-            ("kv: read", "the name is missing"),
-            ("", "does not say what is allowed"),
+            ("kv read", "missing ':'"),
+            ("keys:x read", "unknown namespace"),
+            ("kv: read", "missing name"),
+            ("", "missing permission"),
         ] {
             let error = text.parse::<Rule>().unwrap_err();
             assert!(error.contains(what) && error.contains("a rule looks like"), "{text}: {error}");
@@ -340,7 +340,7 @@ mod tests {
         for (missing, what) in [
             (of("prod/x", Use::Write), "may not write the key 'prod/x'"),
             (of("prod/x", Use::Read), "may not read the key 'prod/x'"),
-            (of("prod/", Use::List), "may not read all keys that begin with 'prod/'"),
+            (of("prod/", Use::List), "may not read all keys with prefix 'prod/'"),
             (of("", Use::List), "may not read all keys;"),
         ] {
             let error = check(Some(&[of("app/x", Use::Write), missing.clone()])).unwrap_err();
@@ -348,6 +348,6 @@ mod tests {
             let granted = error.split_once("credentials allow ann '").unwrap().1.strip_suffix('\'').unwrap();
             assert!(rule(granted).allows(&missing), "{granted}");
         }
-        assert!(check(None).unwrap_err().contains("kv.put is for callers without rules"));
+        assert!(check(None).unwrap_err().contains("kv.put is only for users without access rules"));
     }
 }

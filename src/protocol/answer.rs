@@ -1,4 +1,4 @@
-//! The answer of a node to a message, as the members of an XML-RPC struct; and messages that are read from such members.
+//! A node's response to a peer message as an XML-RPC struct, and the decoding of messages from such structs.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -27,9 +27,9 @@ pub(crate) fn is_sound(message: &Message) -> bool {
 /// Builds the message of a method from its members, which were read as an untyped value before.
 #[doc(hidden)]
 pub fn message(method: &str, members: xmlrpc::Value) -> Result<Message, String> {
-    let message = Message::read(method, members)
-        .map_err(|error| format!("{method} lacks a member, or has one that cannot be meant: {error}"))?;
-    if is_sound(&message) { Ok(message) } else { Err(format!("{method} brings a value that is none, or too large")) }
+    let message =
+        Message::read(method, members).map_err(|error| format!("{method} has a missing or invalid member: {error}"))?;
+    if is_sound(&message) { Ok(message) } else { Err(format!("{method} carries a malformed or oversized value")) }
 }
 
 /// Reads the members of a method as its message, without an untyped value between.
@@ -41,7 +41,7 @@ impl<'de> DeserializeSeed<'de> for MessageOf<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, members: D) -> Result<Message, D::Error> {
         let message = Message::read(self.0, members)?;
-        is_sound(&message).then_some(message).ok_or_else(|| de::Error::custom("a value that is none, or too large"))
+        is_sound(&message).then_some(message).ok_or_else(|| de::Error::custom("malformed or oversized value"))
     }
 }
 

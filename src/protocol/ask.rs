@@ -1,9 +1,9 @@
-//! What clients ask of a node's protocols, and what they are told in the end.
+//! Client requests to a node's protocols, and their results.
 //!
-//! A call that other nodes have a part in is an [`Ask`]. [`Host::ask`](super::host::Host::ask) starts it under a number of
-//! its own, and an [`Event::Done`](super::Event::Done) with that number ends it, at once or within its deadline. The driver, which runs
-//! the protocols, keeps one table of the waiting clients, for all of them. What a node can do or tell by itself is no `Ask`: that is
-//! a step of its [`Host`](super::host::Host).
+//! A call that involves other nodes is an [`Ask`]. [`Host::ask`](super::host::Host::ask) starts it under a request
+//! number, and an [`Event::Done`](super::Event::Done) with that number completes it, immediately or by its deadline.
+//! The driver keeps one table of waiting clients for all protocols. A purely local operation is not an `Ask`, but a
+//! method of its [`Host`](super::host::Host).
 
 use super::log::members::Change;
 use super::paxos::proposal::{Outcome, Proposal};

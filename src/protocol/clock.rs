@@ -22,7 +22,7 @@
 //!
 //! Clocks are not saved: no protocol depends on them, and a synced write per event would cost more than the event. A
 //! restarted node takes its own count from the first message that it receives, like the other counts; events before
-//! that message have the same clocks as early events of its previous life.
+//! that message have the same clocks as early events of its previous incarnation.
 
 use std::fmt;
 use std::str::FromStr;
@@ -229,7 +229,7 @@ impl FromStr for Stamp {
     type Err = Malformed;
 
     fn from_str(text: &str) -> Result<Self, Malformed> {
-        let wrong = || Malformed::new(text, "a stamp of clocks: write it as in 17 8000:12,8001:4");
+        let wrong = || Malformed::new(text, "a clock stamp: write it as in 17 8000:12,8001:4");
         let (lamport, vector) = text.split_once(' ').ok_or_else(wrong)?;
         let lamport = Lamport::new(digits(lamport).ok_or_else(wrong)?);
         Ok(Self { lamport, vector: Arc::new(vector.parse()?) })

@@ -146,7 +146,7 @@ impl FromStr for Cluster {
             let view = Some(View { number, acceptors: Configuration { members: current, previous } });
             words.next().is_none().then_some(Self { id, initial, view })
         };
-        parse().ok_or_else(|| Malformed::new(text, "a cluster's identity"))
+        parse().ok_or_else(|| Malformed::new(text, "a cluster identity"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Messages on their way between nodes: with their sender, their receiver, and the kinds that the lab can hold back.
+//! Messages in flight between nodes: sender, receiver, and the message kinds that the lab can hold back.
 
 use std::str::FromStr;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! What an event is about. A node's driver takes this from messages, records and news, and makes no text of it: the lab does,
-//! when a client reads the trace. Each protocol describes its own messages and records.
+//! Structured descriptions of trace events. A node's driver extracts them from messages, records and events; the lab
+//! formats them only when a client reads the trace. Each protocol describes its own messages and records.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -170,7 +170,7 @@ impl Facts {
             (Some(last), _) => parts.push(format!("up to {last}")),
             (None, _) => {}
         }
-        parts.extend(self.committed.map(|committed| format!("chosen up to {committed}")));
+        parts.extend(self.committed.map(|committed| format!("committed up to {committed}")));
         parts.extend(self.note.clone());
         let Some(name) = name else { return parts.join(", ") };
         let mut words = name.to_owned();

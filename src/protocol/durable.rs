@@ -1,6 +1,7 @@
-//! What a node remembers: the meaning of its records.
+//! A node's persistent state, and the effect of each record on it.
 //!
-//! Both stores come down to this: SQLite loads it, the simulation replays records into it, and a node starts from it.
+//! Both stores produce this state: the SQLite store loads it, and the simulator replays records into it. A node starts
+//! from it.
 
 use std::collections::BTreeMap;
 

@@ -1,33 +1,33 @@
-//! One node's protocols together, and the generation they live in.
+//! All protocols of one node, and the generation that they run in.
 //!
 //! # Generations
 //!
-//! `restart --all` wipes a lab node. Nodes are told one after the other, while messages are under way, so
-//! every message carries its sender's generation, and a node listens only to its own: what was said before a restart
-//! never acts after it.
+//! `restart --all` wipes a lab node. Nodes are restarted one at a time while messages are in flight, so every message
+//! carries its sender's generation, and a node handles only messages of its own generation. A message sent before a
+//! restart therefore never takes effect after it.
 //!
-//! - A restart moves the node to the next generation. It forgets all it knew, and clients that wait are told so.
-//! - A node that hears of a higher generation follows: it forgets everything too. So the whole lab moves on together,
-//!   also a node that was down when the others were told; and the forgetful acceptor that a restarted node is never
-//!   votes beside others that remember.
-//! - A node that has followed, and knows nothing yet, is as good as restarted: told to restart it stays. So telling all
-//!   nodes, in any order, ends with all in the same generation.
+//! - A restart moves the node to the next generation. It discards all state, and pending calls fail with `restarted`.
+//! - A node that receives a higher generation adopts it and discards its state too. So the whole lab advances together,
+//!   including a node that was down during the restart, and an acceptor that has lost its state never votes alongside
+//!   acceptors that kept theirs.
+//! - A node that has adopted a generation and has no state yet counts as restarted: a restart request leaves its
+//!   generation unchanged. So restarting all nodes, in any order, leaves them in the same generation.
 //!
-//! Only a lab's nodes do this. A node in service lives in one generation for good, and ignores what comes from any
-//! other. So a cluster that is made from a backup gets a generation of its own (`store::backup`), and the nodes of the
-//! old one cannot take part in it. A node without a memory is told at its start in which generation it begins.
+//! Only lab nodes do this. A production node stays in one generation permanently and ignores messages from any other. A
+//! cluster restored from a backup therefore gets its own generation (`store::backup`), and nodes of the old cluster
+//! cannot take part in it. A node without persistent state is given its initial generation at startup.
 //!
-//! Like a ballot, a generation is believed only within a bound ([`MAX_GENERATION_LEAP`]): no single message uses them
-//! up.
+//! Like a ballot, a generation is accepted only within a bound ([`MAX_GENERATION_LEAP`]), so that no single message can
+//! exhaust the range.
 //!
-//! *Caveat*: while the lab is cut in two and only one side is restarted, both sides count generations on their own. When
-//! they meet, the side that counted less forgets.
+//! *Caveat*: if the lab is partitioned and only one side is restarted, each side counts generations independently. When
+//! the partition heals, the side with the lower generation loses its state.
 //!
-//! # Restarts of the agreement
+//! # Restarts of single-decree Paxos
 //!
-//! A plain `restart` forgets only the single decisions. The same three rules hold for it, with a count of its own that
-//! begins at 0 in each generation, and travels in the sender's [`Identity`]. A lower count voids only what a message says
-//! of single decisions: the log and the other protocols go on as if nothing had happened.
+//! A plain `restart` deletes only the Paxos instances. The same three rules apply, with a separate restart count that
+//! starts at 0 in each generation and travels in the sender's [`Identity`]. A lower count invalidates only messages
+//! about Paxos instances: the replicated log and the other protocols are unaffected.
 //!
 //! # Resets
 //!
@@ -240,15 +240,15 @@ impl Host {
                 return;
             }
             if !self.hears(from, &message) && !mutant!(StrangersHeard) {
-                return out.ignore(from, "the sender is no member");
+                return out.ignore(from, "the sender is not a member");
             }
             if generation > self.generation {
                 if !self.options.lab && !mutant!(ServiceFollows) {
                     self.later = Some(generation);
-                    return out.ignore(from, "the sender was restarted, and nodes in service are not");
+                    return out.ignore(from, "the sender is in a later generation, and this is a production node");
                 }
                 if generation - self.generation > MAX_GENERATION_LEAP {
-                    return out.ignore(from, "the sender's generation leaps too far above this one");
+                    return out.ignore(from, "the sender's generation is too far ahead");
                 }
                 if !mutant!(LaterGenerationHeard) {
                     self.enter(generation, true, out);
@@ -258,7 +258,7 @@ impl Host {
                 if message != Message::Elsewhere {
                     out.send(from, Message::Elsewhere);
                 }
-                return out.ignore(from, "the sender lives in an earlier generation");
+                return out.ignore(from, "the sender is in an earlier generation");
             }
             if sender.identity.as_ref().is_some_and(|theirs| !self.meet_restarts(from, theirs.restarts, &message, out))
             {
@@ -278,7 +278,7 @@ impl Host {
         match message {
             Message::Recovery(message) => self.on_recovery(from, message, out),
             Message::Paxos(message) if self.decides() => self.paxos.on_message(from, message, out),
-            Message::Paxos(_) => out.ignore(from, "this node is no acceptor"),
+            Message::Paxos(_) => out.ignore(from, "this node is not an acceptor"),
             Message::Elsewhere => {}
             Message::Registered(message) => self.registered.on_message(from, message, out),
             message => match &mut self.strong {
@@ -567,7 +567,7 @@ impl Host {
         if theirs < self.restart_count() {
             out.send(from, Message::Elsewhere);
         }
-        out.ignore(from, "a restart of the agreement lies between the sender and this node");
+        out.ignore(from, "the sender has a different Paxos restart or reset count");
         false
     }
 

@@ -1,29 +1,32 @@
-//! The protocols, pure: no clock, no thread, no socket, no file, no randomness but a seeded generator handed in.
+//! The protocols as deterministic state machines: no clock, threads, sockets or files, and no randomness except a
+//! seeded generator supplied by the caller.
 //!
 //! # The contract
 //!
-//! A protocol is a plain struct. It is handed inputs (`on_message`, `on_tick`, a client's request) and appends
-//! [`Effect`]s to an [`Out`]; it does nothing else. Handlers return `()`: an answer to a message is another message.
+//! A protocol is a plain struct. It receives inputs (`on_message`, `on_tick`, a client request) and appends [`Effect`]s
+//! to an [`Out`]; apart from diagnostic logging it has no side effects. Handlers return `()`: the response to a message
+//! is another message.
 //!
-//! **The order of effects is the safety argument.** The driver completes every [`Effect::Save`] before any
-//! later [`Effect::Send`] or [`Effect::Notify`]: a promise is on disk before anyone hears of it. What need not wait is
-//! emitted before the `Save`. An [`Effect::Note`] is kept when there is an occasion, in order with the `Save`s, and may
-//! be lost in a crash of the machine: what a node can learn again from others.
+//! **The order of effects is the safety argument.** The driver completes every [`Effect::Save`] before any later
+//! [`Effect::Send`] or [`Effect::Notify`]: a promise is durable before any other node can observe it. Effects that need
+//! not wait are emitted before the `Save`. An [`Effect::Note`] is persisted asynchronously, in order with the `Save`s,
+//! and may be lost if the machine crashes; it is for state that a node can learn again from its peers.
 //!
-//! A node may send to itself: the runner hands such a message back as an input.
+//! A node may send to itself: the driver feeds such a message back as an input.
 //!
 //! The same inputs give the same effects, byte for byte: sets are ordered, and the generator is seeded.
 //!
-//! Two worlds run these structs: `synod::node` with threads, SQLite and HTTP, and `synod::sim` with virtual time.
+//! Two drivers run these structs: `synod::node` with threads, SQLite and HTTP, and `synod::sim` with virtual time.
 //!
-//! # The parts
+//! # Modules
 //!
-//! [`host::Host`] is one node's protocols and its generation; [`ask`] is what clients ask of them; [`registry`] lists the protocols that the
-//! rest of the program runs without knowing them; [`paxos`] decides single values; [`bully`] elects, [`log`]
-//! replicates, and [`strong`] joins the two to the services; [`eventual`] is the board that asks no other node, [`register`] the
-//! one that asks a quorum; [`overlay`] finds who holds a key in three other ways;
-//! [`durable`] is what a node remembers, rebuilt from its records, and [`recovery`] how it finds out what it forgot;
-//! [`cluster`] is the cluster's identity; [`clock`] counts events.
+//! [`host::Host`] combines one node's protocols and its generation; [`ask`] defines client requests; [`registry`] lists
+//! the protocols that the rest of the program runs generically. [`paxos`] is single-decree Paxos. [`bully`] elects a
+//! leader, [`log`] is Multi-Paxos, and [`strong`] joins the two to the replicated state machine in [`service`].
+//! [`eventual`] is the eventual board, [`register`] the quorum register and [`tpc`] two-phase commit; [`overlay`] has
+//! three ways to look up a key. [`durable`] is a node's persistent state, rebuilt from its records, and [`recovery`]
+//! detects and repairs state loss. [`cluster`] is the cluster's identity, and [`clock`] has the logical clocks.
+//! [`method`] defines RPC methods, whose XML-RPC parameters and results are also in this crate.
 
 #[macro_use]
 pub mod mutants;
@@ -150,7 +153,7 @@ macro_rules! methods {
                 match self.0 {
                     $(Message::$Protocol(message) => wire::write(message, serializer),)+
                     Message::Registered(message) => message.write(serializer),
-                    Message::Paxos(_) | Message::Elsewhere => Err(S::Error::custom("this is no method of its own")),
+                    Message::Paxos(_) | Message::Elsewhere => Err(S::Error::custom("message has no generic encoding")),
                 }
             }
         }
@@ -338,7 +341,7 @@ impl Out {
 
     /// Drops a message: says why in the log and to a caller who waits, and changes nothing.
     pub fn ignore(&mut self, from: NodeId, reason: &'static str) {
-        debug!("ignored a message of {from}: {reason}");
+        debug!("ignored a message from {from}: {reason}");
         self.notify(Event::Ignored { from, reason });
     }
 

@@ -1,9 +1,9 @@
-//! Defines a method in one place: its parameters, documentation, result and implementation.
+//! A single definition for each RPC method: its parameters, documentation, result and implementation.
 //!
 //! `method!` creates a struct from a method's name, documentation, parameters and result type. The decoding of calls,
-//! `system.methodSignature` and `system.methodHelp` use this definition. `Method::start` returns a `Plan`: what to ask
-//! the protocols, and how to use their answers. A plan is independent of threads and connections, so its runner may
-//! wait for the result, or answer later.
+//! `system.methodSignature` and `system.methodHelp` use this definition. `Method::start` returns a `Plan`: the requests
+//! to make to the protocols, and how to handle their results. A plan is independent of threads and connections, so its
+//! runner may block for the result or respond later.
 //!
 //! ```text
 //! method! {
@@ -18,18 +18,18 @@
 //! }
 //! ```
 //!
-//! Before its name a method says who may call it, and what for: `lab` (only on nodes of a lab), then `admin` or not,
-//! then
+//! The flags before a method's name declare who may call it and what it accesses: optionally `lab` (lab nodes only),
+//! then `admin` or one of
 //!
-//! - `public`: about the node, the cluster or the caller itself, and nothing that other callers have stored;
-//! - `reads(SPACE PARAMETER)`, `writes(SPACE PARAMETER)` or `lists(SPACE PARAMETER)`: the names that a call concerns, as
-//!   [`acl`](super::acl) have them; a text may stand in place of a parameter, and several parameters if their types
-//!   say themselves what each name is for; `A + B` is one name made of two parameters;
-//! - `writes(own)`: only what belongs to the caller itself, which the services check;
-//! - `reads` or `writes` alone: more than rules can name, so no caller with rules may call it.
+//! - `public`: information about the node, the cluster or the caller, but no data stored by other users;
+//! - `reads(SPACE PARAMETER)`, `writes(SPACE PARAMETER)` or `lists(SPACE PARAMETER)`: the names that a call accesses,
+//!   for the access rules of [`acl`](super::acl). A string literal may replace the parameter; several parameters may be
+//!   listed if their types declare how each name is used; `A + B` is one name built from two parameters;
+//! - `writes(own)`: only the caller's own objects, which the services enforce;
+//! - `reads` or `writes` alone: access that rules cannot express, so users with access rules may not call it.
 //!
-//! After `admin` only `reads` may stand. Without it each call of the method is a line of the audit log, which also has
-//! the node in `admin(Node PARAMETER)`.
+//! `admin` may be followed only by `reads`. Without `reads`, each call is recorded in the audit log, together with the
+//! object named in `admin(Node PARAMETER)`.
 //!
 //! Before a method starts, its parameters are checked against their [`limits`].
 //!
@@ -283,7 +283,7 @@ impl<A> Plan<A> {
 #[doc(hidden)]
 pub fn disk_full(node: NodeId, nothing: &str) -> Fault {
     DISK_FULL.fault(format!(
-        "disk full: the disk of {node} takes no more; {nothing}; free space there, and it goes on by itself"
+        "disk full: {node} has no free disk space; {nothing}; free some there, and it resumes automatically"
     ))
 }
 
@@ -296,7 +296,7 @@ pub(crate) fn ticks(duration: Duration) -> u64 {
 pub(crate) fn deadline(ms: Option<u32>) -> Result<u64, Fault> {
     let deadline = ms.map_or(DEFAULT_DEADLINE, |ms| Duration::from_millis(ms.into()));
     if deadline > MAX_DEADLINE {
-        return Err(BAD_OPTION.fault("deadline_ms is above 60000; nothing was done"));
+        return Err(BAD_OPTION.fault("deadline_ms must be at most 60000; nothing was done"));
     }
     Ok(ticks(deadline))
 }
@@ -304,7 +304,7 @@ pub(crate) fn deadline(ms: Option<u32>) -> Result<u64, Fault> {
 /// The parameter `timeout_ms`, in ticks.
 pub(crate) fn timeout(ms: u32) -> Result<u64, Fault> {
     let timeout = Duration::from_millis(ms.into());
-    if timeout > MAX_DEADLINE { Err(BAD_OPTION.fault("timeout_ms is above 60000")) } else { Ok(ticks(timeout)) }
+    if timeout > MAX_DEADLINE { Err(BAD_OPTION.fault("timeout_ms must be at most 60000")) } else { Ok(ticks(timeout)) }
 }
 
 /// One parameter of a method.
@@ -537,7 +537,7 @@ macro_rules! __method {
     (@role reads $($of:tt)?) => { $crate::method::Role::Reader };
     (@role lists $of:tt) => { $crate::method::Role::Reader };
     (@role writes $($of:tt)?) => { $crate::method::Role::Client };
-    (@role $($flag:tt)*) => { compile_error!("say what the method does, as the documentation of protocol::method tells") };
+    (@role $($flag:tt)*) => { compile_error!("declare what the method accesses: see protocol::method") };
     (@lab lab $($flag:tt)*) => { true };
     (@lab $($flag:tt)*) => { false };
     (@audited lab $($flag:tt)*) => { $crate::method::method!(@audited $($flag)*) };
@@ -694,7 +694,7 @@ macro_rules! __methods {
                     }
                     at += 1;
                 )+
-                Err(serde::de::Error::custom(format!("there is no method {number} of {at}")))
+                Err(serde::de::Error::custom(format!("method index {number} is out of range ({at} methods)")))
             }
 
             fn i8(&self) -> Option<bool> {

@@ -1,4 +1,4 @@
-//! Members, majorities, and counts of answers.
+//! Member sets, majorities and vote tallies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
-//! The registry: a line for each protocol that the rest of a node runs without knowing it.
+//! The protocol registry: one line for each protocol that the rest of a node runs generically.
 //!
-//! Such a protocol is one folder beside this file, and implements [`Protocol`] and [`Recoverable`]. [`super::host::Host`] hands
-//! it messages, ticks and calls, and tells it what has become of the node's memory; the store keeps what it saves
-//! ([`state`]); the trace and the method table take what it says of itself. So to add a protocol, write a folder, and a
-//! line at the end of this file.
+//! Each such protocol is a directory beside this file, and implements [`Protocol`] and [`Recoverable`].
+//! [`super::host::Host`] passes it messages, ticks and calls, and notifies it of state loss and recovery; the store
+//! persists its records ([`state`]); the trace and the method table use its descriptions. To add a protocol, write its
+//! directory and add a line at the end of this file.
 
 mod contract;
 #[doc(hidden)]
@@ -301,7 +301,7 @@ macro_rules! registry {
                 $(if wire::names::<<$Name as Protocol>::Message>().contains(&method) {
                     return wire::read(method, members).map(Self::$Name);
                 })*
-                Err(D::Error::custom(format!("nodes do not say {method}")))
+                Err(D::Error::custom(format!("unknown peer method {method}")))
             }
 
             /// Writes the members.

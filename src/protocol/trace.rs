@@ -19,7 +19,7 @@ impl Message {
             Self::Strong(message) => message.about(name),
             Self::Recovery(message) => message.about(name),
             Self::Registered(message) => message.about(),
-            Self::Elsewhere => Description::named("Elsewhere", "the sender lives in a later generation"),
+            Self::Elsewhere => Description::named("Elsewhere", "the sender is in a later generation"),
         }
     }
 
@@ -56,10 +56,10 @@ impl Record {
                 Description::named("Restart", format!("the instance {} is deleted", Instance::default()))
             }
             Self::Restart { restarts } => {
-                Description::named("Restart", format!("the agreement is forgotten: restart {restarts}"))
+                Description::named("Restart", format!("all Paxos instances are deleted: restart {restarts}"))
             }
             Self::Generation { generation, .. } => {
-                Description::named("Generation", format!("everything is forgotten: generation {generation}"))
+                Description::named("Generation", format!("all state is wiped: generation {generation}"))
             }
             Self::Log(record) => record.about(),
             Self::Recovery(record) => record.about(),
@@ -90,14 +90,14 @@ impl Event {
             }
             Self::Correspondents { addresses } => {
                 let nodes: Vec<String> = addresses.keys().map(ToString::to_string).collect();
-                Description::named("Correspondents", format!("speaks to {} from now on", nodes.join(", ")))
+                Description::named("Correspondents", format!("peers: {}", nodes.join(", ")))
             }
             Self::Restarted { generation } => {
-                Description::named("Restarted", format!("lives in generation {generation}"))
+                Description::named("Restarted", format!("entered generation {generation}"))
             }
             // Readers of a trace begin a new run at this name.
             Self::Reset { instance } => Description::named("Restarted", format!("has reset the instance {instance}")),
-            Self::Ignored { from, reason } => Description::named("Ignored", format!("of {from}: {reason}")),
+            Self::Ignored { from, reason } => Description::named("Ignored", format!("from {from}: {reason}")),
         }
     }
 }

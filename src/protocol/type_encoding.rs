@@ -1,4 +1,4 @@
-//! The protocols' types in XML-RPC.
+//! XML-RPC encodings of the protocols' types.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ impl Serialize for NodeId {
 impl<'de> Deserialize<'de> for NodeId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let number = u32::deserialize(deserializer)?;
-        Self::new(number).ok_or_else(|| de::Error::custom(format!("{number} is not a node id")))
+        Self::new(number).ok_or_else(|| de::Error::custom(format!("{number} is not a node ID")))
     }
 }
 
@@ -40,7 +40,7 @@ impl<'de> Deserialize<'de> for Instance {
             type Value = Instance;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("the name of an instance")
+                f.write_str("an instance name")
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Instance, E> {
@@ -92,7 +92,7 @@ impl<'de> Deserialize<'de> for Ballot {
                 let Parts { round, node } = Parts::deserialize(de::value::MapAccessDeserializer::new(members))?;
                 let node = match node {
                     0 => NodeId::GUEST,
-                    node => NodeId::new(node).ok_or_else(|| de::Error::custom(format!("{node} is not a node id")))?,
+                    node => NodeId::new(node).ok_or_else(|| de::Error::custom(format!("{node} is not a node ID")))?,
                 };
                 Ok(Ballot { round, node })
             }
@@ -112,7 +112,7 @@ impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = xmlrpc::Value::deserialize(deserializer)?;
         if holds_nil(&value) {
-            return Err(de::Error::custom("the value holds nil, which stock clients cannot read back"));
+            return Err(de::Error::custom("the value contains nil, which standard clients cannot read back"));
         }
         let fragment = to_fragment(&value).map_err(de::Error::custom)?;
         Ok(Self::new(&fragment))

@@ -38,7 +38,7 @@ impl FromStr for NodeId {
         digits(text)
             .and_then(|id| u32::try_from(id).ok())
             .and_then(Self::new)
-            .ok_or_else(|| Malformed::new(text, &format!("a node id: a number from 1 to {}", i32::MAX)))
+            .ok_or_else(|| Malformed::new(text, &format!("a node ID: a number from 1 to {}", i32::MAX)))
     }
 }
 

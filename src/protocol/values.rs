@@ -1,4 +1,4 @@
-//! Formats values for people, and limits their size. The protocols themselves never look into a value.
+//! Formats values for display, and limits their size. The consensus protocols treat values as opaque.
 
 use std::fmt::Write as _;
 
@@ -25,16 +25,15 @@ pub fn check_size(value: &types::Value, nothing: &str) -> Result<(), Fault> {
     let why = match &from_fragment(value.as_str()) {
         Ok(Value::String(text)) => {
             let own = text.len();
-            format!("the text of {own} bytes has {bytes} there, where & takes 5, < and > take 4, and its tags count")
+            format!("the string of {own} bytes encodes to {bytes}, including tags (& takes 5 bytes, < and > take 4)")
         }
         Ok(Value::Base64(own)) => {
-            format!("the {} bytes are {bytes} there, as base64 and with their tags", own.len())
+            format!("the {} bytes encode to {bytes} as base64, including tags", own.len())
         }
-        _ => format!("it has {bytes} there, with all tags"),
+        _ => format!("it encodes to {bytes}, including tags"),
     };
-    Err(TOO_LARGE.fault(format!(
-        "the value is larger than {MAX_VALUE_BYTES} bytes in its XML-RPC form, which is what counts: {why}; {nothing}"
-    )))
+    Err(TOO_LARGE
+        .fault(format!("the value is larger than {MAX_VALUE_BYTES} bytes when encoded as XML-RPC: {why}; {nothing}")))
 }
 
 /// An integer as a value.

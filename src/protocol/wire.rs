@@ -98,7 +98,7 @@ enum Extracted {
 
 impl fmt::Display for Extracted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("this is no message")
+        f.write_str("not a protocol message")
     }
 }
 
@@ -209,7 +209,7 @@ macro_rules! only_variants {
 }
 
 fn no_message<E: ser::Error>() -> E {
-    E::custom("this is no message")
+    E::custom("not a protocol message")
 }
 
 /// Has no values.
@@ -398,7 +398,7 @@ pub(crate) mod encoded {
 
     pub(crate) fn deserialize<'de, T: Encoded, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
         let bytes: Vec<u8> = serde_bytes::deserialize(deserializer)?;
-        T::from_bytes(&bytes).ok_or_else(|| de::Error::custom("the bytes are not what they should be"))
+        T::from_bytes(&bytes).ok_or_else(|| de::Error::custom("invalid binary encoding"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a protocol in the registry does for the node that runs it.
+//! The traits that a registered protocol implements.
 
 use std::fmt;
 

@@ -40,7 +40,7 @@ macro_rules! protocol_methods {
                     }
                     number -= own;
                 )*
-                Err(D::Error::custom(format!("there are {number} methods too few")))
+                Err(D::Error::custom(format!("method index is out of range by {number}")))
             }
 
             fn i8(&self) -> Option<bool> {

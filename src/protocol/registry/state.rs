@@ -1,8 +1,8 @@
-//! What a protocol saves, and the tables of a node's database that hold it.
+//! A protocol's persistent state, and the database tables that hold it.
 //!
-//! The memory of a protocol can simply be [`Rows`]: texts by key. All such protocols share one table, and damage to it is a
-//! loss of all memory. Or it describes tables of its own, turns its records into rows and takes rows back. The store knows
-//! tables, and no protocol.
+//! The simplest persistent state is [`Rows`], a map from strings to strings. All protocols that use it share one table,
+//! and corruption of that table counts as the loss of all state. Alternatively a protocol declares its own tables, and
+//! converts records to rows and rows to state. The store depends only on tables, never on a protocol.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,5 @@
-//! The acceptors of single values and registers, as the log assigns them: see `strong::membership`.
+//! The acceptors of Paxos instances and quorum registers, as assigned through the replicated log: see
+//! `strong::membership`.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;

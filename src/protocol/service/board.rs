@@ -1,6 +1,6 @@
-//! The strong board: posts in the leader's order.
+//! The replicated board: posts in log order.
 //!
-//! Ids count posts from 1 and are never reused, so the order of ids is the order in which the posts were added.
+//! Post IDs start at 1 and are never reused, so ID order is the order in which the posts were added.
 
 use std::ops::Bound;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! What the calls of the services have in common: the options of writes and reads, and how each becomes a plan.
+//! Code shared by the services' methods: the options of writes and reads, and how each call becomes a plan.
 //!
-//! A write becomes a command for the log, in the thread that takes the call. A read looks at the node's state, once that
-//! is new enough. A watch looks again after every change.
+//! A write is encoded as a log command on the thread that received the call. A read runs against the node's state once
+//! that is recent enough. A watch is re-evaluated after every change.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Fault, any_u64};
@@ -156,8 +156,8 @@ impl WriteOptions {
     pub(super) fn lasting(&self) -> Result<(), Fault> {
         if self.session.is_some() || self.ttl_ms.is_some() {
             return Err(BAD_OPTION.fault(
-                "the options session and ttl_ms are for kv.put and kv.cas, and session for lock.acquire, too; in kv.txn \
-                 they are members of a put; nothing was done",
+                "the options session and ttl_ms apply to kv.put and kv.cas, and session also to lock.acquire; in \
+                 kv.txn, set them on a put; nothing was done",
             ));
         }
         Ok(())
@@ -178,7 +178,7 @@ impl WriteOptions {
     /// Ignored, the token of a lock would let through what its caller believes to be fenced.
     pub(super) fn unguarded(&self) -> Result<(), Fault> {
         if self.token.is_some() {
-            return Err(BAD_OPTION.fault("the option token is for writes of kv and files; nothing was done"));
+            return Err(BAD_OPTION.fault("the option token applies only to kv and files writes; nothing was done"));
         }
         self.lasting()?;
         self.names_its_grant()
@@ -186,7 +186,7 @@ impl WriteOptions {
 
     fn names_its_grant(&self) -> Result<(), Fault> {
         if self.lock.is_some() && self.token.is_none() {
-            return Err(BAD_OPTION.fault("lock without a token: give the token of its grant, too; nothing was done"));
+            return Err(BAD_OPTION.fault("the option lock requires the option token; nothing was done"));
         }
         Ok(())
     }
@@ -254,9 +254,7 @@ pub(super) fn lease<'a>(
     match (session, ttl_ms) {
         (None, ttl_ms) => Ok(ttl_ms.map(Lease::Time)),
         (Some(id), None) => Ok(Some(Lease::Session(SessionKey { id, caller: caller.name }))),
-        (Some(_), Some(_)) => {
-            Err(BAD_OPTION.fault("a key lives by a session or for ttl_ms, not both; nothing was written"))
-        }
+        (Some(_), Some(_)) => Err(BAD_OPTION.fault("session and ttl_ms are mutually exclusive; nothing was written")),
     }
 }
 
@@ -297,7 +295,7 @@ impl ReadOptions {
             None if self.is_local() => Ok(None),
             None => Ok(Some(Ask::Read)),
             Some(most_ms) if self.is_local() => Ok(Some(Ask::ReadWithin(most_ms.into()))),
-            Some(_) => Err(BAD_OPTION.fault("max_behind_ms is for local reads: give read, too, as 'local'")),
+            Some(_) => Err(BAD_OPTION.fault("max_behind_ms requires the option read = 'local'")),
         }
     }
 
@@ -412,26 +410,26 @@ pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> 
     let NodeInfo { id, address, .. } = node_info;
     match failure {
         Failure::Unavailable { leader } => {
-            let leader = leader.map_or_else(|| "knows no leader".to_owned(), |leader| format!("got no answer from {leader}"));
-            UNAVAILABLE
-                .fault(format!("unavailable: {id} {leader}; {nothing}; start the nodes that are down, or try again"))
+            let leader =
+                leader.map_or_else(|| "has no leader".to_owned(), |leader| format!("got no response from {leader}"));
+            UNAVAILABLE.fault(format!("unavailable: {id} {leader}; {nothing}; start the nodes that are down, or retry"))
         }
         Failure::NoMember => NO_MEMBER.fault(format!(
-            "{id} is no member of the cluster, so it has no leader to ask; {nothing}; ask a member, or have one add it: \
-             cluster.add({id}, '{address}')"
+            "{id} is not a member of the cluster, so it has no leader; {nothing}; call a member, or add this node \
+             through one: cluster.add({id}, '{address}')"
         )),
         Failure::Older { node } => UNAVAILABLE.fault(format!(
-            "not yet: {node} does not know this, because an earlier version of Synod runs there, or none; {nothing}; \
-             upgrade or start that node, and try again"
+            "not supported yet: {node} is down or runs an earlier version of Synod; {nothing}; start or upgrade that \
+             node, and retry"
         )),
         Failure::NoRoom { node } => disk_full(*node, nothing),
         // Only a change of the members is answered so, and that has words of its own.
-        Failure::Unchanged(_) => CHANGING.fault("the members were not changed"),
+        Failure::Unchanged(_) => CHANGING.fault("the membership was not changed"),
         Failure::Unknown => UNKNOWN.fault(format!(
-            "outcome unknown: {id} gave it to a leader that did not answer; it may have been written; look, or repeat it with \
-             the same request id, which applies it once"
+            "outcome unknown: {id} passed the write to a leader that did not respond; it may have been applied; read \
+             to check, or retry with the same request ID, which applies it exactly once"
         )),
-        Failure::Restarted => RESTARTED.fault(format!("{id} was restarted during the call, and has forgotten it")),
+        Failure::Restarted => RESTARTED.fault(format!("{id} was restarted during the call; the outcome is unknown")),
     }
 }
 

@@ -1,7 +1,7 @@
-//! The file of a state: rows in pieces, each with a hash of its content and of all pieces before it.
+//! The snapshot file format: rows in chunks, each with a chained hash of its content and of all earlier chunks.
 //!
-//! A piece begins with its length (4 bytes) and this hash (8 bytes), both little-endian. So a reader that knows the
-//! length of a file and its last hash notices any other byte in it.
+//! A chunk begins with its length (4 bytes) and this hash (8 bytes), both little-endian. A reader that knows the length
+//! of the file and its last hash therefore detects any changed byte.
 
 use std::io::{self, ErrorKind, Read, Write};
 
@@ -82,11 +82,10 @@ pub fn read(
     let mut rows = Vec::new();
     while now.end < end.end {
         let next = read_chunk(&mut from, now, &mut rows).and_then(|next| take(&rows).map(|()| next));
-        now = next.map_err(|error| {
-            io::Error::new(error.kind(), format!("in the piece that begins at byte {}: {error}", now.end))
-        })?;
+        now =
+            next.map_err(|error| io::Error::new(error.kind(), format!("in the chunk at byte {}: {error}", now.end)))?;
     }
-    if now == end { Ok(()) } else { Err(damaged("the last piece is another one")) }
+    if now == end { Ok(()) } else { Err(damaged("the last chunk does not match the expected length and hash")) }
 }
 
 fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -> io::Result<FilePosition> {
@@ -99,7 +98,7 @@ fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -> io
     from.take(length).read_to_end(rows)?;
     let hash = u64::from_le_bytes(hash);
     if rows.len() as u64 != length || hash != chained(now.hash, rows) {
-        return Err(damaged("its checksum does not match"));
+        return Err(damaged("checksum mismatch"));
     }
     Ok(FilePosition { end: now.end + (HEAD_BYTES + rows.len()) as u64, hash })
 }

@@ -4,20 +4,20 @@
 //!
 //! | bytes | content |
 //! |---|---|
-//! | 1 | the version of this format that first knows the action, unless [`raise`] has changed it; at most [`VERSION`] |
+//! | 1 | the version of this format that introduced the action, unless [`raise`] has changed it; at most [`VERSION`] |
 //! | 8 | the log time that the leader proposes, little-endian; [`stamp`] writes it in place |
 //! | … | postcard: the author and the request |
 //! | … | postcard: the [`Action`], until the end |
 //!
-//! Encoding copies texts once, and decoding borrows them. The action is encoded separately, because the hash of its
-//! bytes distinguishes a repeated call from another call with the same request id.
+//! Encoding copies strings once, and decoding borrows them. The action is encoded separately, because the hash of its
+//! bytes distinguishes a retry from a different call with the same request ID.
 //!
 //! An empty entry does nothing, such as the first one of an epoch.
 //!
 //! # Caveats
 //!
-//! New actions go to the end of [`Action`]. A new version of the program that has any gets the next [`VERSION`], and
-//! `Action::version` says so. Such commands wait until all members know them: see `strong::versions`.
+//! New actions are appended to [`Action`]. A release that adds any gets the next [`VERSION`], which `Action::version`
+//! returns for them. Such commands wait until all members support them: see `strong::versions`.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::xxh64;
@@ -367,16 +367,16 @@ pub enum Action<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// Another version, or no command at all.
-    #[error("an entry of version {found}, where this node knows {FIRST} to {VERSION}")]
+    #[error("entry has version {found}, but this node supports {FIRST} to {VERSION}")]
     Version {
         /// The version found; `None` if the entry is too short to have one.
         found: String,
     },
     /// The content does not match the version.
-    #[error("an entry that cannot be read: {0}")]
+    #[error("cannot decode entry: {0}")]
     Content(#[from] postcard::Error),
     /// This many bytes follow the command.
-    #[error("an entry with {0} bytes too many")]
+    #[error("entry has {0} trailing bytes")]
     Trailing(usize),
 }
 

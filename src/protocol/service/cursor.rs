@@ -1,10 +1,10 @@
-//! Positions in a history, which clients pass from one call to the next.
+//! Watch cursors: positions in a history, which clients pass from one call to the next.
 //!
-//! A counter alone does not identify its log: after a lab restart, in another cluster, or after a backup was restored,
-//! the same counter is another position. So if a client gives its `since` as text, the answer contains a `position`: a
-//! text with the generation, the counter, and the hash of the log's chain up to there. A node can then tell whether the
-//! position belongs to its own history. Plain counters work as well; but a node can reject them only if they are ahead
-//! of the newest state.
+//! A revision alone does not identify its log: after a lab restart, in another cluster, or after a restore, the same
+//! revision denotes a different entry. So if a client passes `since` as a string, the response contains a `position`: a
+//! string with the generation, the revision, and the log's chain hash at that revision. A node can then check whether
+//! the position belongs to its own history. Plain revisions also work, but a node can reject them only if they are
+//! ahead of the latest state or were skipped by a restore.
 //!
 //! The eventual board has no log: each node numbers the changes as it learns of them. There the position names the
 //! process that assigned the number, and any other process refuses it. A plain number also works with the node's next
@@ -12,7 +12,8 @@
 //!
 //! # Caveats
 //!
-//! The node no longer knows the hash of a position that a snapshot has replaced. There it compares only the generation.
+//! The hash of a position that was compacted into a snapshot is not available. For such a position the node compares
+//! only the generation.
 
 use std::fmt;
 
@@ -67,8 +68,8 @@ impl WatchCursor {
     /// The fault for a position of another history.
     pub(crate) fn fault(self, strong: &Strong) -> Fault {
         OTHER_HISTORY.fault(format!(
-            "the position {self} is not one of this history, which is at counter {}: it is from before a restart, or from \
-             another cluster; nothing is known of what happened since; list anew, and go on from there",
+            "position {self} does not belong to this history, which is at revision {}: it predates a restart or comes \
+             from another cluster; the changes since then are unknown; list again, and continue from there",
             strong.applied()
         ))
     }
@@ -114,7 +115,7 @@ impl Visitor<'_> for WatchCursorVisitor {
     type Value = WatchCursor;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a counter, or a position as a node told it")
+        f.write_str("a revision, or a position returned by a node")
     }
 
     fn visit_u64<E: de::Error>(self, counter: u64) -> Result<WatchCursor, E> {

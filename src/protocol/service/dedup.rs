@@ -1,10 +1,10 @@
 //! Applies each request at most once, by keeping a record of each client's last one.
 //!
-//! A client numbers its requests and makes one at a time. A request with the number of the client's last one gets the
-//! same answer again, whatever the present state; one with a lower number is refused. A refusal is an answer, and is kept
-//! too.
+//! A client numbers its requests and makes one at a time. A request with the same sequence number as the client's last
+//! one gets the cached result, regardless of the current state; one with a lower number is refused. Refusals are cached
+//! like other results.
 //!
-//! Memory is bounded in three stages, the oldest first:
+//! Memory use is bounded in three stages, each evicting the oldest first:
 //!
 //! 1. Beyond [`Limits::clients_bytes`] the results of transactions are evicted. The record stays, and a retry learns that
 //!    it was applied. All other results are small, and stay with their record.

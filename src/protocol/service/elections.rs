@@ -1,6 +1,7 @@
-//! Elections among clients: who holds the lock of the same name leads.
+//! Leader election for clients: the holder of the lock with the election's name is the leader.
 //!
-//! So a candidate waits in a queue, its leadership ends as a grant does, and its token guards what it writes.
+//! Candidates wait in the lock's queue, leadership ends when the grant does, and the fencing token guards the leader's
+//! writes.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
@@ -20,10 +21,10 @@ methods! {
 }
 
 method! {
-    /// Has a candidate lead for ttl_ms, as soon as no other does; it waits for that for up to wait_ms, first come first served.
-    /// The candidate is a text to show, such as its address. Returns granted (boolean), and token (int) or the position among
-    /// those who wait. The election is the lock of the same name, and all is as for lock.acquire: lock.renew lets the
-    /// candidate lead for longer, and what it writes with the token is refused when it leads no longer.
+    /// Campaigns for leadership for ttl_ms, waiting up to wait_ms in FIFO order. The candidate is a display string,
+    /// such as an address. Returns granted (boolean), and token (int) or the position in the queue. An election is the
+    /// lock of the same name and behaves like lock.acquire: lock.renew extends the term, and writes with the token are
+    /// rejected once the term has ended.
     writes(Lock name) "election.campaign" as Campaign(
         name: String, candidate: String, ttl_ms: u64, wait_ms: Option<u64>; options: WriteOptions
     ) -> LockAnswer
@@ -43,8 +44,8 @@ impl Method for Campaign {
 }
 
 method! {
-    /// Has a candidate lead no longer, or no longer wait for that. The token is that of its campaign. Returns released
-    /// (boolean), epoch and counter.
+    /// Gives up leadership, or withdraws a waiting candidate. The token is the one returned by election.campaign.
+    /// Returns released (boolean), epoch and `counter` (the revision).
     writes(Lock name) "election.resign" as Resign(
         name: String, candidate: String, token: Option<u64>; options: LockOptions
     ) -> Wrote
@@ -60,8 +61,8 @@ impl Method for Resign {
 }
 
 method! {
-    /// Who leads. Returns leader (string), token (int) and led_for_ms (int, absent if that was long ago), or none of them if no
-    /// candidate leads.
+    /// Returns the leader of an election: leader (string), token (int) and led_for_ms (int, absent if the start time is
+    /// not known). All are absent if there is no leader.
     reads(Lock name) "election.leader" as Leader(name: String; options: ReadOptions) -> LeaderAnswer
 }
 
@@ -98,8 +99,8 @@ impl Method for Leader {
 }
 
 method! {
-    /// Waits until another candidate leads than that of the token, or none does; 0 stands for none. Returns what
-    /// election.leader does, also if nothing has changed within timeout_ms.
+    /// Waits until the leader's token differs from the given one; 0 means no leader. Returns the same as
+    /// election.leader, also if nothing changed within timeout_ms.
     reads(Lock name) "election.observe" as Observe(name: String, token: u64, timeout_ms: u32) -> LeaderAnswer
 }
 

@@ -1,6 +1,6 @@
-//! Where the instances of a service answer: keys that end with a session.
+//! Service discovery: the addresses of service instances, as keys bound to a session or a TTL.
 //!
-//! An instance is the key `service/NAME/ID`, and its address is the value. So all that is known of keys is true of it.
+//! An instance is the key `service/NAME/ID`, and its address is the value. All guarantees of keys apply to it.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ impl<'de> Deserialize<'de> for ServiceName {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
         if name.contains('/') {
-            return Err(serde::de::Error::custom("the name of a service has no '/'; nothing was done"));
+            return Err(serde::de::Error::custom("a service name must not contain '/'; nothing was done"));
         }
         Ok(Self(format!("service/{name}/")))
     }
@@ -54,10 +54,9 @@ impl Concerns for ServiceName {
 }
 
 method! {
-    /// Says where an instance of a service answers: sets the key service/NAME/ID to its address, a value of any type but nil.
-    /// It is deleted when the session
-    /// in the options ends, or after ttl_ms; one of the two must be given. Returns epoch, counter and version. kv.delete takes
-    /// the instance away before that.
+    /// Registers a service instance: sets the key service/NAME/ID to its address, a value of any type but nil. Requires
+    /// the option session or ttl_ms; the key is deleted when the session ends or the TTL expires. Returns epoch,
+    /// `counter` (the revision) and version. Use kv.delete to deregister earlier.
     writes(Kv name + id) "service.register" as Register(
         name: ServiceName, id: String, address: Value; options: WriteOptions
     ) -> Wrote
@@ -69,17 +68,17 @@ impl Method for Register {
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { name, id, address, options } = self;
         if options.session.is_none() && options.ttl_ms.is_none() {
-            return Err(BAD_OPTION.fault(
-                "an instance of a service is there as long as a session, or for ttl_ms: give one of them; nothing was written",
-            ));
+            return Err(
+                BAD_OPTION.fault("a service instance requires the option session or ttl_ms; nothing was written")
+            );
         }
         Put { key: name.0 + &id, value: address, options }.start(node_info, caller)
     }
 }
 
 method! {
-    /// The instances of a service that are there now. Returns entries (an array of structs of id and address) and more
-    /// (boolean). Options: limit (int, default and at most 1000), after (an id: only what comes after it).
+    /// Lists the registered instances of a service. Returns entries (an array of structs of id and address) and more
+    /// (boolean). Options: limit (int, default and at most 1000), after (string: start after this ID).
     lists(Kv name) "service.list" as List(name: ServiceName; options: ReadOptions) -> ListedEndpoints
 }
 
@@ -122,8 +121,8 @@ impl Method for List {
 }
 
 method! {
-    /// Waits until instances of a service come or go, after the counter since. Returns what kv.watch does for the keys
-    /// service/NAME/ID, and goes on as that does.
+    /// Waits for changes to the instances of a service after the revision since. Returns and resumes like kv.watch on
+    /// the keys service/NAME/ID.
     lists(Kv name) "service.watch" as Follow(name: ServiceName, since: WatchCursor, timeout_ms: u32) -> Watched
 }
 

@@ -1,7 +1,7 @@
 //! Text files that clients append to.
 //!
-//! A file is a list of texts, one per append, stored byte for byte. Files exist only in the replicated state: a name is
-//! a key, never a path, so no name can reach the file system.
+//! A file is a list of strings, one per append, stored byte for byte. Files exist only in the replicated state: a name
+//! is a key, never a path, so no name can reach the file system.
 
 use std::fmt;
 use std::sync::Arc;

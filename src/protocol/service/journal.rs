@@ -1,4 +1,4 @@
-//! The latest events of a service in the log's order, for clients that watch it.
+//! A bounded buffer of a service's latest events in log order, for watchers.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -225,7 +225,7 @@ impl<'de, E: Clone + Serialize + Deserialize<'de>> Visitor<'de> for Reading<E> {
         let mut last = 0;
         while let Some((counter, event)) = rows.next_element::<(u64, (Position, E))>()? {
             if counter < last || counter != event.0.counter {
-                return Err(A::Error::custom("an event out of its order"));
+                return Err(A::Error::custom("event out of order"));
             }
             last = counter;
             events.push(event);

@@ -1,9 +1,9 @@
 //! Keys and values with versions.
 //!
 //! A new key has version 1, and each put adds one. A key never has the same version twice, not even after a delete; so
-//! a compare-and-set can never succeed with a version from before the delete. To ensure this without remembering
-//! deleted keys, a new key's version is higher than that of any key ever deleted. After a restore from a backup
-//! all versions skip ahead: see `restored`.
+//! a compare-and-set can never succeed with a version from before the delete. To ensure this without storing deleted
+//! keys, a new key's version is higher than that of any key ever deleted. After a restore from a backup all versions
+//! skip ahead: see `restore`.
 
 use std::ops::Bound;
 use std::sync::Arc;

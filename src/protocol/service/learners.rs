@@ -1,7 +1,7 @@
-//! The learners: nodes that get the log and answer reads, but have no vote, because they are no members.
+//! Learners: non-voting nodes that replicate the log and serve reads.
 //!
-//! They are part of the replicated state, so that every leader knows whom to send the log. No majority depends on them.
-//! When a learner has become a member, the leader takes it out. As long as it is both, it counts as a member.
+//! The set of learners is replicated state, so that every leader knows where to send the log. They count towards no
+//! quorum. When a learner is promoted, the leader removes it from the set; while it is both, it counts as a member.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,37 +1,37 @@
-//! Locks with a queue, a time to live, and a fencing token for every grant.
+//! Locks with a wait queue, a TTL, and a fencing token for every grant.
 //!
-//! Clients get a lock in the order in which they ask. A grant ends when it is released, or when the log time has passed
-//! its time to live without a renewal: on every node with the same entry, whatever the nodes' clocks say.
+//! Locks are granted in FIFO order. A grant ends when it is released, or when its TTL expires in log time without a
+//! renewal. It therefore ends at the same entry on every node, regardless of the nodes' clocks.
 //!
-//! # Who may hold a lock
+//! # Lock modes
 //!
-//! A client says with which [`Share`] it wants a lock: alone, or at the same time as others. All holders of a lock have the
-//! same share. When a grant ends, the lock is granted to the next in its queue, as many as may hold it now. The first that
-//! has to wait holds up all behind it, so that no writer waits for ever because readers come and go.
+//! A client requests a lock in a mode ([`Share`]): exclusive, or together with others. All holders of a lock have the
+//! same mode. When a grant ends, the lock is granted to as many waiters from the front of the queue as the mode allows.
+//! The first waiter that cannot be granted blocks all after it, so that readers cannot starve a writer.
 //!
 //! # How clients are identified
 //!
-//! An owner is only a name, and two machines may derive the same one from their host names. So a client that asks for a
-//! lock under its holder's name waits like any other, unless it knows the token of the grant. A place in the queue
-//! belongs to the client that asked, identified by its request ids; a client without request ids gets a new place with
-//! every call. (Entries from older nodes, [`Action::LockAcquire`](super::command::Action::LockAcquire), identify
-//! clients by the owner's name.)
+//! An owner is only a name, and two machines may derive the same one from their host names. So a client that requests a
+//! lock under the holder's name waits like any other, unless it presents the grant's token. A queue position belongs to
+//! the requesting client, identified by its request IDs; a client without request IDs gets a new position with every
+//! call. (Entries from older nodes, [`Action::LockAcquire`](super::command::Action::LockAcquire), identify clients by
+//! the owner's name.)
 //!
 //! # Fencing
 //!
 //! A program that was suspended for a while does not know that its grant has ended. So each grant has a token, greater
 //! than all earlier tokens of any lock; a token identifies its grant, and so its lock. A write with a token is applied
 //! only while that grant holds: it is refused once the grant has ended, even if no other client has acquired the lock
-//! since. This is stricter than refusing only tokens older than the newest one seen. It needs no memory of released
+//! since. This is stricter than refusing only tokens older than the newest one seen. It needs no record of released
 //! locks, and does not depend on how soon the next client acquires the lock.
 //!
 //! # Time
 //!
-//! Time advances only with entries. When an entry brings a later time, the locks first remove the waiters whose time to
-//! wait has passed. Then they end the expired grants, oldest first, and grant each lock to the next in its queue, for
-//! their whole time to live from now on.
+//! Time advances only with entries. When an entry advances the time, waiters whose timeout has passed are removed
+//! first. Then expired grants end, oldest first, and each lock is granted to the next waiter with a full TTL.
 //!
-//! A grant or a wait that is bound to a [session](super::sessions) ends with that. Such a grant has no time of its own.
+//! A grant or a wait that is bound to a [session](super::sessions) ends with the session. Such a grant has no TTL of
+//! its own.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

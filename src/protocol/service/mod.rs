@@ -1,40 +1,40 @@
-//! The services on top of the replicated log: keys and values, a board, files and locks, with every call applied
-//! exactly once.
+//! The replicated state machine: a key-value store, a board, files, locks, queues and sessions. A write with a request
+//! ID is applied exactly once.
 //!
 //! [`Services`] is a deterministic state machine. Its only input is the log's entries, in order, each once; so every
-//! node computes the same answers and the same state. Reads use the present state and need no entry.
+//! node computes the same results and the same state. Reads use the current state and need no entry.
 //!
 //! # How an entry is applied
 //!
-//! An entry is an encoded [`Command`]: the request id, the log time that the leader proposes, and one write. The
+//! An entry is an encoded [`Command`]: the request ID, the log time that the leader proposes, and one write. The
 //! services apply it in these steps:
 //!
-//! 1. They set the time to the greater of the previous one and the entry's. Waits, grants of locks and
-//!    keys whose time has passed end now, before the write can depend on them.
-//! 2. If a call with this request id was already applied, they return its answer and stop here ([`dedup`]).
-//! 3. They refuse an invalid name or text.
-//! 4. They check that the fencing token, if there is one, still holds its lock ([`locks`]).
-//! 5. They apply the whole write, or refuse it and change nothing.
-//! 6. They keep the answer under the request id, even a refusal.
+//! 1. Advance the time to the entry's, if that is later. Overdue waits, grants and keys expire here, before the write
+//!    can depend on them.
+//! 2. If this request ID was already applied, return the cached result and stop ([`dedup`]).
+//! 3. Refuse an invalid name or string.
+//! 4. Check that the fencing token, if there is one, still holds its lock ([`locks`]).
+//! 5. Apply the whole write, or refuse it and change nothing.
+//! 6. Cache the result under the request ID, even a refusal.
 //!
 //! | file | content |
 //! |---|---|
 //! | [`command`] | the content of an entry, and its encoding |
 //! | `legacy` | commands as the first release wrote them |
-//! | [`reply`] | answers, refusals, and notices to waiting clients |
+//! | [`reply`] | results, refusals, and notifications for waiting clients |
 //! | [`kv`] | `kv.*`: keys and values with versions |
-//! | [`board`] | `board.strong.*`: posts in the leader's order |
+//! | [`board`] | `board.strong.*`: posts in log order |
 //! | [`files`] | `files.*`: text files that clients append to |
-//! | [`locks`] | `lock.*`: queues, times to live, fencing tokens |
-//! | [`queues`] | `queue.*`: items, each for one client at a time |
-//! | [`endpoints`] | `service.*`: where the instances of a service answer |
-//! | [`elections`] | `election.*`: who leads among clients |
-//! | [`txn`] | `kv.txn`: several writes in one entry, if what they rest on still holds |
-//! | [`sessions`] | `session.*`: what ends when nothing is heard of a client |
-//! | [`dedup`] | the last answer of each client |
-//! | `restored` | the first state of a cluster that is made from a backup |
-//! | [`acceptors`] | the nodes that hold single values and registers |
-//! | [`learners`] | nodes that get the log and have no vote |
+//! | [`locks`] | `lock.*`: wait queues, TTLs, fencing tokens |
+//! | [`queues`] | `queue.*`: items, each leased to one client at a time |
+//! | [`endpoints`] | `service.*`: service discovery |
+//! | [`elections`] | `election.*`: leader election for clients |
+//! | [`txn`] | `kv.txn`: conditional atomic transactions |
+//! | [`sessions`] | `session.*`: keys and locks that expire with their client |
+//! | [`dedup`] | the last result of each client |
+//! | `restore` | the initial state of a cluster restored from a backup |
+//! | [`acceptors`] | the acceptors of Paxos instances and quorum registers |
+//! | [`learners`] | non-voting nodes that replicate the log |
 //! | [`journal`] | the latest events, for watchers |
 //! | [`snapshot`], [`chunks`] | the state as rows, for the disk and for other nodes |
 //! | `table` | the ordered map that holds all state but the keys |
@@ -44,9 +44,9 @@
 //!
 //! - Nodes that applied the same entries have the same [`Services::state_hash`]; so has a node that restored a
 //!   snapshot.
-//! - A refused command changes nothing but the time, expired locks, and the kept answer.
-//! - Versions of a key, ids of posts and fencing tokens only grow, even over deletion, snapshot and restart.
-//! - A lock has one holder, and a token never identifies more than one grant.
+//! - A refused command changes nothing but the time, whatever expires at that time, and the cached result.
+//! - Key versions, post IDs and fencing tokens only grow, even over deletion, snapshot and restart.
+//! - A lock never has more holders than its mode allows, and a token never identifies more than one grant.
 //! - A name is only a key in a map; the services open no files.
 //! - Nothing grows beyond [`Limits`] and [`KvLimits`](kv::limits::KvLimits), and no input causes a panic.
 

@@ -15,10 +15,10 @@ methods! {
 }
 
 method! {
-    /// The outcome of the caller's request with this ID. Returns applied (boolean) and last (int: the client's latest
-    /// applied request, if it is another one). For the client's latest request it also returns answer (what the call
-    /// returned), or fault_code and fault_string. Fails with fault 102 if the cluster no longer knows. After restart --all
-    /// or a restore, later requests count as not applied: compare status().generation.
+    /// Reports the outcome of the caller's request with this ID. Returns applied (boolean) and last (int: the client's
+    /// latest applied request, if that is a different one). For the client's latest request it also returns answer (the
+    /// call's result), or fault_code and fault_string. Fault 102 if the cluster has no record any more. After restart
+    /// --all or a restore, lost requests count as not applied: compare status().generation.
     public "synod.outcome" as Ask(request: String; options: ReadOptions) -> OutcomeAnswer
 }
 
@@ -63,7 +63,7 @@ impl From<Outcome> for OutcomeAnswer {
             Outcome::AppliedEarlier { last } => Self { applied: true, last: Some(last), ..none },
             Outcome::Superseded { .. } | Outcome::Evicted | Outcome::Untracked => {
                 let text =
-                    "outcome unknown: the cluster no longer has a record of this request; read the data to find out";
+                    "outcome unknown: the cluster no longer has a record of this request; read the data to check";
                 Self { fault_code: Some(UNKNOWN.code), fault_string: Some(text.to_owned()), ..none }
             }
             Outcome::NotApplied { last } => Self { last, ..none },

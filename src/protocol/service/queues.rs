@@ -1,13 +1,13 @@
 //! Queues of items, each delivered to one client at a time, the oldest first.
 //!
-//! A queue is the lock of the same name, held by as many clients as there are items: see
-//! [`Share::Items`](super::locks::Share::Items). A grant comes with the first item that no other client has. So all that is
-//! known of locks is true of queues: who waits is served in order, a grant lives for a time or as long as a session, it can
-//! be renewed and released, and its token guards writes.
+//! A queue is the lock of the same name, held by up to one client per item: see
+//! [`Share::Items`](super::locks::Share::Items). Each grant leases the first available item. All guarantees of locks
+//! therefore apply to queues: waiters are served in FIFO order, a lease lasts for a TTL or a session, it can be renewed
+//! and released, and its fencing token guards writes.
 //!
-//! A client acknowledges its item with the token, and the item is removed. If the grant ends before that, the item has its
-//! old place again, before all that were put later, and goes to the next client. So each item is delivered at least once; a
-//! client that must not do its work twice writes with the token.
+//! A client acknowledges its item with the token, and the item is removed. If the lease ends first, the item returns to
+//! its original position, ahead of all later items, and goes to the next client. Delivery is therefore at least once; a
+//! client whose work must not take effect twice passes the token with its writes.
 
 use std::ops::Bound;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The services' answers to writers, and their notices to waiting clients.
+//! The results of writes, and notifications for waiting clients.
 
 use std::sync::Arc;
 

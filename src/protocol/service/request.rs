@@ -1,17 +1,16 @@
-//! Request ids, which ensure that a repeated call is applied once. Clients choose them; for a call that waits without
-//! one, the node generates one (`method::slots`).
+//! Request IDs, which ensure that a retried call is applied exactly once. Clients choose them; for a call that waits
+//! without one, the node generates one (`method::slots`).
 //!
-//! Two clients with different credentials may choose the same name. So if a caller has credentials, the replicated
-//! state stores its ids with the name of the credentials: no client can get another's answer, and no write is mistaken
-//! for a repetition of another client's. Without credentials an id is stored unchanged, as the first release
-//! stored all of them: see `legacy`.
+//! Two clients with different credentials may choose the same name. So the replicated state scopes an authenticated
+//! client's IDs by its user name: no client can get another's result, and no write is mistaken for a retry of another
+//! client's. An unauthenticated client's ID is stored unchanged, as the first release stored all IDs: see `legacy`.
 //!
 //! # Caveats
 //!
-//! The last request that each client made under the first release has no caller. Any caller with that client's name
-//! and no higher number is taken to repeat it.
+//! The last request that each client made under the first release has no user name. A request from any user with that
+//! client name and no higher sequence number is treated as a retry.
 //!
-//! The name of the credentials counts towards the length limit of the client's name.
+//! The user name counts towards the length limit of the client's name.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
@@ -49,7 +48,8 @@ pub(super) fn request_key(text: &str) -> Result<RequestKey<'_>, Fault> {
         .and_then(|(client, sequence)| Some(RequestKey { client, sequence: sequence.parse().ok()? }))
         .ok_or_else(|| {
             BAD_OPTION.fault(
-                "a request id is client/sequence, such as 'printer-3/17', with a number that grows; nothing was done",
+                "a request ID must be client/sequence, such as 'printer-3/17', with an increasing sequence number; \
+                 nothing was done",
             )
         })
 }

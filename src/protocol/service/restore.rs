@@ -1,9 +1,9 @@
-//! Turns the state in a backup into the first state of a new cluster.
+//! Turns the state in a backup into the initial state of a new cluster.
 //!
-//! The old cluster went on after the backup, and its clients may still hold what it handed out: tokens, session IDs,
-//! revisions, versions and the IDs of posts and items. None of these may mean anything in the new cluster. So all its
-//! counters skip to a number that the old cluster cannot have reached. That number grows with the age of the backup, so
-//! it also exceeds whatever an earlier restore of the same backup has handed out.
+//! The old cluster kept running after the backup, and its clients may still hold what it issued: tokens, session IDs,
+//! revisions, versions and the IDs of posts and items. None of these may be valid in the new cluster, so all its
+//! sequences skip to a number that the old cluster cannot have reached. That number grows with the age of the backup,
+//! so it also exceeds anything issued after an earlier restore of the same backup.
 
 use super::Services;
 use super::acceptors::Acceptors;

@@ -1,16 +1,16 @@
-//! Sessions: what a client leaves behind ends when nothing is heard of the client any more.
+//! Sessions: keys and locks that are cleaned up when their client stops renewing.
 //!
-//! A client opens a session with a time to live, and binds keys and locks to it. Each call that names the session lets it
-//! live for that time again. If none does, or if the client closes it, the session ends with all that is bound to it, in
-//! one entry of the log.
+//! A client opens a session with a TTL, and binds keys and locks to it. Each call that names the session restarts the
+//! TTL. When the TTL expires or the client closes the session, a single log entry ends it, deletes its keys and
+//! releases its locks.
 //!
-//! The state has no deadline of a session: only the leader counts its time, and proposes an
-//! [`Action::SessionExpire`](super::command::Action::SessionExpire) when it has passed (see `strong::deadlines`). So a call
-//! that renews a session needs no entry, unless the session is *idle*: a new leader marks all sessions as idle, and the
-//! first renewal after that is logged.
+//! Session deadlines are not replicated: only the leader tracks them, and proposes an
+//! [`Action::SessionExpire`](super::command::Action::SessionExpire) when one has passed (see `strong::deadlines`). So a
+//! call that renews a session needs no entry, unless the session is *idle*: a new leader marks all sessions as idle,
+//! and the first renewal after that is logged.
 //!
-//! A session belongs to the credentials that opened it; for all others it does not exist. Its id is the counter of the
-//! entry that opened it.
+//! A session belongs to the user who opened it, and is not found for other users. Its ID is the log index of the entry
+//! that opened it.
 
 use std::ops::Bound;
 use std::sync::Arc;

@@ -1,17 +1,17 @@
 //! Snapshots: the state as rows, for the disk and for other nodes.
 //!
-//! The state is some tables, whose rows share structure with every copy, and a *head*: all the rest, whose size has a
-//! limit. So a snapshot is a copy, and costs nothing; what it must do with its bytes follows the change:
+//! The state consists of tables, which share structure with every copy, and a *head* of bounded size that holds
+//! everything else. Taking a snapshot is therefore a cheap copy, and writing it is incremental:
 //!
-//! - [`Services::write`] appends to a file what differs from an earlier copy;
-//! - [`Services::page`] cuts the rows into messages for a node that has nothing;
-//! - a [`Builder`] makes the state again, from either.
+//! - [`Services::write`] appends to a file the difference from an earlier copy;
+//! - [`Services::page`] splits the rows into messages for a state transfer;
+//! - a [`Builder`] rebuilds the state from either.
 //!
 //! A row is a tag (the table's number, with the highest bit for a removal), and key and value, or the key alone, in
 //! postcard. The last rows are the head: parts of its bytes with their offsets.
 //!
-//! Earlier versions saved and sent the whole state as one text, [`Services::snapshot`]; this version still understands
-//! both.
+//! Earlier versions saved and sent the whole state as one byte string, [`Services::snapshot`]; this version still
+//! understands both.
 
 use std::hash::{Hash, Hasher};
 use std::io::{self, ErrorKind, Read, Write};
@@ -88,13 +88,13 @@ type Parts<'a> = (&'a Later, &'a Lifetimes, &'a History);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
     /// It is no snapshot of this version.
-    #[error("not a snapshot of the services in a version that this node knows")]
+    #[error("not a snapshot, or an unsupported snapshot version")]
     Version,
     /// It is incomplete, or has invalid content.
-    #[error("a snapshot that cannot be read: {0}")]
+    #[error("cannot decode snapshot: {0}")]
     Content(#[from] postcard::Error),
     /// It can be decoded, but its content has changed.
-    #[error("a damaged snapshot: its state hash is {found:016x}, and it should be {expected:016x}")]
+    #[error("corrupt snapshot: expected state hash {expected:016x}, got {found:016x}")]
     Damaged {
         /// The hash of the decoded state.
         found: u64,

@@ -1,8 +1,8 @@
-//! An ordered map that can be copied cheaply, and always knows the hash of its content.
+//! A copy-on-write ordered map that maintains a hash of its content.
 //!
-//! Tables hold the state of all services. A copy shares all tree nodes with the original, so a snapshot can be written
-//! from a copy while the original changes. The hash is the sum of the rows' hashes, so an update costs only as much as
-//! the changed row, and the order of changes does not matter.
+//! Tables hold all state of the services except the keys. A copy shares all tree nodes with the original, so a snapshot
+//! can be written from a copy while the original changes. The hash is the sum of the rows' hashes, so an update costs
+//! only as much as the changed row, and the order of changes does not matter.
 //!
 //! The sum detects faults, not forgery: two nodes that differ by accident have equal sums once in 2⁶⁴.
 

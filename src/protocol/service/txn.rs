@@ -1,16 +1,17 @@
-//! Transactions: `kv.txn` compares, and then does one of two lists of operations, all in one entry of the log.
+//! Transactions: `kv.txn` evaluates comparisons and then runs one of two lists of operations, atomically in one log
+//! entry.
 //!
-//! The operations are the writes of the other methods, and reads of keys. They see what those before them have written.
-//! If one is refused, the whole transaction is refused and changes nothing: the services keep a copy of the tables, and take
-//! it back. The copy shares all rows, but then each change must copy its way to the row. So there is none if no operation can
-//! be refused.
+//! The operations are the writes of the other methods, and reads of keys. Each sees the writes before it. If one is
+//! refused, the whole transaction is rolled back from a copy of the tables. The copy shares all rows, but makes each
+//! change copy its path through the tree, so no copy is taken if no operation can be refused.
 //!
 //! # Caveats
 //!
-//! All changes of a transaction have the same counter. So a watcher gets them in one answer: see [`journal`](super::journal).
+//! All changes of a transaction have the same revision, so a watcher receives them in one response: see
+//! [`journal`](super::journal).
 //!
-//! The puts of a transaction may name only one session. The command names it, too, so that the leader lets the session live
-//! on without decoding the transaction.
+//! The puts of a transaction may name only one session. The command names it, too, so that the leader can renew the
+//! session without decoding the transaction.
 
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};

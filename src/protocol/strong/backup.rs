@@ -1,8 +1,8 @@
-//! A backup reads the services' state at one entry of the log piece by piece, while the log goes on.
+//! Online backup: reads the services' state at one log index, chunk by chunk, while the log keeps growing.
 //!
-//! The state is a copy, which shares structure with the present one and costs only what is written meanwhile. The node
-//! keeps one such copy, until its last piece was read, another backup begins, no client has asked for a minute, or an
-//! hour has passed.
+//! The state is a copy that shares structure with the current state, so it costs only as much as is written meanwhile.
+//! The node keeps one such copy until its last chunk is read, another backup starts, no chunk is requested for a
+//! minute, or an hour has passed.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Bytes, any_u64};

@@ -1,4 +1,4 @@
-//! Carries clients' calls from the node that took them to the leader's log, and the answers back.
+//! Forwards client calls from the receiving node to the leader's log, and returns the results.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -255,7 +255,7 @@ impl Strong {
     pub(super) fn on_call(&mut self, from: NodeId, message: Message, out: &mut Out) {
         match message {
             Message::Forward { id, epoch, .. } if !self.forwarded.is_new(from, id, epoch) => {
-                out.ignore(from, "this call was handed over before, or to the leader of an earlier epoch");
+                out.ignore(from, "the forwarded call is a duplicate, or is for another epoch");
             }
             Message::Forward { id, .. } if self.disk.is_full(&self.log) => self.turn_away(from, id, out),
             Message::Forward { id, command, .. }
@@ -316,7 +316,7 @@ impl Strong {
                 self.calls.remove(&request);
                 done(request, Ok(reply), out);
             }
-            Some(Err(_)) => out.ignore(from, "an answer that cannot be read"),
+            Some(Err(_)) => out.ignore(from, "the response cannot be decoded"),
             None => call.take_back(),
         }
     }

@@ -7,8 +7,8 @@
 //! would never expire while leaders keep changing. So the new leader also marks all sessions as idle, in the log, and
 //! the first renewal after that mark is logged too. Later leaders count the TTL of an idle session from its mark.
 //!
-//! A session therefore lives for at least its TTL after the last answered call that named it was sent, and for at most
-//! twice its TTL plus the time without a leader.
+//! A session therefore lasts for at least its TTL from when the last successful call that named it was sent, and for at
+//! most twice its TTL plus the time without a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,15 +1,16 @@
-//! How a node acts when its disk is full.
+//! A node's behaviour when its disk is full.
 //!
 //! The driver distinguishes two cases:
 //!
-//! - *Nearly full* (`Strong::set_disk_low`): the records of the protocols can still be saved, with the space of a reserve.
-//!   So the node promises, accepts and confirms as before, and a leader still serves reads. Clients' commands would use
-//!   up the reserve. The node refuses them before they become entries, so that they definitely have no effect. From
-//!   time to time such a leader lets the others lead for a moment: if one of them has room it takes over, and writes
-//!   continue too. If none has (the nodes may share a disk), one of them leads again afterwards, for the reads.
-//! - *A save has failed* (`Strong::on_disk_full`): the memory is ahead of the disk, and must have no further effect. The
-//!   driver rebuilds the node from its disk, as if it had crashed during the batch. Effects before the save have left,
-//!   and those after it never will. Before that, the waiting clients are told what is known.
+//! - *Disk low* (`Strong::set_disk_low`): protocol records can still be saved, using reserved space. The node promises,
+//!   accepts and confirms as usual, and a leader still serves reads. Client commands would exhaust the reserve, so the
+//!   node refuses them before they become entries, with a definite fault. Such a leader periodically steps down for a
+//!   moment: if another member has free disk space, it takes over and writes resume. If none has (the nodes may share a
+//!   disk), one of them becomes leader again to serve reads.
+//! - *A save has failed* (`Strong::on_disk_full`): the in-memory state is ahead of the disk, and must have no further
+//!   effect. The driver rebuilds the node from its disk, as if it had crashed during the batch. Effects before the save
+//!   have been carried out, and those after it never will be. First, each pending call gets a definite or an indefinite
+//!   fault.
 //!
 //! After a failed save a command certainly has no effect if it never became an entry, or if its entry is neither on
 //! this node's disk nor on any other node. This does not apply if an earlier leader had the command.

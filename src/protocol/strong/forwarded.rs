@@ -1,11 +1,11 @@
 //! Ensures that each call forwarded to a leader becomes an entry at most once.
 //!
-//! A message may arrive twice: the transport repeats it if a connection breaks before the answer, and a proxy between
-//! the nodes may do so too. The services apply a repeated command only once, but only if it has a request id. So the
-//! leader remembers the calls forwarded to it in its epoch, and a node forwards a call only once per epoch. The leader
-//! also drops calls for another epoch, because it may have taken them before a restart.
+//! A message may arrive twice: the transport resends it if a connection breaks before the response, and a proxy between
+//! the nodes may do so too. The services deduplicate a command only if it has a request ID. So the leader tracks the
+//! calls forwarded to it in its epoch, and a node forwards a call only once per epoch. The leader also drops calls for
+//! another epoch, because it may have appended them before a restart.
 //!
-//! *Caveat*: the leader remembers only the last 65,536 calls. A later duplicate in the same epoch is appended again.
+//! *Caveat*: the leader tracks only the last 65,536 calls. A later duplicate in the same epoch is appended again.
 
 use std::collections::{BTreeSet, VecDeque};
 

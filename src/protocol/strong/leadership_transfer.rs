@@ -127,7 +127,7 @@ pub(crate) mod tests {
         fn transfer_in_every_way(&self, transfers: usize) {
             let mut calm = self.clone();
             calm.pass(2 * ASK_TICKS);
-            assert_eq!(calm.epoch(), self.epoch(), "the place goes on to another node, and no client waits for that");
+            assert_eq!(calm.epoch(), self.epoch(), "leadership moved without a pending transfer");
             let ways = (0..3).flat_map(|asked| (0..3).map(move |to| (asked, id(to))));
             for (asked, to) in ways.filter(|(_, to)| transfers > 0 && *to != self.epoch().node) {
                 let mut next = self.clone();

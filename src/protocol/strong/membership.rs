@@ -1,19 +1,21 @@
-//! Changes of the members, and of the learners: nodes that get the log and answer reads, but have no vote.
+//! Membership changes, including learners: non-voting nodes that replicate the log and serve reads.
 //!
 //! The log brings a new learner up to date in the same way as a new member. When the node has the log, the leader
-//! proposes an entry that makes it a learner, and the caller gets the answer to this entry.
+//! proposes an entry that makes it a learner, and the caller gets the result of this entry.
 //!
 //! # Handoff
 //!
-//! The log as configuration master: the leader chooses the cluster's ID, and moves the acceptors of single values and
-//! registers to the members. Sources: Lamport, Malkhi and Zhou, "Vertical Paxos" (2009); Lynch and Shvartsman, "RAMBO" (2002).
+//! The log as configuration master: the leader chooses the cluster's ID, and moves the acceptors of Paxos instances and
+//! quorum registers to the members. Sources: Lamport, Malkhi and Zhou, "Vertical Paxos" (2009); Lynch and Shvartsman,
+//! "RAMBO" (2002).
 //!
 //! 1. When the members differ from the acceptors, the leader appends a joint assignment. Its quorums need a majority of the
 //!    previous acceptors too, so these stay authoritative, and a further change may simply replace the new set.
 //! 2. Each new acceptor copies their state (`host::identity`), and reports [`Message::Copied`].
 //! 3. When a majority has, the leader appends the assignment that retires the previous acceptors.
 //!
-//! The next membership change waits for that; otherwise an operator could remove the last nodes that hold a decision.
+//! The next membership change waits for that; otherwise an operator could remove the last nodes that hold a chosen
+//! value.
 
 use super::calls::Origin;
 use super::{Failure, Message, Strong, done};

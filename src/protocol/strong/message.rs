@@ -1,4 +1,4 @@
-//! The messages between the node that took a call and the leader, and the ways in which a call can fail.
+//! The messages between the node that received a call and the leader, and the ways in which a call can fail.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The methods of the cluster: who leads, who the members are, and what became of a call.
+//! The RPC methods of the cluster: membership, leadership and backup.
 
 use std::sync::Arc;
 
@@ -54,12 +54,12 @@ pub struct AddOptions {
 impl Options for AddOptions {}
 
 method! {
-    /// Makes a node, started with --join and listening at HOST:PORT, a member of the cluster, once the leader has brought it
-    /// up to date. Members change one at a time. Returns epoch, counter, message and knows (boolean: the new node was heard
-    /// to know that it is a member; if not within a second, it will be told later). Options: deadline_ms (int, default
-    /// 30000), learner (boolean: it gets the log and answers reads, but has no vote, until cluster.promote). Faults: 124,
-    /// 126, 127, 128 (not changed), 102 (unknown). The result has a warning (string) while a member's start options name no
-    /// other node.
+    /// Adds a node to the cluster as a member. The node must be started with --join and listen at HOST:PORT; the leader
+    /// brings it up to date first. Members change one at a time. Returns epoch, `counter` (the revision), message and
+    /// knows (boolean: the new node confirmed its membership within a second; otherwise it is notified later). Options:
+    /// deadline_ms (int, default 30000), learner (boolean: add it as a learner, which replicates the log and serves
+    /// reads, but does not vote until cluster.promote). Faults: 124, 126, 127, 128 (not changed), 102 (unknown). The
+    /// result has a warning (string) while a member's start options name no other node.
     admin(Node node) "cluster.add" as Add(node: NodeId, address: String; options: AddOptions) -> Wrote
 }
 
@@ -76,8 +76,8 @@ impl Method for Add {
 }
 
 method! {
-    /// Makes a learner a member of the cluster, once it is up to date. Returns and faults are those of cluster.add; 125: the
-    /// node is no learner. Options: deadline_ms (int, default 30000).
+    /// Promotes a learner to a voting member, once it is up to date. Result and faults are as for cluster.add; fault
+    /// 125 if the node is not a learner. Options: deadline_ms (int, default 30000).
     admin(Node node) "cluster.promote" as Promote(node: NodeId; options: ChangeOptions) -> Wrote
 }
 
@@ -90,12 +90,12 @@ impl Method for Promote {
             node_info,
             Ask::Read,
             change_deadline(deadline_ms)?,
-            "the members were not changed",
+            "the membership was not changed",
             move |strong| {
                 let learners = strong.services().learners().addresses();
                 let address = learners.get(&node).cloned().ok_or_else(|| {
                     NO_MEMBER.fault(format!(
-                        "{node} is no learner; the members were not changed; cluster.members() lists the learners"
+                        "{node} is not a learner; the membership was not changed; cluster.members() lists the learners"
                     ))
                 })?;
                 change(&node_info, Change::Add { node, address }, deadline_ms)
@@ -105,9 +105,9 @@ impl Method for Promote {
 }
 
 method! {
-    /// Takes a member or a learner out of the cluster, also one that is down, or the leader: that one steps down when it is
-    /// done. Returns epoch, counter and message. Options: deadline_ms (int, default 30000). Faults: 125, 126, 127 (not changed), 102
-    /// (unknown).
+    /// Removes a member or a learner from the cluster. The node may be down, or be the leader, which then steps down.
+    /// Returns epoch, `counter` and message. Options: deadline_ms (int, default 30000). Faults: 125, 126, 127 (not
+    /// changed), 102 (unknown).
     admin(Node node) "cluster.remove" as Remove(node: NodeId; options: ChangeOptions) -> Wrote
 }
 
@@ -120,9 +120,9 @@ impl Method for Remove {
 }
 
 method! {
-    /// Has the leader hand its place over to a member. The leader brings that one up to date first, so writes hardly wait.
-    /// Returns what bully.status returns, when this node knows the new leader. Options: deadline_ms (int, default 5000).
-    /// Faults: 125 (no member), 100 (the member does not lead in time).
+    /// Transfers leadership to a member. The leader brings it up to date first, so writes pause only briefly. Returns
+    /// the same as bully.status, once this node has learned of the new leader. Options: deadline_ms (int, default
+    /// 5000). Faults: 125 (not a member), 100 (the transfer timed out).
     admin(Node node) "cluster.transfer" as Transfer(node: NodeId; options: ChangeOptions) -> StrongStatus
 }
 
@@ -140,17 +140,18 @@ impl Method for Transfer {
             let answer = match log_of(Some(host)) {
                 Err(fault) => Err(fault),
                 Ok(strong) if !strong.log().members().contains(node) => Err(NO_MEMBER.fault(format!(
-                    "{node} is no member of the cluster, so it cannot lead; cluster.members() lists the members"
+                    "{node} is not a member of the cluster, so it cannot lead; cluster.members() lists the members"
                 ))),
                 Ok(strong) if strong.is_led_by(node) => Ok(StrongStatus::of(strong)),
                 Ok(_) if !is_last => return None,
                 Ok(strong) => {
-                    let leads = strong
-                        .leader()
-                        .map_or_else(|| format!("{me} knows no leader"), |(leader, _)| format!("{leader} still leads"));
+                    let leads = strong.leader().map_or_else(
+                        || format!("{me} has no leader"),
+                        |(leader, _)| format!("{leader} is still the leader"),
+                    );
                     Err(UNAVAILABLE.fault(format!(
-                        "unavailable: {node} did not take the leader's place in time, and {leads}; see that {node} is up \
-                         and reached by the others, and try again"
+                        "unavailable: leadership transfer to {node} timed out, and {leads}; check that {node} is \
+                         running and reachable, and retry"
                     )))
                 }
             };
@@ -193,11 +194,11 @@ fn changed(node_info: &NodeInfo, change: &Change, result: Result<Reply, Failure>
         Ok(reply @ (Reply::Members { .. } | Reply::MemberUnaware { .. })) => {
             let aware = !matches!(reply, Reply::MemberUnaware { .. });
             let unheard =
-                if aware { "." } else { ", and was not heard to know it yet: it is told as soon as it answers." };
+                if aware { "." } else { ", but has not confirmed it yet; it will be notified once it responds." };
             let message = Some(match change {
-                Change::Add { node, address } => format!("{node} at {address} is a member now{unheard}"),
-                Change::Learn { node, address } => format!("{node} at {address} is a learner now{unheard}"),
-                Change::Remove { node } => format!("{node} is no member any more."),
+                Change::Add { node, address } => format!("{node} at {address} is now a member{unheard}"),
+                Change::Learn { node, address } => format!("{node} at {address} is now a learner{unheard}"),
+                Change::Remove { node } => format!("{node} was removed from the cluster."),
             });
             let knows = (!matches!(change, Change::Remove { .. })).then_some(aware);
             Ok(Wrote { message, knows, ..reply.wrote()? })
@@ -205,11 +206,11 @@ fn changed(node_info: &NodeInfo, change: &Change, result: Result<Reply, Failure>
         Ok(reply) => reply.wrote(),
         Err(Failure::Unchanged(why)) => Err(unchanged(why, change)),
         Err(Failure::Unknown) => Err(UNKNOWN.fault(format!(
-            "outcome unknown: {} gave the change to a leader that did not answer; the members may have been changed: \
-             cluster.members() tells, in a moment",
+            "outcome unknown: {} passed the change to a leader that did not respond; the membership may have changed: \
+             check cluster.members() shortly",
             node_info.id
         ))),
-        Err(failure) => Err(failed(node_info, &failure, "the members were not changed")),
+        Err(failure) => Err(failed(node_info, &failure, "the membership was not changed")),
     }
 }
 
@@ -225,7 +226,7 @@ fn check_address(address: &str) -> Result<(), Fault> {
     });
     if parts.is_none() || address.len() > MAX_ADDRESS {
         return Err(BAD_OPTION.fault(
-            "the address is not HOST:PORT, as in 127.0.0.1:8005 (an IPv6 host needs brackets); the members were not \
+            "the address is not HOST:PORT, as in 127.0.0.1:8005 (an IPv6 host needs brackets); the membership was not \
              changed",
         ));
     }
@@ -240,33 +241,37 @@ fn unchanged(why: ChangeRefusal, change: &Change) -> Fault {
     match why {
         ChangeRefusal::Member => {
             let what = if matches!(change, Change::Learn { .. }) { "member or a learner" } else { "member" };
-            MEMBER.fault(format!("{node} is a {what} already; the members were not changed"))
+            MEMBER.fault(format!("{node} is already a {what}; the membership was not changed"))
         }
         ChangeRefusal::AddressTaken => MEMBER.fault(format!(
-            "the address {address} is another member's; the members were not changed; cluster.members() lists them"
+            "another member has the address {address}; the membership was not changed; cluster.members() lists the \
+             members"
         )),
         ChangeRefusal::NoMember => NO_MEMBER.fault(format!(
-            "{node} is no member of the cluster; the members were not changed; cluster.members() lists them"
+            "{node} is not a member of the cluster; the membership was not changed; cluster.members() lists the \
+             members"
         )),
-        ChangeRefusal::Last => MEMBER_COUNT
-            .fault(format!("{node} is the only member, and a cluster has at least one; the members were not changed")),
-        ChangeRefusal::Full => MEMBER_COUNT
-            .fault(format!("a cluster has at most {MAX_MEMBERS} members; {node} was not added; remove another first")),
+        ChangeRefusal::Last => {
+            MEMBER_COUNT.fault(format!("cannot remove {node}: it is the only member; the membership was not changed"))
+        }
+        ChangeRefusal::Full => MEMBER_COUNT.fault(format!(
+            "a cluster may have at most {MAX_MEMBERS} members; {node} was not added; remove another first"
+        )),
         ChangeRefusal::Busy => CHANGING.fault(
-            "another change of the members is under way, or the leader has only just been elected; this one was not \
-             begun; try again in a moment",
+            "another membership change is in progress, or the leader was only just elected; this change was not \
+             started; retry shortly",
         ),
         ChangeRefusal::Silent => NEWCOMER_SILENT.fault(format!(
-            "{node} does not answer the leader at {address}; the members were not changed; start it there with --join, \
-             and try again"
+            "the leader cannot reach {node} at {address}; the membership was not changed; start it there with --join, \
+             and retry"
         )),
     }
 }
 
 method! {
-    /// The members of the cluster, by its log. Returns members (an array of structs of node and address), learners (the same
-    /// of the nodes that have no vote; absent if there are none) and changing (boolean: the last change is not committed
-    /// yet).
+    /// Lists the cluster's members according to the replicated log. Returns members (an array of structs of node and
+    /// address), learners (the same for non-voting members) and changing (boolean: the last membership change is not
+    /// committed yet).
     public "cluster.members" as Members(; options: ReadOptions) -> MembersAnswer
 }
 
@@ -309,8 +314,9 @@ impl Method for Members {
 }
 
 method! {
-    /// Who leads, as this node sees it: leader (absent when none is known), epoch, eligible (boolean), hears (array of
-    /// nodes), state; how far the log is here; and kv (what kv.limits returns).
+    /// Returns this node's view of the leader election: leader (absent if unknown), epoch, eligible (boolean), `hears`
+    /// (an array of reachable nodes), state; the progress of its replicated log; and kv (limits and used, as in
+    /// kv.limits).
     public "bully.status" as Leader() -> StrongStatus
 }
 
@@ -323,7 +329,7 @@ impl Method for Leader {
 }
 
 method! {
-    /// Holds an election here, although a coordinator may live. Returns what bully.status returns.
+    /// Starts an election at this node, even if a coordinator is alive. Returns the same as bully.status.
     lab admin "bully.elect" as Elect() -> StrongStatus
 }
 
@@ -336,17 +342,17 @@ impl Method for Elect {
                 strong.elect(out);
                 Ok(StrongStatus::of(strong))
             }
-            None => Err(UNAVAILABLE.fault("this node has no election")),
+            None => Err(UNAVAILABLE.fault("this node does not run leader election")),
         }))
     }
 }
 
 method! {
-    /// A piece of a backup; 'synod backup' makes a file of them. Returns rows (base64: the keys, files, board, locks
-    /// and request ids, as one entry of the log left them), epoch and counter of that entry, generation (of the
-    /// cluster) and next (base64, absent after the last piece). Without from a backup begins, with all that was
-    /// answered before. For the next piece give next as from, to the same node. It keeps the state of one backup, for a
-    /// minute after each call, and for an hour in all.
+    /// Reads one chunk of a backup; 'synod backup' assembles the chunks into a file. Returns rows (base64: the keys,
+    /// files, board, locks and request IDs at one revision), epoch and `counter` (that revision), generation (of the
+    /// cluster) and next (base64, absent in the last chunk). A call without from starts a backup that includes every
+    /// acknowledged write. For the next chunk, pass next as from to the same node. A node keeps the state of one
+    /// backup, for a minute after each call and at most an hour.
     admin "cluster.backup" as Backup(from: Option<Bytes>) -> BackupChunk
 }
 
@@ -368,8 +374,8 @@ fn piece(host: &mut Host, from: Option<&[u8]>) -> Result<BackupChunk, Fault> {
     let strong = host.strong_mut().ok_or_else(|| UNAVAILABLE.fault("this node has no replicated log"))?;
     let piece = strong.piece(from).ok_or_else(|| {
         NOT_FOUND.fault(
-            "this node does not keep the state of that backup any more: another one has begun, the node was started again, \
-             no call came for a minute, or it has taken an hour; begin again",
+            "this node has discarded that backup: another backup started, the node restarted, no chunk was requested \
+             for a minute, or it took over an hour; start the backup again",
         )
     })?;
     Ok(BackupChunk { generation, ..piece })

@@ -1,22 +1,22 @@
-//! The strongly consistent part of a node: the election selects a leader, the log decides on entries, and the services
-//! apply them. Any node takes clients' calls, and the leader's log answers them.
+//! The linearizable part of a node: the election selects a leader, the replicated log commits entries, and the services
+//! apply them. Any node accepts client calls, and forwards writes to the leader.
 //!
 //! # Calls
 //!
-//! A command becomes an entry at the leader. The client gets the services' answer to that entry, whichever node took
-//! the call. If no answer comes in time, there are two cases:
+//! A command becomes an entry at the leader. The client gets the result of applying that entry, whichever node received
+//! the call. If no result arrives in time, there are two cases:
 //!
-//! - The call never reached a leader's log, or another entry took its slot: it has no effect, and never will
+//! - The call never reached a leader's log, or another entry took its log index: it has no effect, and never will
 //!   ([`Failure::Unavailable`]).
-//! - The call reached a leader, or may have: the outcome is unknown ([`Failure::Unknown`]). With a request id the node
+//! - The call reached a leader, or may have: the outcome is unknown ([`Failure::Unknown`]). With a request ID the node
 //!   also forwards it to the next leader, because the services apply it only once.
 //!
-//! A read needs no entry; see [`super::log`]. The node that took it answers from its own state, once that has reached
-//! the slot named by the leader.
+//! A read needs no entry; see [`super::log`]. The receiving node serves it from its own state, once it has applied the
+//! read index returned by the leader.
 //!
-//! A membership change takes the same way, but is never forwarded to a second leader: if the first one has made it, the
-//! second would refuse it. An addition is answered when the new node knows of it; after a second it is answered anyway,
-//! with a remark.
+//! A membership change takes the same path, but is never forwarded to a second leader: if the first one has made the
+//! change, the second would refuse it. An addition returns when the new node has confirmed it, or after a second with a
+//! note that it has not.
 //!
 //! # Time
 //!
@@ -25,7 +25,7 @@
 //!
 //! # Files
 //!
-//! This file has the main path. `calls` follows a client's call, and `membership` a change of the members. Each of the
+//! This file has the main path. `calls` follows a client's call, and `membership` a membership change. Each of the
 //! other parts is a type that [`Strong`] owns or builds.
 
 pub mod backup;
@@ -349,7 +349,7 @@ impl Strong {
     fn follow_members(&mut self, out: &mut Out) {
         let leaving = self.log.leaving();
         if self.log.leads().is_some() && !self.is_member() && leaving.is_none() {
-            debug!("{} was removed, and leads no longer", self.id);
+            debug!("{} steps down: it was removed from the cluster", self.id);
             self.log.farewell(out);
         }
         self.bully.set_members(self.log.members(), leaving, out);
@@ -383,7 +383,7 @@ impl Strong {
                 continue;
             }
             if self.log.leads().is_some_and(|epoch| self.bully.coordinator() != Some((self.id, epoch))) {
-                debug!("{} leads no longer: it is not the coordinator any more", self.id);
+                debug!("{} steps down: it is no longer the coordinator", self.id);
                 self.log.resign();
                 continue;
             }
@@ -407,7 +407,7 @@ impl Strong {
     fn on_log_notice(&mut self, notice: LogNotice, out: &mut Out) {
         match notice {
             LogNotice::Established(epoch) => {
-                debug!("{} leads epoch {epoch}", self.id);
+                debug!("{} is leader in epoch {epoch}", self.id);
                 // Starts this epoch's clock.
                 self.time_ms();
                 (self.expiring, self.master.pending) = (None, 0);
@@ -517,8 +517,8 @@ impl Strong {
         let is_beyond = found > VERSION;
         if is_beyond && !self.is_too_old {
             error!(
-                "entry {slot} has version {found}, and this program knows only {VERSION}: this node keeps the log, but \
-                 follows it no further; install the version of Synod that the other nodes have"
+                "entry {slot} has version {found}, but this build supports only up to {VERSION}: this node keeps \
+                 replicating the log, but stops applying it; install the version of Synod that the other nodes run"
             );
         }
         self.is_too_old |= is_beyond;
@@ -741,7 +741,7 @@ impl Strong {
     pub fn check_invariants(&self) {
         self.bully.check_invariants();
         self.log.check_invariants();
-        assert!(self.applied <= self.log.memory().committed, "applied beyond what is committed");
+        assert!(self.applied <= self.log.memory().committed, "applied index exceeds commit index");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Snapshots of the services' state, which allow the log to discard earlier entries.
 //!
 //! A snapshot is a copy of the state, which shares structure with it and costs nothing. But its bytes must be on disk
-//! before the log forgets the entries, and writing takes time. So a snapshot takes two steps. The driver takes a due one
+//! before the log is compacted, and writing takes time. So a snapshot takes two steps. The driver takes a due one
 //! ([`super::Strong::take_due`]), and another thread writes its state ([`Due::state`]). Then the driver returns it
 //! ([`super::Strong::snapshot_written`]), and a small record makes it valid.
 //!

@@ -1,11 +1,11 @@
-//! How old this node's state is at most.
+//! An upper bound on the staleness of this node's state.
 //!
-//! When a read is confirmed, the state here has everything that was committed when the read began. So the node knows how
-//! old its state is at most, by its own clock alone. A read that allows for this age is answered at once. Any other read
-//! asks the leader, and so makes the state new again.
+//! When a read is confirmed, the local state contains everything that was committed when the read began. The node can
+//! therefore bound its staleness using only its own clock. A read that tolerates this bound is served immediately. Any
+//! other read is confirmed with the leader, which resets the bound.
 //!
-//! *Caveat*: the clock stands still while the machine sleeps. Ticks would not do: a process that was stopped makes up for
-//! only a few of them.
+//! *Caveat*: the clock stops while the machine is suspended. Counting ticks would be worse: a paused process catches up
+//! on only a few of them.
 
 /// The clock, and the time of the newest confirmed state by it.
 #[derive(Debug, Clone, Copy, Default)]

@@ -1,24 +1,25 @@
-//! Programs of different versions in one cluster.
+//! Rolling upgrades: different versions in one cluster.
 //!
-//! An upgrade changes one node at a time, so for a while the members know different commands. A node that does not
-//! know a command cannot apply it, and would have another state than the others. So:
+//! An upgrade replaces one node at a time, so for a while the members support different commands. A node cannot apply a
+//! command that it does not support, and its state would diverge. Therefore:
 //!
-//! - Every command has the version that first knows it, and every heartbeat says which version its sender knows. A
-//!   command waits on the node that took it until all members know it; the leader appends no other.
-//! - As soon as all members know the newest version, the leader appends a command of that version. That raises the
-//!   cluster's [version](crate::service::Services::version), which is part of the replicated state and decides
-//!   how later entries are applied. From then on no call waits, even while members are down.
-//! - A new cluster has no earlier program to go back to, and should not need all its members for the first session. So its
-//!   first command, whatever it does, has the newest version, unless a member has said that it knows less.
-//! - Until the version is raised each node may go back to the earlier program. A node that does so later, or joins with
-//!   it, finds entries that it does not know. It keeps them and votes, but it applies none, answers no reads and does not
-//!   lead, until the newer program runs there.
+//! - Every command carries the version that introduced it, and every heartbeat carries its sender's version. A command
+//!   waits on the receiving node until all members support it; the leader appends no unsupported command.
+//! - As soon as all members support the newest version, the leader appends a command of that version. That raises the
+//!   cluster's [version](crate::service::Services::version), which is part of the replicated state and decides how
+//!   later entries are applied. From then on no call waits, even while members are down.
+//! - A new cluster has no earlier version to downgrade to, and should not need all its members to open the first
+//!   session. So its first command, whatever it does, has the newest version, unless a member has reported an older
+//!   one.
+//! - Until the version is raised, any node may be downgraded. A node that is downgraded later, or joins with an older
+//!   version, finds entries that it does not support. It stores them and votes, but it does not apply them, serve
+//!   linearizable reads or lead until it is upgraded.
 //!
 //! # The first release
 //!
-//! It knows version 1 without the additions listed in `service::legacy`. While a member may run it, the leader
-//! appends commands in their legacy form, and `kv.incr`, which has none, waits. A retry always takes the form of
-//! its first attempt.
+//! It supports version 1 without the additions listed in `service::legacy`. While a member may run it, the leader
+//! appends commands in their legacy form, and `kv.incr`, which has none, waits. A retry always takes the form of its
+//! first attempt.
 //!
 //! *Caveat*: the first release does not check versions. If it is started again after the version was raised, it treats
 //! newer entries as malformed, and its state diverges.

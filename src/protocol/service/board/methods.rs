@@ -1,4 +1,4 @@
-//! The methods of the board that all nodes show in one order.
+//! The RPC methods of the replicated board.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
@@ -19,7 +19,7 @@ methods! {
 }
 
 method! {
-    /// Posts to the board that all nodes show in one order. Returns id, which is never used again, epoch and counter.
+    /// Adds a post to the replicated board. Returns id (never reused), epoch and `counter` (the revision).
     writes(Board "strong") "board.strong.post" as Post(text: String; options: WriteOptions) -> Wrote
 }
 
@@ -32,7 +32,7 @@ impl Method for Post {
 }
 
 method! {
-    /// Gives a post another text. Returns id, epoch and counter.
+    /// Replaces the text of a post. Returns id, epoch and `counter`.
     writes(Board "strong") "board.strong.modify" as Modify(id: u64, text: String; options: WriteOptions) -> Wrote
 }
 
@@ -45,8 +45,8 @@ impl Method for Modify {
 }
 
 method! {
-    /// Takes a post from the board. Returns id, epoch and counter. Options of all writes: request (string
-    /// 'client/sequence': applied once however often it is called), deadline_ms (int, default 5000).
+    /// Deletes a post. Returns id, epoch and `counter`. Options of all writes: request (string 'client/sequence': a
+    /// request ID, so that a retried call is applied exactly once), deadline_ms (int, default 5000).
     writes(Board "strong") "board.strong.delete" as Delete(id: u64; options: WriteOptions) -> Wrote
 }
 
@@ -59,9 +59,9 @@ impl Method for Delete {
 }
 
 method! {
-    /// The posts in the leader's order: an array of structs of id, text, author (node), epoch and counter. A page has at most
-    /// 2 MiB of text: continue after the last post until a page is empty. Options: limit (int), after
-    /// (string, an id: only what comes after it), newest (boolean: the last posts instead of the first).
+    /// Lists the posts in log order. Returns an array of structs of id, text, author (node), epoch and `counter`. A
+    /// page has at most 2 MiB of text: continue after the last post until a page is empty. Options: limit (int), after
+    /// (string: start after this post ID), newest (boolean: the last posts instead of the first).
     reads(Board "strong") "board.strong.list" as List(; options: ReadOptions) -> [PostRow]
 }
 
@@ -91,12 +91,12 @@ impl Method for List {
             let after = match options.after.as_deref().map(str::parse) {
                 None => 0,
                 Some(Ok(id)) => id,
-                Some(Err(_)) => return Err(BAD_OPTION.fault("the option after is the id of a post here, such as '17'")),
+                Some(Err(_)) => return Err(BAD_OPTION.fault("the option after must be a post ID, such as '17'")),
             };
             let limit = options.limit.map_or(usize::MAX, |limit| limit as usize);
             let posts = match options.newest {
                 Some(true) if after > 0 => {
-                    return Err(BAD_OPTION.fault("the options after and newest exclude each other"));
+                    return Err(BAD_OPTION.fault("the options after and newest are mutually exclusive"));
                 }
                 Some(true) => strong.services().board_newest(limit),
                 _ => strong.services().board_list(after, limit).entries,
@@ -107,10 +107,10 @@ impl Method for List {
 }
 
 method! {
-    /// Waits for changes of the board after the counter since. Returns events, in order, each a struct of what ('posted',
-    /// 'modified', 'deleted'), id, author, epoch, counter and perhaps text; and next, to go on from. If since is a text, a
-    /// counter or '', position is also returned: given as since it is known again, and refused with fault 132 by a cluster
-    /// whose history has no such place.
+    /// Waits for changes to the board after the revision since. Returns events, in order, each a struct of what
+    /// ('posted', 'modified', 'deleted'), id, author, epoch, `counter` and, unless deleted, text; and next, the
+    /// revision to resume from. If since is a string (a revision, a position or ''), it also returns position: pass
+    /// that as since to resume; a cluster with a different history rejects it with fault 132.
     reads(Board "strong") "board.strong.watch" as Watch(since: WatchCursor, timeout_ms: u32) -> BoardWatched
 }
 

@@ -112,7 +112,7 @@ fn an_outcome_tells_the_answer_or_the_fault() {
     let reply = Reply::Refused(Refusal::NoPost { id: 7 });
     let refused = OutcomeAnswer::from(Outcome::Applied { at: at(4), reply });
     assert_eq!((refused.applied, refused.answer, refused.fault_code), (true, None, Some(NOT_FOUND.code)));
-    assert!(refused.fault_string.is_some_and(|text| text.contains("no post 7")));
+    assert!(refused.fault_string.is_some_and(|text| text.contains("post 7 not found")));
 
     for (found, last) in [(Outcome::NotApplied { last: Some(3) }, Some(3)), (Outcome::NotApplied { last: None }, None)]
     {

@@ -1,4 +1,4 @@
-//! The methods of files.
+//! The RPC methods of files.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ methods! {
 }
 
 method! {
-    /// Makes an empty file. Returns message, epoch and counter.
+    /// Creates an empty file. Returns message, epoch and `counter` (the revision).
     writes(Files name) "files.create" as Create(name: String; options: WriteOptions) -> Wrote
 }
 
@@ -35,8 +35,8 @@ impl Method for Create {
 }
 
 method! {
-    /// Adds a line to a file. Returns message, epoch and counter. Options of kv and files writes, beside those of all
-    /// writes: token (int) and lock (string): refused unless the lock's grant with this token still holds.
+    /// Appends a line to a file. Returns message, epoch and `counter`. Additional options of kv and files writes: token
+    /// (int) and lock (string): the write is rejected unless this fencing token still holds the lock.
     writes(Files name) "files.append" as Append(name: String, line: String; options: WriteOptions) -> Wrote
 }
 
@@ -50,7 +50,7 @@ impl Method for Append {
 }
 
 method! {
-    /// Deletes a file. Returns message, epoch and counter.
+    /// Deletes a file. Returns message, epoch and `counter`.
     writes(Files name) "files.delete" as Delete(name: String; options: WriteOptions) -> Wrote
 }
 
@@ -63,9 +63,9 @@ impl Method for Delete {
 }
 
 method! {
-    /// A file, whole, as of one moment. Returns name, text (the lines, joined by line ends), lines (int), epoch and counter
-    /// (of the last change). Options of all reads: read ('linearizable', the default, or 'local', which says applied and
-    /// behind), deadline_ms, i8 (boolean: false for an answer without i8).
+    /// Reads a whole file atomically. Returns name, text (the lines, joined by newlines), lines (int), epoch and
+    /// `counter` (of the last change). Options of all reads: read ('linearizable', the default, or 'local', which adds
+    /// applied and behind to the result), deadline_ms, i8 (boolean: false for a response without i8).
     reads(Files name) "files.read" as Read(name: String; options: ReadOptions) -> FileAnswer
 }
 
@@ -97,7 +97,7 @@ impl Method for Read {
 }
 
 method! {
-    /// The files: an array of structs of name, lines, bytes, epoch and counter (of the last change).
+    /// Lists the files. Returns an array of structs of name, lines, bytes, epoch and `counter` (of the last change).
     lists(Files "") "files.list" as List(; options: ReadOptions) -> [FileRow]
 }
 
@@ -130,8 +130,8 @@ impl Method for List {
 }
 
 method! {
-    /// What was done to files after the counter since, or all that is kept. Returns lines, an array of
-    /// '<command> <epoch> <counter>', and next, to go on from; and position, if since is a text, as kv.watch does.
+    /// Returns the file operations after the revision since, or all retained ones: lines, an array of `<command>
+    /// <epoch> <counter>`; next, the revision to resume from; and, if since is a string, position, as in kv.watch.
     lists(Files "") "files.history" as AskHistory(since: Option<WatchCursor>; options: ReadOptions) -> History
 }
 

@@ -1,9 +1,9 @@
 //! The table of keys and values. It is like a `Table`, with the same hash and
 //! the same bytes in a snapshot, but made for ten million rows.
 //!
-//! A general map has an allocation for each value, and a snapshot shares them. Then a write copies a node of the tree and
-//! counts a reference to each value in it, which misses the processor's cache each time; and a short row takes five times
-//! its size. Here neighbouring rows are packed into the bytes of one [`block`], and a [`tree`] finds the block.
+//! A general map allocates each value separately and shares the values with snapshots. A write then copies a tree node
+//! and increments the reference count of each value in it, at one cache miss each, and a short row takes five times its
+//! size. Here adjacent rows are packed into one [`block`], and a [`tree`] finds the block.
 
 use std::any::Any;
 use std::cmp::Ordering;

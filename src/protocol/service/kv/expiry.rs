@@ -1,12 +1,13 @@
-//! Keys that end by themselves: with a session, or when their time has passed.
+//! Key expiry: keys that are deleted when their session ends or their TTL expires.
 //!
-//! Each put of a key decides anew how long it lives; a put that says nothing makes it stay. An increment changes nothing
-//! about that.
+//! Each put replaces the key's lifetime; a put without a session or TTL makes the key permanent. An increment keeps the
+//! lifetime.
 //!
 //! # Caveats
 //!
-//! A watcher gets all changes of an entry in one answer, so an entry ends only so many keys. Others whose time has passed
-//! end with the next entries, which the leader proposes at once; and a session can have only so many keys.
+//! A watcher receives all changes of an entry in one response, so one entry expires at most 1,000 keys. Further overdue
+//! keys expire in the following entries, which the leader proposes immediately. For the same reason a session has at
+//! most 1,000 keys.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! The history of keys: each change with what was there before, for a time and up to a size that the cluster sets.
+//! Key history: each change with the state that it replaced, retained up to a configurable age and size.
 //!
-//! The state of a key at an earlier revision follows from its present state: the entry says which log entry wrote it, the
-//! change of that entry has the state before it, and so on until one is old enough. So a write only adds a row, and only
-//! a look at the past pays for the way there. Deleted keys have no present state; an index has their last change.
+//! The state of a key at an earlier revision is derived from its current state: the key records the log index that
+//! wrote it, the change at that index holds the previous state, and so on back to the requested revision. A write
+//! therefore only adds a row, and only historical reads pay for the traversal. Deleted keys have no current state; an
+//! index points to their last change.
 //!
 //! A cluster keeps history from its first command, until an administrator sets `history_bytes` to 0. If history starts
 //! later, because the cluster was upgraded or it is enabled again, it starts with the changes that were kept for watchers.

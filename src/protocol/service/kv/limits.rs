@@ -1,15 +1,14 @@
-//! The limits of keys and values, which the cluster sets.
+//! Cluster-wide storage limits for keys and values.
 //!
-//! Every node must refuse the same writes, so these limits are part of the replicated state, and `kv.set_limits` changes
-//! them through the log. A limit may be set below what is used: nothing is lost then, and only writes that need more room
-//! are refused.
+//! Every node must refuse the same writes, so these limits are part of the replicated state, and `kv.set_limits`
+//! changes them through the log. A limit may be set below the current usage: nothing is deleted, and only writes that
+//! need more space are refused.
 //!
 //! # Caveats
 //!
-//! Earlier versions had the constants 1,000,000 keys and 256 MiB. Nodes of both versions in one cluster agree as long as
-//! it stays below these. A write that an earlier version refused for want of room is accepted by a node that replays it
-//! from its log, so after the upgrade of a cluster that was full its nodes may hold different keys. The guide says what to
-//! do.
+//! Earlier versions had fixed limits of 1,000,000 keys and 256 MiB. A mixed-version cluster stays consistent while its
+//! usage is below these. A write that an earlier version refused at its limit is accepted by a newer node that replays
+//! it from the log, so after upgrading a full cluster the nodes may hold different keys. See `synod help upgrading`.
 
 use serde::{Deserialize, Serialize};
 
@@ -113,14 +112,14 @@ impl KvUsage {
     pub fn nearly_full(self) -> Option<String> {
         let parts: Vec<String> =
             self.nearly_reached().map(|(unit, used, most)| format!("{used} of {most} {unit}")).collect();
-        (!parts.is_empty()).then(|| format!("keys and values take {}", parts.join(" and ")))
+        (!parts.is_empty()).then(|| format!("keys and values use {}", parts.join(" and ")))
     }
 
     /// The same for an operator, with what to do.
     #[must_use]
     pub fn alarm(self) -> Option<String> {
         self.nearly_full().map(|what| {
-            format!("{what}; beyond the limit writes are refused: delete some, or raise it with kv.set_limits")
+            format!("{what}; writes beyond the limit are rejected: delete keys, or raise the limit with kv.set_limits")
         })
     }
 }
@@ -138,9 +137,9 @@ mod tests {
     fn an_alarm_names_each_limit_of_which_four_fifths_are_used() {
         assert_eq!(usage(7, 800).alarm(), None);
         let keys = usage(8, 800).alarm().unwrap();
-        assert!(keys.contains("take 8 of 10 keys;"), "{keys}");
+        assert!(keys.contains("use 8 of 10 keys;"), "{keys}");
         let both = usage(11, 801).alarm().unwrap();
-        assert!(both.contains("take 11 of 10 keys and 801 of 1001 bytes;"), "{both}");
+        assert!(both.contains("use 11 of 10 keys and 801 of 1001 bytes;"), "{both}");
         for usage in [usage(7, 800), usage(8, 0), usage(0, 801)] {
             assert_eq!(usage.is_alarming(), usage.alarm().is_some());
         }

@@ -1,4 +1,4 @@
-//! The methods of keys and values.
+//! The RPC methods of the key-value store.
 
 use std::sync::Arc;
 
@@ -30,8 +30,9 @@ methods! {
 }
 
 method! {
-    /// Sets a key to a value of any type but nil. Returns epoch, counter and version. With the option session the key is
-    /// deleted when that session ends, and with ttl_ms after this time; a later put without them makes it stay.
+    /// Sets a key to a value of any type but nil. Returns epoch, `counter` (the revision) and version. With the option
+    /// session the key is deleted when that session ends, and with ttl_ms when the TTL expires; a later put without
+    /// either makes it permanent.
     writes(Kv key) "kv.put" as Put(key: String, value: Value; options: WriteOptions) -> Wrote
 }
 
@@ -50,7 +51,7 @@ impl Method for Put {
 }
 
 method! {
-    /// Deletes a key. Returns epoch, counter and, if there was such a key, the version that was deleted.
+    /// Deletes a key. Returns epoch, `counter` and, if the key existed, the deleted version.
     writes(Kv key) "kv.delete" as Delete(key: String; options: WriteOptions) -> Wrote
 }
 
@@ -63,8 +64,9 @@ impl Method for Delete {
 }
 
 method! {
-    /// Sets a key if it still has this version; 0 if it must not exist. Returns epoch, counter and version. A fault (116)
-    /// names the version that it has instead. The options session and ttl_ms are as for kv.put.
+    /// Sets a key if it has the given version (compare-and-set); version 0 means that it must not exist. Returns epoch,
+    /// `counter` and version. On a mismatch, fault 116 reports the current version. The options session and ttl_ms are
+    /// as for kv.put.
     writes(Kv key) "kv.cas" as Cas(key: String, version: u64, value: Value; options: WriteOptions) -> Wrote
 }
 
@@ -83,9 +85,8 @@ impl Method for Cas {
 }
 
 method! {
-    /// Adds an integer, 1 if none is given, to the one that a key holds; a key that does not exist counts as 0. Returns
-    /// epoch, counter, version and the sum as value. Refused (114) if the key holds anything else, or if the sum does not
-    /// fit into 64 bits.
+    /// Atomically adds an integer (default 1) to a key; a missing key counts as 0. Returns epoch, `counter`, version
+    /// and the sum as value. Fault 114 if the key does not hold an integer, or if the sum overflows 64 bits.
     writes(Kv key) "kv.incr" as Incr(key: String, by: Option<i64>; options: WriteOptions) -> Wrote
 }
 
@@ -99,9 +100,10 @@ impl Method for Incr {
 }
 
 method! {
-    /// Returns found (boolean) and, if found, value, version, epoch and counter. A key that does not stay also has session,
-    /// the id of the one that it lives by, or expires_in_ms. Options: at (int: as it was after the entry with this counter,
-    /// without session and expires_in_ms; fault 123 names the oldest that is kept, see kv.history).
+    /// Reads a key. Returns found (boolean) and, if found, value, version, epoch and `counter` (the revision of its
+    /// last write). An expiring key also has session (its session's ID) or expires_in_ms. Options: at (int: read at
+    /// this revision, without session and expires_in_ms; fault 123 reports the oldest retained revision, see
+    /// kv.history).
     reads(Kv key) "kv.get" as Get(key: String; options: KeyOptions) -> Got
 }
 
@@ -168,12 +170,12 @@ impl Got {
 }
 
 method! {
-    /// The keys that begin like this, in order. Returns entries (an array of structs of key, value and version) and more
-    /// (boolean). Options: limit (int, default and at most 1000), after (a key: only what comes after it), i8 (boolean:
-    /// false for an answer without i8, not even in the values), from and until (keys: only from the first one on, and only
-    /// before the other), at (int: as it was after the entry with this counter; or 'now': the answer has the revision, for the
-    /// next pages), newest (boolean: the keys written last, the newest first), keys (boolean: keys, an array, instead of
-    /// entries) and count (boolean: their number instead).
+    /// Lists the keys with a prefix, in order. Returns entries (an array of structs of key, value and version) and more
+    /// (boolean). Options: limit (int, default and at most 1000), after (string: start after this key), i8 (boolean:
+    /// false for a response without i8, even in values), from and until (keys: inclusive lower and exclusive upper
+    /// bound), at (int: read at this revision; or 'now': the result includes revision, for reading further pages),
+    /// newest (boolean: most recently written first), keys (boolean: return the array keys instead of entries) and
+    /// count (boolean: return only the number of keys).
     lists(Kv prefix) "kv.list" as List(prefix: String; options: KeyOptions) -> Listed
 }
 
@@ -263,13 +265,14 @@ impl Listed {
 }
 
 method! {
-    /// Waits for changes of keys that begin like this, after the counter since. Returns events, in order, each a struct of
-    /// key, what ('put', 'deleted'), version, epoch, counter and perhaps value; and next, to go on from, also if there are no
-    /// events. A node tells what it has applied, which may be less than what another has answered already. If since is a text,
-    /// a counter or '', position is also returned: given as since it is known again, and refused with fault 132 by a cluster
-    /// whose history has no such place. Options: i8 (boolean: false for an answer without i8), prev (boolean: events have
-    /// previous, if there was such a key: a struct of version, epoch, counter and value, which is left out if a transaction
-    /// replaced more than fits into an answer), also (an array of up to 256 strings: keys that begin like one of these, too).
+    /// Waits for changes to keys with a prefix after the revision since. Returns events, in order, each a struct of
+    /// key, what ('put', 'deleted'), version, epoch, `counter` and, for a put, value; and next, the revision to resume
+    /// from, even without events. A node reports what it has applied, which may lag behind writes acknowledged by
+    /// another node. If since is a string (a revision, a position or ''), it also returns position: pass that as since
+    /// to resume; a cluster with a different history rejects it with fault 132. Options: i8 (boolean: false for a
+    /// response without i8), prev (boolean: if the key existed, an event includes previous, a struct of version, epoch,
+    /// `counter` and value; the value is omitted if a transaction replaced more than fits in a response), also (an
+    /// array of up to 256 further prefixes).
     lists(Kv prefix) "kv.watch" as Watch(prefix: String, since: WatchCursor, timeout_ms: u32; options: WatchOptions) -> Watched
 }
 
@@ -388,10 +391,10 @@ impl EventRow {
 }
 
 method! {
-    /// The limits of keys and values, and what is used of them. Returns limits (a struct of keys, bytes and value_bytes:
-    /// how many keys there may be, how long all of them may be with their values, and how long one value may be in its
-    /// XML-RPC form) and used (a struct of keys and bytes); and, if changes are kept, history (a struct of history_ms,
-    /// history_bytes, used and oldest, the first revision that is kept).
+    /// Returns the storage limits and usage of the key-value store: limits (a struct of keys, bytes and value_bytes:
+    /// the maximum number of keys, total size of keys and values, and size of one value encoded as XML-RPC) and used (a
+    /// struct of keys and bytes); and, if key history is enabled, history (a struct of history_ms, history_bytes, used
+    /// and oldest, the oldest retained revision).
     public "kv.limits" as AskLimits(; options: ReadOptions) -> LimitsAnswer
 }
 
@@ -440,10 +443,10 @@ pub struct LimitsChange {
 typed! { "struct" => LimitsChange; }
 
 method! {
-    /// Changes the limits that kv.limits returns, on all nodes: those that the struct has of keys (1 to 1000000000), bytes (1
-    /// to 1099511627776) and value_bytes (1 to 1048576). A limit may be below what is used: that loses nothing, and writes
-    /// that need more room are refused. Also history_ms (1 to 316224000000) and history_bytes (0 to 1099511627776): how long and
-    /// how much kv.history, kv.watch and the option at go back; 0 bytes disable history. Returns epoch and counter.
+    /// Sets the storage limits on all nodes. The struct may contain keys (1 to 1000000000), bytes (1 to 1099511627776)
+    /// and value_bytes (1 to 1048576). A limit may be below the current usage: nothing is deleted, and writes that need
+    /// more space are rejected. history_ms (1 to 316224000000) and history_bytes (0 to 1099511627776) set the retention
+    /// of key history for kv.history, kv.watch and the option at; 0 bytes disables it. Returns epoch and `counter`.
     admin "kv.set_limits" as SetLimits(limits: LimitsChange; options: WriteOptions) -> Wrote
 }
 

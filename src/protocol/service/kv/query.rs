@@ -1,4 +1,4 @@
-//! Lists of keys at any revision that is kept: by prefix or range, page by page, newest first, or only their number.
+//! Key queries at any retained revision: by prefix or range, paginated, newest first, or as a count.
 
 use std::cmp::Reverse;
 use std::ops::Bound;

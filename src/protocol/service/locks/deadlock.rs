@@ -1,7 +1,7 @@
 //! Deadlock detection in the wait-for graph of the locks.
 //!
-//! *Caveat*: owners are only names. If two clients use one name, a deadlock may be reported that is none. So it is only
-//! told, and no wait ends because of it.
+//! *Caveat*: owners are only names. If two clients use one name, a false deadlock may be detected. Deadlocks are
+//! therefore only reported, and never abort a wait.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter;

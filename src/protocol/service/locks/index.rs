@@ -1,4 +1,4 @@
-//! Indexes that follow from the tables of the locks.
+//! Indexes derived from the lock tables.
 
 use std::sync::Arc;
 

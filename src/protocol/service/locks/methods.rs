@@ -1,4 +1,4 @@
-//! The methods of locks.
+//! The RPC methods of locks.
 
 use std::time::Duration;
 
@@ -28,16 +28,16 @@ methods! {
 }
 
 method! {
-    /// Takes a lock for ttl_ms, waiting for it for up to wait_ms, first come first served. Returns granted (boolean), and
-    /// token (int, only grows: give it with what you write) or the position in the queue. An owner is a name to show: the
-    /// same name from elsewhere waits too, and a holder that asks again says so with the option token. With deadline_ms it
-    /// answers by then also while it waits: ask again within wait_ms, with a request id of the same client, and the place is
-    /// kept. Without request ids a place lasts as long as the call. With the option session the grant and the place live as
-    /// long as that session, whatever ttl_ms is. Others may hold it at the same time with one of the options shared (boolean:
-    /// with all that share it; one without the option holds it alone), holders (int: at most so many at once) and together
-    /// (int: so many at the same moment, as soon as they all wait). Who does not get it is also told the holder, held_for_ms
-    /// (int, absent if that was long ago) and deadlock (array of the owners that wait for each other in a circle; absent if
-    /// there is none).
+    /// Acquires a lock for ttl_ms, waiting up to wait_ms in FIFO order. Returns granted (boolean), and token (int: an
+    /// increasing fencing token to pass with writes) or the position in the queue. The owner is a display name: another
+    /// client with the same name also waits, and a holder that acquires again must pass the option token. With
+    /// deadline_ms the call returns by then even while queued: to keep the position, call again within wait_ms with a
+    /// request ID of the same client. Without a request ID the position lasts only for the call. With the option
+    /// session the grant and the position last as long as that session, regardless of ttl_ms. The lock is exclusive
+    /// unless one of these options is given: shared (boolean: a read lock), holders (int: a semaphore with this many
+    /// permits) or together (int: a barrier, granted to this many waiters at once). If not granted, the result also has
+    /// holder, held_for_ms (int, absent if the start time is not known) and deadlock (an array of the owners in a wait
+    /// cycle; absent if there is none).
     writes(Lock name) "lock.acquire" as Acquire(
         name: String, owner: String, ttl_ms: u64, wait_ms: Option<u64>; options: LockOptions
     ) -> LockAnswer
@@ -119,8 +119,8 @@ impl LockOptions {
             (false, Some(count), None, None) => Ok(Share::Holders(count)),
             (false, None, Some(count), None) => Ok(Share::Together(count)),
             _ => Err(BAD_OPTION.fault(
-                "a lock is taken with one of the options shared, holders and together, and waited for by the parameter \
-                 wait_ms; nothing was done",
+                "the options shared, holders and together are mutually exclusive, and wait_ms is a parameter, not an \
+                 option; nothing was done",
             )),
         }
     }
@@ -200,10 +200,10 @@ impl Method for Renew {
 }
 
 method! {
-    /// Lets go of a lock, or leaves its queue. Without a token whoever holds it under this name loses it: give the token of
-    /// your grant. Returns released (boolean), epoch and counter. With the option wait_ms it answers when all have let go who
-    /// held the lock at the same time; released is false if they have not within that time, and the same request id waits
-    /// again.
+    /// Releases a lock, or leaves its queue. Pass the token of your grant: without it, the call releases the grant of
+    /// any client with this owner name. Returns released (boolean), epoch and `counter` (the revision). With the option
+    /// wait_ms it returns once all concurrent holders have released the lock; released is false if they have not by
+    /// then, and a retry with the same request ID waits again.
     writes(Lock name) "lock.release" as Release(name: String, owner: String, token: Option<u64>; options: LockOptions) -> Wrote
 }
 
@@ -213,9 +213,8 @@ impl Method for Release {
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { name, owner, token, options } = self;
         if (options.shared, options.holders, options.together) != (None, None, None) {
-            return Err(
-                BAD_OPTION.fault("the options shared, holders and together are for lock.acquire; nothing was done")
-            );
+            return Err(BAD_OPTION
+                .fault("the options shared, holders and together apply only to lock.acquire; nothing was done"));
         }
         let action = Action::LockRelease { name: &name, owner: &owner, token };
         let released = options.of_writes().write(node_info, caller, action, Reply::wrote)?;
@@ -246,8 +245,8 @@ fn when_others_have_left(name: String, wrote: Wrote, for_ticks: u64) -> Plan<Wro
 }
 
 method! {
-    /// Takes a lock for ttl_ms from its holder, before all that wait for it. The holder's token is no longer valid, so what it
-    /// writes with that is refused. Returns granted and token.
+    /// Takes a lock from its holders for ttl_ms, ahead of all waiters. Their fencing tokens become invalid, so writes
+    /// with them are rejected. Returns granted and token.
     admin(Lock name) "lock.steal" as Steal(name: String, owner: String, ttl_ms: u64; options: WriteOptions) -> LockAnswer
 }
 
@@ -261,11 +260,11 @@ impl Method for Steal {
 }
 
 method! {
-    /// The locks that are held: an array of structs of name, owner, token, held_for_ms (absent if that was long ago),
-    /// expires_in_ms and queue (array of owners). One that lives by a session also has session (its id),
-    /// and ends expires_in_ms after the last call that names that. A lock that several may hold has a struct for each holder,
-    /// the first of them with the queue, and shared, holders or together, as it was asked for; if clients only wait for it,
-    /// the owner is '' and the token 0. Who has taken an item of a queue has item, the item's id.
+    /// Lists the held locks. Returns an array of structs of name, owner, token, held_for_ms (absent if the start time
+    /// is not known), expires_in_ms and queue (an array of owners). A lock bound to a session also has session (its
+    /// ID), and expires expires_in_ms after the last call that names the session. A lock with several holders has one
+    /// struct per holder, with shared, holders or together as requested, and the queue in the first; if it has only
+    /// waiters, owner is '' and token is 0. The holder of a queue item has item, the item's ID.
     lists(Lock "") "lock.list" as List(; options: ReadOptions) -> [LockRow]
 }
 

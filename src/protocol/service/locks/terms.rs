@@ -1,4 +1,4 @@
-//! On which terms a lock is granted: for how long, and who may hold it at the same time.
+//! The terms of a grant: its duration and its lock mode.
 
 use std::fmt;
 
@@ -73,7 +73,7 @@ impl fmt::Display for Share {
             Self::Shared => write!(f, "any number of holders"),
             Self::Holders(count) => write!(f, "at most {count} holders"),
             Self::Together(count) => write!(f, "{count} holders at once"),
-            Self::Items => write!(f, "a holder for each item"),
+            Self::Items => write!(f, "one holder per queue item"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Calls that take a lock, and wait for it.
+//! Calls that acquire a lock, waiting in its queue if necessary.
 
 use std::time::Duration;
 
@@ -65,8 +65,8 @@ impl Wanted {
         if token.is_some() {
             if session.is_some() || self.share != Share::Alone {
                 return Err(BAD_OPTION.fault(
-                    "the option token renews a grant as it is: give no session and no number of holders with it; nothing \
-                     was done",
+                    "the option token renews an existing grant, and cannot be combined with a session or a lock mode; \
+                     nothing was done",
                 ));
             }
             let Self { name, owner, ttl_ms, .. } = &self;

@@ -1,4 +1,4 @@
-//! The methods of queues.
+//! The RPC methods of queues.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
@@ -23,7 +23,7 @@ methods! {
 }
 
 method! {
-    /// Adds an item to the end of a queue: a value of any type but nil. Returns id (int), epoch and counter.
+    /// Appends an item to a queue: a value of any type but nil. Returns id (int), epoch and `counter` (the revision).
     writes(Lock name) "queue.put" as Put(name: String, value: Value; options: WriteOptions) -> Wrote
 }
 
@@ -38,12 +38,12 @@ impl Method for Put {
 }
 
 method! {
-    /// Takes the first item of a queue that no other client has, waiting for one for up to wait_ms, first come first served.
-    /// Returns granted (boolean), token, and item: a struct of id, value and deliveries (int: how often it was taken). Do
-    /// queue.ack with the token when the work is done. If that has not come within ttl_ms, or when the session in the options
-    /// ends, the item is the next client's. The queue is the lock of the same name, and the options, waiting and faults are as
-    /// for lock.acquire: lock.renew keeps the item for longer, and lock.release gives it back at once. Who asks again with a
-    /// request id of the same client before it has done one of these gets the same item.
+    /// Leases the first available item of a queue, waiting up to wait_ms in FIFO order. Returns granted (boolean),
+    /// token, and item: a struct of id, value and deliveries (int: the delivery count). Call queue.ack with the token
+    /// when the work is done. If ttl_ms expires or the session in the options ends first, the item is redelivered. A
+    /// queue is the lock of the same name, with the options, waiting and faults of lock.acquire: lock.renew extends the
+    /// lease, and lock.release returns the item immediately. If a client's next request ID is used for another take, it
+    /// gets the same item while its lease lasts.
     writes(Lock name) "queue.take" as Take(
         name: String, owner: String, ttl_ms: u64, wait_ms: Option<u64>; options: WriteOptions
     ) -> LockAnswer
@@ -63,8 +63,8 @@ impl Method for Take {
 }
 
 method! {
-    /// Removes the item from a queue that was taken with this token. Returns released (boolean), epoch and counter; refused
-    /// (120) if the time to do it is over: then the item is delivered again.
+    /// Acknowledges and removes the queue item leased with this token. Returns released (boolean), epoch and `counter`.
+    /// Fault 120 if the lease has ended; the item is then redelivered.
     writes(Lock name) "queue.ack" as Acknowledge(name: String, token: u64; options: WriteOptions) -> Wrote
 }
 
@@ -78,9 +78,9 @@ impl Method for Acknowledge {
 }
 
 method! {
-    /// The items of a queue, in order. Returns entries (an array of structs of id, value, deliveries and, if a client has the
-    /// item, its owner and token) and more (boolean). Options: limit (int, default and at most 1000), after (an id as a text:
-    /// only what comes after it). Who waits for an item is in lock.list.
+    /// Lists the items of a queue, in order. Returns entries (an array of structs of id, value, deliveries and, for a
+    /// leased item, owner and token) and more (boolean). Options: limit (int, default and at most 1000), after (string:
+    /// start after this ID). lock.list shows the waiting clients.
     reads(Lock name) "queue.list" as List(name: String; options: ReadOptions) -> ListedItems
 }
 
@@ -120,7 +120,7 @@ impl Method for List {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedItems>, Fault> {
         let Self { name, options } = self;
         let after = options.after.as_deref().map_or(Ok(0), |after| {
-            after.parse().map_err(|_| BAD_OPTION.fault("after is the id of an item, as a text; nothing was read"))
+            after.parse().map_err(|_| BAD_OPTION.fault("after must be an item ID, as a string; nothing was read"))
         })?;
         options.read(node_info, move |strong, options| {
             let services = strong.services();
@@ -137,9 +137,9 @@ impl Method for List {
 }
 
 method! {
-    /// The queues that have items, by name. Returns entries (an array of structs of name and items, which is how many) and more
-    /// (boolean). Options: limit (int, default and at most 1000), after (a name: only what comes after it). It is for callers
-    /// who may read all locks.
+    /// Lists the non-empty queues by name. Returns entries (an array of structs of name and items, the item count) and
+    /// more (boolean). Options: limit (int, default and at most 1000), after (string: start after this name). Requires
+    /// read access to all locks.
     lists(Lock "") "queue.names" as Names(; options: ReadOptions) -> ListedQueues
 }
 

@@ -1,4 +1,4 @@
-//! Why a command was refused, and the fault that its client gets.
+//! The reasons for refusing a command, and their faults. Replicated state holds the variants, never the message text.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use crate::service::request::OF_CALLER;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The entry is no valid command. No client can cause this.
-    #[error("the entry cannot be read by this version; nothing was done")]
+    #[error("this version cannot decode the entry; nothing was done")]
     Malformed,
     /// A compare-and-set failed.
     #[error(
-        "key '{key}' {}; nothing was written; get it and compare again",
+        "key '{key}' {}; nothing was written; read it again and retry",
         .current.map_or_else(
-            || format!("does not exist, so it has no version {wanted}"),
+            || format!("not found (expected version {wanted})"),
             |current| format!("has version {current}, not {wanted}")
         )
     )]
@@ -37,7 +37,7 @@ pub enum Refusal {
         current: Option<u64>,
     },
     /// No such post.
-    #[error("there is no post {id}; nothing was changed; list the board to see which there are")]
+    #[error("post {id} not found; nothing was changed; list the board to see the post IDs")]
     NoPost {
         /// The id.
         id: u64,
@@ -56,8 +56,8 @@ pub enum Refusal {
     },
     /// The token's grant has ended.
     #[error(
-        "token {token} does not hold {}{}; nothing was written; acquire the lock anew",
-        .lock.as_ref().map_or_else(|| "a lock any more".into(), |lock| format!("lock '{lock}'")),
+        "token {token} does not hold {}{}; nothing was written; acquire the lock again",
+        .lock.as_ref().map_or_else(|| "any lock".into(), |lock| format!("lock '{lock}'")),
         .newest.map_or_else(String::new, |newest| format!(", token {newest} does"))
     )]
     TokenOld {
@@ -72,7 +72,7 @@ pub enum Refusal {
     #[error(
         "'{owner}' does not hold lock '{name}'{}; nothing was changed",
         .holder.as_ref().map_or_else(
-            || ", and nobody does".into(), |(owner, token)| format!(": '{owner}' does, with token {token}")
+            || ", which is not held".into(), |(owner, token)| format!(": '{owner}' does, with token {token}")
         )
     )]
     NotHolder {
@@ -85,8 +85,8 @@ pub enum Refusal {
     },
     /// A later call of the same client was applied.
     #[error(
-        "request {client}/{sequence} comes after {client}/{last}; it was not applied now, and the answer it may have had \
-         is gone"
+        "request {client}/{sequence} was superseded by {client}/{last}; this attempt was not applied, and the result \
+         of any earlier attempt is no longer cached"
     )]
     Superseded {
         /// The client.
@@ -97,7 +97,10 @@ pub enum Refusal {
         last: u64,
     },
     /// An earlier, different call had the same request id.
-    #[error("request {client}/{sequence} was another call; nothing was done; give each call a number of its own")]
+    #[error(
+        "request {client}/{sequence} was already used for a different call; nothing was done; use a new sequence \
+         number"
+    )]
     Reused {
         /// The client.
         client: Arc<str>,
@@ -115,7 +118,7 @@ pub enum Refusal {
         most: u64,
     },
     /// A name is empty or contains control characters.
-    #[error("{what} is empty or has control characters; nothing was done")]
+    #[error("{what} is empty or contains control characters; nothing was done")]
     BadName {
         /// Its kind.
         what: Resource,
@@ -133,7 +136,7 @@ pub enum Refusal {
         most: u64,
     },
     /// A limit on the total is reached.
-    #[error("there is room for {most} {what}; nothing was written; delete something first{}", .what.raise())]
+    #[error("limit of {most} {what} would be exceeded; nothing was written; delete something first{}", .what.raise())]
     Full {
         /// The kind of object.
         what: Resource,
@@ -141,7 +144,10 @@ pub enum Refusal {
         most: u64,
     },
     /// Some of the requested events are no longer kept. Only reads get this.
-    #[error("not all that happened since {since} is kept, only since {oldest}; list anew, and go on from there")]
+    #[error(
+        "some changes after revision {since} have been compacted (the oldest available revision is {oldest}); list \
+         again, and continue from there"
+    )]
     Forgotten {
         /// The requested `since`.
         since: u64,
@@ -153,9 +159,7 @@ pub enum Refusal {
     #[error("the leader's disk is full; nothing was written")]
     NoRoom,
     /// The key does not hold an integer that the number can be added to.
-    #[error(
-        "key '{key}' holds no integer to which {by} can be added within 64 bits; nothing was written; put one there"
-    )]
+    #[error("cannot add {by} to key '{key}': not an integer, or the sum overflows 64 bits; nothing was written")]
     NoSum {
         /// The key.
         key: Arc<str>,
@@ -163,7 +167,7 @@ pub enum Refusal {
         by: i64,
     },
     /// A limit of keys and values is out of range.
-    #[error("{what} can have a limit from 1 to {most}, not {wanted}; nothing was changed")]
+    #[error("the limit on {what} must be between 1 and {most}, got {wanted}; nothing was changed")]
     BadLimit {
         /// What is limited.
         what: Resource,
@@ -173,16 +177,15 @@ pub enum Refusal {
         most: u64,
     },
     /// There is no such session, or not for this caller.
-    #[error(
-        "there is no session {id}, or none any more; nothing was done; open another, and begin anew what was bound to it"
-    )]
+    #[error("session {id} not found or expired; nothing was done; open a new session, and recreate its keys and locks")]
     NoSession {
         /// The id.
         id: u64,
     },
     /// The state at this revision is not known any more. Only reads get this.
     #[error(
-        "revision {revision} is not kept any more, only those from {oldest} on; nothing was read; ask for a later one"
+        "revision {revision} has been compacted (the oldest available revision is {oldest}); nothing was read; use a \
+         later revision"
     )]
     Compacted {
         /// The revision.
@@ -191,7 +194,7 @@ pub enum Refusal {
         oldest: u64,
     },
     /// There is no such revision yet. Only reads get this.
-    #[error("there is no revision {revision} yet: the newest is {newest}; nothing was done")]
+    #[error("revision {revision} does not exist yet: the latest is {newest}; nothing was done")]
     NotYet {
         /// The revision.
         revision: u64,
@@ -199,15 +202,16 @@ pub enum Refusal {
         newest: u64,
     },
     /// A list cannot go on behind this key. Only reads get this.
-    #[error(
-        "there is no key '{key}' behind which the list could go on; nothing was read; ask for all pages at one revision"
-    )]
+    #[error("cursor key '{key}' not found; nothing was read; read all pages at one revision")]
     NoKey {
         /// The key.
         key: Arc<str>,
     },
     /// A transaction has too many parts.
-    #[error("a transaction has at most {most} comparisons, and so many operations, not {count}; nothing was written")]
+    #[error(
+        "a transaction may have at most {most} comparisons, and as many operations per branch, got {count}; nothing \
+         was written"
+    )]
     TxnTooLong {
         /// How many comparisons or operations it has.
         count: u64,
@@ -216,8 +220,7 @@ pub enum Refusal {
     },
     /// The lock is used with another share, by others or by the caller itself.
     #[error(
-        "lock '{name}' is used for {has} now, not for {wanted}; nothing was done; ask for it in the same way, or release it \
-         first"
+        "lock '{name}' is in use for {has}, not {wanted}; nothing was done; request the same mode, or release it first"
     )]
     OtherShare {
         /// The lock.
@@ -228,7 +231,10 @@ pub enum Refusal {
         wanted: Share,
     },
     /// The token has no item of this queue, or no longer.
-    #[error("token {token} has no item of queue '{name}', or no longer; nothing was done; the item is delivered again")]
+    #[error(
+        "token {token} holds no lease on an item of queue '{name}'; nothing was done; an item whose lease has ended is \
+         redelivered"
+    )]
     NotTaken {
         /// The queue.
         name: Arc<str>,
@@ -237,8 +243,8 @@ pub enum Refusal {
     },
     /// The client's record was evicted, so this may be a retry.
     #[error(
-        "outcome unknown: request {client}/{sequence} is older than what the cluster remembers; it was not applied now, \
-         but may have been before; read the data to find out, and continue with a higher number"
+        "outcome unknown: request {client}/{sequence} was evicted from the deduplication table; this attempt was not \
+         applied, but an earlier one may have been; read the data to check, and continue with a higher sequence number"
     )]
     RequestUnknown {
         /// The client.
@@ -248,7 +254,7 @@ pub enum Refusal {
     },
     /// The request is a retry of a transaction whose result was evicted.
     #[error(
-        "the transaction was applied at counter {}, and its comparisons {}; its result is no longer cached; read the \
+        "the transaction was applied at revision {}, and its comparisons {}; its result is no longer cached; read the \
          keys again",
         .at.counter, if *.succeeded { "held" } else { "did not hold" }
     )]
@@ -260,7 +266,7 @@ pub enum Refusal {
     },
     /// The call needs the history of keys. Only reads get this.
     #[error(
-        "this cluster keeps no history; nothing was read; finish its upgrade, or have an administrator enable it: \
+        "key history is disabled; nothing was read; finish upgrading the cluster, or have an administrator enable it: \
          kv.set_limits({{history_bytes: ...}})"
     )]
     NoHistory,
@@ -268,7 +274,7 @@ pub enum Refusal {
 
 /// The object of a limit, as refusals name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each is the thing that it says, and `Display` spells it out")]
+#[expect(missing_docs, reason = "the names are self-explanatory, and `Display` spells them out")]
 pub enum Resource {
     Client,
     Key,
@@ -316,33 +322,33 @@ impl Resource {
 impl fmt::Display for Resource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Client => "the name of a client",
+            Self::Client => "a client name",
             Self::Key => "a key",
             Self::Value => "a value",
             Self::Post => "a post",
-            Self::File => "the name of a file",
+            Self::File => "a file name",
             Self::Line => "a line",
-            Self::Lock => "the name of a lock",
-            Self::Owner => "the name of an owner",
-            Self::Ttl => "a time to live",
-            Self::Wait => "a time to wait",
+            Self::Lock => "a lock name",
+            Self::Owner => "an owner name",
+            Self::Ttl => "a TTL",
+            Self::Wait => "a wait time",
             Self::Keys => "keys",
             Self::KvBytes => "bytes of keys and values",
             Self::Posts => "posts",
             Self::BoardBytes => "bytes of posts",
             Self::Files => "files",
-            Self::FileBytes => "bytes in a file, 16 more a line",
-            Self::FilesBytes => "bytes in all files, 16 more a line",
-            Self::Locks => "locks that are held",
-            Self::Waiters => "owners that wait for locks",
-            Self::Session => "the name of a session",
+            Self::FileBytes => "bytes per file (counting 16 extra per line)",
+            Self::FilesBytes => "bytes in all files (counting 16 extra per line)",
+            Self::Locks => "held locks",
+            Self::Waiters => "lock waiters",
+            Self::Session => "a session name",
             Self::Sessions => "sessions",
-            Self::SessionKeys => "keys of one session",
+            Self::SessionKeys => "keys per session",
             Self::Txn => "a transaction",
-            Self::TxnAnswer => "what a transaction reads",
+            Self::TxnAnswer => "a transaction result",
             Self::HistoryMs => "milliseconds of history",
             Self::HistoryBytes => "bytes of history",
-            Self::Holders => "the number of a lock's holders",
+            Self::Holders => "holders of a lock",
             Self::Items => "items in queues",
             Self::ItemsBytes => "bytes of items in queues",
         })
@@ -405,9 +411,9 @@ mod tests {
             let written = caller_key(caller, "me/3");
             let client = request_key(&written).unwrap().client;
             let reused = in_words(&Refusal::Reused { client: client.into(), sequence: 3 });
-            assert!(reused.starts_with("request me/3 was another call"), "{reused}");
+            assert!(reused.starts_with("request me/3 was already used for a different call"), "{reused}");
             let superseded = in_words(&Refusal::Superseded { client: client.into(), sequence: 3, last: 4 });
-            assert!(superseded.starts_with("request me/3 comes after me/4;"), "{superseded}");
+            assert!(superseded.starts_with("request me/3 was superseded by me/4;"), "{superseded}");
         }
     }
 }

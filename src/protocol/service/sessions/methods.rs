@@ -1,4 +1,4 @@
-//! The methods of sessions.
+//! The RPC methods of sessions.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
@@ -20,9 +20,9 @@ methods! {
 }
 
 method! {
-    /// Opens a session, which lives for ttl_ms after each call that names it. What names it in the option session ends with
-    /// it: keys (kv.put, kv.cas) and locks (lock.acquire). The name is for people; '' is none. Returns id (int), epoch and
-    /// counter.
+    /// Opens a session, which expires ttl_ms after the last call that names it. Keys (kv.put, kv.cas) and locks
+    /// (lock.acquire) bound to it with the option session end with it. The name is a display name; '' means none.
+    /// Returns id (int), epoch and `counter` (the revision).
     writes(own) "session.open" as Open(ttl_ms: u64, name: Option<String>; options: WriteOptions) -> Wrote
 }
 
@@ -38,8 +38,8 @@ impl Method for Open {
 }
 
 method! {
-    /// Lets a session live for its time to live from now on. Costs no entry of the log. Returns ttl_ms; refused (133) if the
-    /// session has ended. A new leader gives every session its full time again.
+    /// Restarts a session's TTL. Needs no log entry, except for the first renewal under a new leader. Returns ttl_ms;
+    /// fault 133 if the session has ended. A change of leader can extend a session, but never shortens it.
     writes(own) "session.renew" as Renew(id: u64; options: RenewOptions) -> Renewed
 }
 
@@ -74,8 +74,8 @@ impl Method for Renew {
 }
 
 method! {
-    /// Renews up to 10000 sessions as session.renew does, for a program that keeps many alive: they share one message to
-    /// the leader. Returns ended: an array of those ids that are no open sessions.
+    /// Renews up to 10000 sessions in one message to the leader; otherwise like session.renew. Returns ended: an array
+    /// of the given IDs that are not open sessions.
     writes(own) "session.renew_all" as RenewAll(ids: Vec<u64>; options: RenewOptions) -> RenewedAll
 }
 
@@ -116,8 +116,8 @@ impl RenewOptions {
 }
 
 method! {
-    /// Ends a session, and deletes the keys and releases the locks that live by it, all at once. Returns released (boolean),
-    /// epoch and counter; refused (133) if it has ended.
+    /// Closes a session, atomically deleting its keys and releasing its locks. Returns released (boolean), epoch and
+    /// `counter`; fault 133 if it has already ended.
     writes(own) "session.close" as Close(id: u64; options: WriteOptions) -> Wrote
 }
 
@@ -131,9 +131,9 @@ impl Method for Close {
 }
 
 method! {
-    /// The open sessions, in the order in which they were opened. Returns entries (an array of structs of id, ttl_ms, keys and
-    /// locks, which are how many live by it, and, if it has one, name) and more (boolean). Options: limit (int, default and at
-    /// most 1000), after (an id as a text: only what comes after it). It is for callers who may read all locks.
+    /// Lists the open sessions, oldest first. Returns entries (an array of structs of id, ttl_ms, keys and locks (the
+    /// numbers bound to the session) and, if set, name) and more (boolean). Options: limit (int, default and at most
+    /// 1000), after (string: start after this ID). Requires read access to all locks.
     lists(Lock "") "session.list" as List(; options: ReadOptions) -> ListedSessions
 }
 
@@ -171,7 +171,7 @@ impl Method for List {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedSessions>, Fault> {
         let after = self.options.after.as_deref().map_or(Ok(0), |after| {
-            after.parse().map_err(|_| BAD_OPTION.fault("after is the id of a session, as a text; nothing was read"))
+            after.parse().map_err(|_| BAD_OPTION.fault("after must be a session ID, as a string; nothing was read"))
         })?;
         let limit = self.options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
         look_back(self.options, node_info, move |services, freshness| {

@@ -1,4 +1,4 @@
-//! The method of transactions, `kv.txn`.
+//! The RPC method of transactions, `kv.txn`.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Fault, any_u64};
@@ -22,14 +22,14 @@ methods! {
 }
 
 method! {
-    /// Compares keys, and does one of two lists of operations: then if all comparisons hold, and otherwise if not. All of
-    /// it is one entry, done whole or not at all. A comparison is a struct of key, and of value, version (0 if the key must
-    /// not exist) or exists (boolean); or of lock and token: that grant must hold. An operation is one of {get: key},
-    /// {put: key, value: any}, {delete: key}, {incr: key, by: int}, {append: file, line: string} and {post: string}. A put
-    /// may have ttl_ms or session, as in the options of kv.put; all puts that name a session must name the same. Returns
-    /// succeeded (boolean: all comparisons held), results (an array: for each operation a struct of what its own method
-    /// returns, without the place of this entry), epoch and counter. If an operation is refused, so is all. At most 128 of
-    /// each, and 1114112 bytes in all; what is read may have 2097152.
+    /// Runs an atomic transaction: the operations in then if all comparisons succeed, else those in otherwise. A
+    /// comparison is a struct of key with value, version (0: the key must not exist) or exists (boolean); or of lock
+    /// and token (the token must hold the lock). An operation is one of {get: key}, {put: key, value: any}, {delete:
+    /// key}, {incr: key, by: int}, {append: file, line: string} and {post: string}. A put may have ttl_ms or session,
+    /// as in the options of kv.put; all puts must use the same session, if any. Returns succeeded (boolean: all
+    /// comparisons succeeded), results (an array with each operation's usual result, without the transaction's epoch
+    /// and revision), epoch and `counter` (the revision). If any operation fails, nothing is changed. Limits: 128
+    /// elements per list, 1114112 bytes in total, and 2097152 bytes read.
     writes(Kv compare, then, otherwise) "kv.txn" as Transact(
         compare: Vec<CompareRow>, then: Vec<OperationRow>, otherwise: Option<Vec<OperationRow>>; options: WriteOptions
     ) -> TxnAnswer
@@ -186,7 +186,7 @@ fn operations<'a>(rows: &'a [OperationRow], caller: &Caller<'a>) -> Result<Vec<O
 }
 
 fn malformed(what: &str) -> Fault {
-    BAD_OPTION.fault(format!("{what}; nothing was done; system.methodHelp('kv.txn') has the forms"))
+    BAD_OPTION.fault(format!("{what}; nothing was done; see system.methodHelp('kv.txn')"))
 }
 
 impl CompareRow {
@@ -238,7 +238,7 @@ impl OperationRow {
         value.as_ref().map_or(Ok(()), |value| check_size(value, "nothing was written"))?;
         action.map(Operation::Write).ok_or_else(|| {
             malformed(
-                "an operation is one of get, put with value and perhaps session or ttl_ms, delete, incr with by, \
+                "an operation is one of get, put with value and optionally session or ttl_ms, delete, incr with by, \
                  append with line, and post",
             )
         })

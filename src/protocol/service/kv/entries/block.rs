@@ -1,14 +1,14 @@
-//! Some neighbouring rows, in the bytes of one allocation. They exist only in memory, so their form may change.
+//! A block: adjacent rows packed into one allocation. Blocks exist only in memory, so their format may change.
 //!
-//! The tree knows the *low key* of a block: none of its keys is lower. A block has the *heads* of all rows, and then the
-//! texts of their values. So a search reads only a few lines of the processor's cache. A head has, in postcard:
+//! The tree stores the *low key* of a block, a lower bound on its keys. A block contains the *heads* of all rows,
+//! followed by the text of their values, so a search reads only a few cache lines. A head contains, in postcard:
 //!
-//! 1. how many first bytes its key has in common with the low key, and the rest of the key;
+//! 1. the length of the prefix that its key shares with the low key, and the rest of the key;
 //! 2. the length of its text;
 //! 3. its *details*: the form of the value, version and position, and the row's hash unless the value is short.
 //!
-//! The form says which XML tags the text lacks, or that the value is large. A large value has an allocation of its own,
-//! which watchers and answers share, and its row has no text.
+//! The form records which XML tags were stripped from the text, or that the value is large. A large value has its own
+//! allocation, shared with watchers and responses, and its row has no text.
 
 use std::cmp::Ordering;
 use std::hint::black_box;

@@ -1,4 +1,5 @@
-//! A B+ tree whose leaves are blocks. A copy shares all nodes; a change copies those on its way that are shared.
+//! A copy-on-write B+ tree whose leaves are blocks. A copy shares all nodes; a change copies the shared nodes on its
+//! path.
 //!
 //! Each node has a low key, which its parent keeps: the root's is empty, and a first child has that of its parent. A key
 //! belongs to the last child whose low key is not above it. Nodes are split when they are too large, and removed when they

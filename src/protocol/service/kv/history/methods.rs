@@ -1,4 +1,4 @@
-//! The methods about the history of keys, and what the others need to look back.
+//! The RPC methods of key history, and helpers for reads at an earlier revision.
 
 use std::fmt;
 
@@ -127,7 +127,7 @@ impl<'de> Deserialize<'de> for Revision {
             type Value = Revision;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("the counter of an entry, or 'now'")
+                f.write_str("a revision, or 'now'")
             }
 
             fn visit_u64<E: de::Error>(self, counter: u64) -> Result<Revision, E> {
@@ -157,10 +157,11 @@ impl<'de> Deserialize<'de> for Revision {
 }
 
 method! {
-    /// The changes of a key after the revision oldest, the newest first. Returns changes (an array of structs as in
-    /// kv.watch), more (boolean) and oldest. Options: at (int: only changes up to this revision; to continue, one less than
-    /// the last counter), limit (int, default and at most 1000). Fault 123 if at is older than what is kept, or if history is
-    /// disabled. By default a cluster keeps up to 32 MiB of changes, for an hour but at least the last 4096: see kv.set_limits.
+    /// Lists the retained changes of a key, newest first. Returns changes (an array of structs as in kv.watch), more
+    /// (boolean) and oldest (the revision after which the history starts). Options: at (int: only changes up to this
+    /// revision; to continue, pass the last `counter` minus one), limit (int, default and at most 1000). Fault 123 if
+    /// at has been compacted, or if key history is disabled. By default a cluster retains up to 32 MiB of changes, for
+    /// an hour but at least the last 4096: see kv.set_limits.
     reads(Kv key) "kv.history" as Look(key: String; options: KeyOptions) -> KeyHistory
 }
 
@@ -190,7 +191,7 @@ impl Method for Look {
 }
 
 method! {
-    /// Forgets all states of keys before a revision, on all nodes. Returns epoch and counter.
+    /// Compacts the key history on all nodes, discarding states before a revision. Returns epoch and `counter`.
     admin "kv.compact" as Compact(revision: u64; options: WriteOptions) -> Wrote
 }
 
