@@ -1,5 +1,5 @@
-//! What methods take and return: the structs of the interface, for programs that call a node from Rust. Each is defined beside its
-//! method, which says what its members mean.
+//! Parameter and result types of the RPC methods, for Rust programs that call a node. Each type is defined next to its
+//! method, which documents its members.
 
 pub use synod_protocol::eventual::methods::{BoardStatus, ChangeRow, Changes, EntryRow, ListOptions};
 pub use synod_protocol::method::AnswerOptions;

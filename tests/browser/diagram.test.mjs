@@ -21,7 +21,7 @@ test(NAME, { skip: !new RegExp(process.env.BROWSER_MATCH ?? '').test(NAME) }, as
     const page = await browser.newPage({ colorScheme, viewport: { width, height: 720 } });
     await page.goto(new URL('../traces/B_wins.html', import.meta.url).href);
     const step = () => page.locator('section:visible').innerText();
-    assert.match(await step(), /^Step 1 of.*A client asks 8000 to propose 'red'/s);
+    assert.match(await step(), /^Step 1 of.*A client calls 8000 to propose 'red'/s);
     assert.equal(await page.locator('.r:not(.later)').count(), 1);
     await page.click('#next');
     assert.equal(await page.locator('.changed:visible').innerText(), '1.8000');

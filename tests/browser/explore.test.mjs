@@ -81,7 +81,7 @@ function explore(name, options, run) {
 async function messagesAndNodes() {
   await press('Call', 'Drop 8000 8001 Prepare 1.8000');
   await says('#flights-title', /: 3/);
-  await press('Double 8000 8002 Prepare 1.8000', 'Delay 8000 8004 Prepare 1.8000', 'Deliver 8000 8002 Prepare 1.8000 #2');
+  await press('Duplicate 8000 8002 Prepare 1.8000', 'Delay 8000 8004 Prepare 1.8000', 'Deliver 8000 8002 Prepare 1.8000 #2');
   await says('#effects', /8002 sends Promise/);
   await press('Interrupt 8000 8003 Prepare 1.8000');
   await says('[data-node="8003"]', /down/);
@@ -118,7 +118,7 @@ async function searchAndMuseum(name) {
   await says('#exhibit', /Paxos Made Simple/);
   await page.fill('#position', '12');
   await idle();
-  await says('#checked', /violates.*8000 has decided 'red', and 8002 has decided 'blue'/);
+  await says('#checked', /violates.*8000 has learned 'red', and 8002 has learned 'blue'/);
   await inspect(`${name}-exhibit`);
   await press('Repeat without the mistake');
   await says('#checked', /invariants hold$/);
@@ -152,7 +152,7 @@ async function saveAndOpen() {
   await begin('tpc', 3);
   await open(await download.path());
   await open({ name: 'wrong.run', mimeType: 'text/plain', buffer: Buffer.from('synod-run 1\ncluster log 3\ncrash 1') });
-  await says('#error', /line 3: 1 is none of the 3 nodes/);
+  await says('#error', /line 3: node 1 not found among the 3 nodes/);
   await page.reload();
   await idle();
   assert.deepEqual(await decided(), Array(5).fill("'<img src=x>'"));
@@ -201,7 +201,7 @@ describe('synod explore', () => {
     await page.selectOption('#goal', 'violation');
     await press('Find');
     await playToEnd();
-    await says('#invariants b', /a promise never falls/);
+    await says('#invariants b', /a promise never decreases/);
     await begin('log', 3);
     await page.selectOption('#goal', 'two-leaders');
     await press('Find');

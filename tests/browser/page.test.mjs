@@ -57,7 +57,7 @@ describe('the boards', () => {
       console.log(`typed, posted and seen on the other node in ${times} ms`);
       await post(here, 'hello 4').getByText('everywhere').waitFor();
       // The news of a post may come before the answer to it.
-      await until('the answer', async () => (await here.locator('#said').textContent()) === 'Posted, with id 5.');
+      await until('the answer', async () => (await here.locator('#said').textContent()) === 'Posted with ID 5.');
     }));
   });
 
@@ -186,7 +186,7 @@ describe('the live page', () => {
         ({ status } = await fetch(cluster.url(0, '/live?after='), { headers, signal: enough.signal }));
       }
       await page.goto(cluster.url(0, '/boards'));
-      await page.getByText('live, once a second').waitFor();
+      await page.getByText('polling every second').waitFor();
       await cluster.post(2, '/board', { entry: 'seen by polling' });
       await post(page, 'seen by polling').waitFor();
     } finally {
@@ -259,7 +259,7 @@ describe('the live page', () => {
         const page = await context.newPage();
         page.setDefaultTimeout(PATIENCE_MS);
         await page.goto(cluster.url(2, '/boards'));
-        await page.getByText('live, once a second').waitFor();
+        await page.getByText('polling every second').waitFor();
         pages.push(page);
       }
       assert.equal(await streams(2), 0);
@@ -352,7 +352,7 @@ describe('the live page', () => {
       await page.keyboard.press('End');
       await page.keyboard.type(' and then more');
       held.release();
-      await page.getByText(/^Posted, with id/).waitFor();
+      await page.getByText(/^Posted with ID/).waitFor();
       assert.equal(await field.inputValue(), ' and then more');
       await page.unrouteAll();
     });
@@ -369,7 +369,7 @@ describe('the live page', () => {
       // A second Enter before the answer sends nothing.
       await field.press('Enter');
       held.release();
-      await page.getByText(/^Posted, with id/).waitFor();
+      await page.getByText(/^Posted with ID/).waitFor();
       assert.equal(await field.inputValue(), 'quite another');
       await page.unrouteAll();
       await field.press('Enter');
@@ -390,7 +390,7 @@ describe('the live page', () => {
       await post(page, 'once only').waitFor();
       assert.ok(await button.isDisabled());
       held.release();
-      await page.getByText(/^Posted, with id/).waitFor();
+      await page.getByText(/^Posted with ID/).waitFor();
       assert.ok(await button.isEnabled());
       await page.unrouteAll();
     });
@@ -408,7 +408,7 @@ describe('the live page', () => {
       await page.locator('#live.on').waitFor();
       await write(page, 'from an address with a secret');
       await post(page, 'from an address with a secret').waitFor();
-      await page.getByText(/^Posted, with id/).waitFor();
+      await page.getByText(/^Posted with ID/).waitFor();
       await page.goto(url);
       await page.locator('#live.on').waitFor();
       await page.getByLabel('Value', { exact: true }).fill('secretive');
@@ -435,7 +435,7 @@ describe('the live page', () => {
       await until('all acceptors', async () => (await quorum.count()) >= 3);
       await page.getByLabel('Value', { exact: true }).fill('pink');
       await page.getByRole('button', { name: 'Propose here' }).click();
-      await page.locator('#said.bad').getByText("Your value 'pink' was not chosen: this instance has chosen 'green'").waitFor();
+      await page.locator('#said.bad').getByText("Your value 'pink' was not chosen: 'green' was already chosen").waitFor();
       assert.equal(await page.getByLabel('Value', { exact: true }).inputValue(), 'pink');
     });
   });
@@ -446,7 +446,7 @@ describe('the live page', () => {
       for (const [title, panel, text, method, params] of [
         ['Keys', 'keys', '<colour>blue', 'kv.put', { key: '<colour>', value: 'blue' }],
         ['Files', 'files', 'notes.txt', 'files.create', { name: 'notes.txt' }],
-        ['Locks', 'locks', 'printeroneann', 'lock.acquire', { name: 'printer', owner: 'ann', ttl_ms: ttl }],
+        ['Locks', 'locks', 'printerexclusiveann', 'lock.acquire', { name: 'printer', owner: 'ann', ttl_ms: ttl }],
         ['Locks', 'elections', 'chairbob', 'election.campaign', { name: 'chair', candidate: 'bob', ttl_ms: ttl }],
         ['Services', 'sessions', '60 s', 'session.open', { ttl_ms: ttl }],
         ['Services', 'queues', 'mails1', 'queue.put', { name: 'mails', value: 'hello' }],
@@ -495,10 +495,10 @@ describe('faults by hand', () => {
       const faults = there.locator('[data-panel="faults"]');
       for (const port of cluster.ports.slice(0, 2)) await faults.getByLabel(`${port}`, { exact: true }).check();
       await faults.getByRole('button', { name: 'Cut', exact: true }).click();
-      await faults.getByText('12 links fail').waitFor();
+      await faults.getByText('Faulty links: 12').waitFor();
       assert.equal(await faults.locator('tbody tr').count(), 1);
-      await here.getByText('5 of 5 up, this node hears 2, no majority').waitFor();
-      await there.getByText('3 with the leader, none may fail').waitFor();
+      await here.getByText('5 of 5 up, this node reaches 2, no majority').waitFor();
+      await there.getByText('3 connected to the leader, tolerates no more failures').waitFor();
       await write(there, 'only with a majority');
       await post(there, 'only with a majority').waitFor();
       assert.equal(await post(here, 'only with a majority').count(), 0);
@@ -513,14 +513,14 @@ describe('faults by hand', () => {
       assert.equal(await post(there, 'said on the smaller side', 'eventual').count(), 0);
       assert.equal(await post(here, 'said on the larger side', 'eventual').count(), 0);
       await faults.getByRole('button', { name: 'Heal all' }).click();
-      await faults.getByText('All links are whole').waitFor();
+      await faults.getByText('All links are healthy').waitFor();
       await post(here, 'only with a majority').waitFor();
       await post(there, 'only with a majority').getByText('everywhere').waitFor();
       for (const page of [here, there]) {
         for (const side of ['smaller', 'larger']) {
           await post(page, `said on the ${side} side`, 'eventual').getByText('everywhere').waitFor();
         }
-        await page.getByText('All 5 that answer show the same').waitFor();
+        await page.getByText('All 5 reachable nodes agree').waitFor();
       }
     }));
     await cluster.isReady();
@@ -535,7 +535,7 @@ describe('faults by hand', () => {
       await faults.getByRole('button', { name: 'Apply' }).click();
       await faults.getByRole('cell', { name: '200 ms late' }).waitFor();
       await faults.getByRole('button', { name: 'Heal all' }).click();
-      await faults.getByText('All links are whole').waitFor();
+      await faults.getByText('All links are healthy').waitFor();
     });
   });
 });
@@ -553,7 +553,7 @@ describe('other sites', () => {
       const page = await context.newPage();
       await page.goto(`http://127.0.0.1:${evil.address().port}/`);
       await page.waitForURL(cluster.url(0, '/board'));
-      assert.match(await page.content(), /pages of other sites/);
+      assert.match(await page.content(), /cross-origin requests are not allowed/);
       assert.ok(!(await cluster.board(0)).some(({ text }) => text === 'from elsewhere'));
     } finally {
       await context.close();

@@ -38,7 +38,7 @@ async function usePlayer(page) {
   await slide(page, adopted - 1);
   const before = await page.locator('#past').textContent();
   assert.deepEqual(await cells(page, 3), [`2.${b}`, `1.${a}`, 'red']);
-  assert.match(await card(page, 1).textContent(), /wants blue/);
+  assert.match(await card(page, 1).textContent(), /proposes blue/);
   await press(page, 'Step');
   await shows(page, `Accept 2.${b} red`);
   assert.equal(await page.locator('#run .now').getAttribute('data-step'), `${adopted}`);
@@ -56,8 +56,8 @@ async function untilAsked(page) {
 async function playEachRace(page, size) {
   await page.getByLabel('Proposer A').selectOption(`${cluster.ports[4]}`);
   await page.getByLabel('Proposer B').selectOption(`${cluster.ports[2]}`);
-  await page.getByLabel('What A wants').fill('<b>tea');
-  await page.getByLabel('What B wants').fill('milk');
+  await page.getByLabel('Value of A').fill('<b>tea');
+  await page.getByLabel('Value of B').fill('milk');
   await press(page, 'Restart');
   await shows(page, 'No value is chosen yet.');
   for (const [name, message, chosen] of [
@@ -83,7 +83,7 @@ async function playEachRace(page, size) {
   const all = await sentences(page);
   assert.deepEqual(all.slice(0, told.length), told);
   const position = await page.locator('#position').evaluate((slider) => slider.valueAsNumber);
-  assert.ok(position >= all.findLastIndex((text) => text.startsWith('A client asks')), 'the end of the race is replayed');
+  assert.ok(position >= all.findLastIndex((text) => text.startsWith('A client calls')), 'the end of the race is replayed');
 }
 
 describe('the stage at each size', () => {
@@ -116,12 +116,12 @@ describe('the stage at each size', () => {
         await press(page, `Crash ${c}`);
         await card(page, 1).getByText('cut off').waitFor();
         await card(page, 2).getByText('down').waitFor();
-        await shows(page, 'A crash of any one of');
+        await shows(page, 'Does not tolerate a crash of any one of');
         if (size === 'projector') await assertAccessible(page);
         await shoot(page, `faults-${size}-${colorScheme}`);
         await press(page, `Rejoin ${b}`);
         await press(page, `Start ${c}`);
-        await shows(page, '5 of 5 votes');
+        await shows(page, '5 of 5 voters reachable');
         await press(page, 'Heal');
         await press(page, 'Restart');
         await shows(page, 'Choose a race to begin');
@@ -134,7 +134,7 @@ describe('the races', () => {
   check('a race on a decided instance resets it, and says so', () => onStage({}, async (page) => {
     await race(page, 'B wins');
     await race(page, 'BB wins');
-    await page.locator('#said:not(.bad)').getByText("Reset the instance 'default' ('red' was decided)").waitFor();
+    await page.locator('#said:not(.bad)').getByText("Reset the instance 'default' ('red' was chosen)").waitFor();
     await press(page, 'Now');
     await shows(page, "'blue' is chosen.");
   }));
@@ -216,11 +216,11 @@ describe('faults on the stage', () => {
     await page.mouse.down();
     await page.mouse.move(x - 5, y + 100);
     await page.mouse.up();
-    await shows(page, `The side of ${a} and ${b}. No node can decide`);
-    await page.locator('#xray').getByText(`The side of ${c}, ${d} and ${e}`).waitFor();
+    await shows(page, `Partition: ${a} and ${b}. No node can choose a value`);
+    await page.locator('#xray').getByText(`Partition: ${c}, ${d} and ${e}`).waitFor();
     await press(page, 'Heal');
-    await page.getByText('All links are whole').first().waitFor();
-    await shows(page, '5 of 5 votes');
+    await page.getByText('All links are healthy').first().waitFor();
+    await shows(page, '5 of 5 voters reachable');
   }));
 
   check('an election is played, and the page of another node crashes this one', () => onStage({}, async (page) => {

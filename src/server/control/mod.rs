@@ -1,7 +1,7 @@
-//! What a shell or a page does to a lab: it plays a [`race`], restarts the nodes, crashes one and starts it again.
+//! Lab control for the shell and the web page: play a [`race`], restart the nodes, crash a node and start it again.
 //!
-//! All of it goes through the nodes' public methods. So it works from wherever the nodes can be called, with the rights of
-//! the caller, and the shell and the page do exactly the same.
+//! Everything goes through the nodes' public methods. It therefore works wherever the nodes are reachable, runs with
+//! the caller's permissions, and behaves the same in the shell and on the page.
 
 pub mod race;
 
@@ -74,7 +74,7 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     let options = RestartOptions { all: scope == Scope::All };
     let restarted: BTreeMap<NodeId, Restarted> = call_all(nodes, "restart", &(options,))?;
     if restarted.is_empty() {
-        return Err(Error::Unavailable("unavailable: no node answers; nothing was reset".to_owned()));
+        return Err(Error::Unavailable("unavailable: no node is reachable; nothing was reset".to_owned()));
     }
     settled(nodes)?;
     if scope == Scope::Agreement {
@@ -116,7 +116,7 @@ pub fn start(nodes: &impl Nodes, node: NodeId) -> Result<String, Error> {
 /// What to say of a node that was killed.
 #[must_use]
 pub fn crashed(node: NodeId) -> String {
-    format!("Node {node} was killed. What it had promised and accepted is on its disk.")
+    format!("Node {node} was killed. Its promises and accepted values are durable.")
 }
 
 /// What to say of a node that was started again. It first gives the node a moment to hear of a restart that it has missed,
@@ -138,7 +138,7 @@ fn ask_parent(nodes: &impl Nodes, method: &str, node: NodeId) -> Result<(), Erro
             answer => return answer.map(|_| ()).map_err(|error| Error::Call(asked, error)),
         }
     }
-    let text = "unavailable: no node answers, and nothing was done; only the shell that started them can start one now";
+    let text = "unavailable: no node is reachable; nothing was done; only the shell that launched them can start one";
     Err(Error::Unavailable(text.to_owned()))
 }
 
@@ -155,7 +155,7 @@ fn call_all<T: DeserializeOwned + Send>(
             Some(Ok(answer)) => Some(Ok((node, answer))),
             Some(Err(CallError::Unreachable(_))) => None,
             Some(Err(error)) => Some(Err(Error::Call(node, error))),
-            None => Some(Err(Error::Unknown(format!("no thread could call node {node}; try again")))),
+            None => Some(Err(Error::Unknown(format!("cannot start a thread to call node {node}; try again")))),
         });
         answers.collect()
     })
@@ -168,7 +168,7 @@ fn statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
 
 /// The same, once the acceptors have heard of each other's restarts and resets.
 fn settled(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
-    let text = "the nodes have not all heard of the last restart or reset in time; type restart";
+    let text = "timed out waiting for the last restart or reset to reach all nodes; run 'restart'";
     poll(PATIENCE, || Ok(Some(statuses(nodes)?).filter(have_same_restart)))?
         .ok_or_else(|| Error::Unknown(text.to_owned()))
 }

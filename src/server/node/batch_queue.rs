@@ -1,10 +1,10 @@
-//! The queues in which clients' commands and reads wait until the driver takes them as one batch.
+//! Queues that collect clients' commands and reads until the driver takes them as one batch.
 //!
-//! While this node leads and waits for a batch to be accepted, a new command can only go into the next batch. While it
-//! leads and waits for a majority to confirm its leadership, a new read can only go into the next round of
-//! confirmations. One turn of the driver for each of them would cost more than the rest of the call. So the
-//! connections' threads put these calls into a queue. The driver takes all of them at once as soon as the batch or the
-//! round is over, and at every tick in any case. Only the first call after [`BatchQueue::listen`] wakes the driver.
+//! While the leader waits for a batch to be accepted, a new command can only join the next batch. While it waits for a
+//! majority to confirm its leadership, a new read can only join the next confirmation round. A driver turn for each
+//! such call would cost more than the rest of the call, so the HTTP threads queue them. The driver drains a queue as
+//! soon as the batch or round completes, and at every tick. Only the first call after [`BatchQueue::listen`] wakes the
+//! driver.
 
 use std::sync::Arc;
 

@@ -1,13 +1,13 @@
-//! The queue of the driver's inputs. The thread that adds an input also runs the driver.
+//! The driver's input queue. The thread that adds an input also runs the driver.
 //!
-//! Handing an input to another thread, which then hands the answer to a third, costs more than most of what the driver
-//! does with the input. So no thread owns the driver. A thread that adds an input and finds the driver free runs a turn
-//! of it. A thread that finds the driver taken leaves its input in the queue; the thread that holds the driver looks
-//! into the queue again after it has released the driver. This is flat combining (Hendler, Incze, Shavit, Tzafrir,
-//! "Flat combining and the synchronization-parallelism tradeoff", 2010).
+//! Handing an input to a second thread, which hands the response to a third, costs more than processing most inputs. So
+//! no thread owns the driver. A thread that adds an input and finds the driver free runs one turn. A thread that finds
+//! it busy leaves its input in the queue, and the current holder checks the queue again after releasing the driver.
+//! This is flat combining (Hendler, Incze, Shavit, Tzafrir, "Flat combining and the synchronization-parallelism
+//! tradeoff", 2010).
 //!
-//! The driver's own thread runs the ticks. It also takes over when there is more to do than a connection's thread
-//! should spend its time on, and goes on until nothing is left.
+//! The driver's own thread runs the ticks. It also takes over when the backlog would occupy another thread for too
+//! long, and continues until the queue is empty.
 
 use std::cell::Cell;
 use std::collections::VecDeque;

@@ -1,11 +1,11 @@
-//! The writer of the decided files: a thread that writes them after the driver has saved the decisions, and that
-//! answers the calls that wait for the files.
+//! The thread that writes the decided files after the driver has persisted the learned values, and then responds to the
+//! calls that wait for those files.
 //!
-//! The node answers a call that decides a value only when its own decided file exists, so that a user finds the file at
-//! once. But the two synced files of a decision cost more than the decision itself. So the writer has an allowance: a
-//! burst of [`BURST`] files, refilled by [`PER_SECOND`] files a second. Above the allowance it answers at once, and
-//! writes the files when no job has come for [`QUIET`]. Nothing is lost by that: the files are derived from the
-//! database.
+//! A call that chooses a value returns only once this node's decided file exists, so that the user finds the file
+//! immediately. But syncing the two files costs more than choosing the value. The writer is therefore rate-limited by a
+//! token bucket of [`BURST`] files, refilled at [`PER_SECOND`] files per second. Above that rate it responds
+//! immediately, and writes the files once no job has arrived for [`QUIET`]. No data is at risk: the files are derived
+//! from the database.
 
 use std::io;
 use std::sync::Arc;
@@ -66,7 +66,7 @@ impl FileWriter {
         let sent = self.jobs.as_ref().map(|jobs| jobs.send(job));
         if !matches!(sent, Some(Ok(()))) {
             // The answers in the job are dropped with it, so the clients learn that the node stopped.
-            error!("the thread that writes the decided files has ended");
+            error!("the writer thread for decided files has exited");
         }
     }
 
@@ -82,7 +82,7 @@ impl Drop for FileWriter {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            error!("the thread that writes the decided files panicked");
+            error!("the writer thread for decided files panicked");
         }
     }
 }
@@ -173,7 +173,7 @@ impl WriterThread {
             }
             Err(error) => {
                 if !self.failing {
-                    warn!("cannot write the decided files, and will try again: {error}");
+                    warn!("cannot write the decided files: {error}; will retry");
                 }
                 self.failing = true;
                 false

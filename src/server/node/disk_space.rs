@@ -1,4 +1,4 @@
-//! Free space on the disk that holds a node's state.
+//! Free disk space in a node's data directory.
 
 use std::io;
 use std::path::Path;
@@ -34,6 +34,6 @@ impl FreeSpace {
         let Self { free, size } = self;
         let gigabytes = |bytes: u64| bytes as f64 / 1e9;
         (free < LOW_BYTES || free < size / 10)
-            .then(|| format!("{:.1} GB left on its disk of {:.1} GB", gigabytes(free), gigabytes(size)))
+            .then(|| format!("{:.1} GB of {:.1} GB free on its disk", gigabytes(free), gigabytes(size)))
     }
 }

@@ -1,20 +1,20 @@
-//! The driver: it owns a node's protocols and its store.
+//! The driver, which owns a node's protocols and its store.
 //!
-//! In one turn the driver takes all inputs that are waiting, steps the protocols, writes all records of the batch in
-//! one transaction, and then releases the messages and answers that depend on these records. Only one thread at a time
-//! runs the driver (see `super::combining_queue`), and nothing else touches the protocols, so they have no locks.
+//! In one turn the driver takes all pending inputs, steps the protocols, writes the records of the batch in one
+//! transaction, and then releases the messages and responses that depend on them. Only one thread at a time runs the
+//! driver (see `super::combining_queue`) and nothing else touches the protocols, so their state needs no locks.
 //!
 //! # Full disks
 //!
 //! See also [`synod_protocol::strong::disk_full`].
 //!
-//! - The store has begun to use its reserve: the protocols continue, but refuse clients' writes.
-//! - A save fails in spite of the reserve: the driver loads the state that is on disk again, and tells each client that
-//!   waits what is known of its call. Until there is space again, the node ignores all messages, as if it were down. It
-//!   still answers clients' reads of the state that is on its disk.
+//! - The store has started to use its reserve: the protocols continue, but reject clients' writes.
+//! - A write fails despite the reserve: the driver reloads the durable state and reports to each waiting client what is
+//!   known of its outcome. Until space is free, the node ignores all messages as if it were down. It still serves local
+//!   reads of the durable state.
 //!
-//! In both cases the driver asks the store once a second whether there is space again. Before it comes to that, [`FreeSpace`](super::FreeSpace)
-//! tells that the disk is nearly full.
+//! In both cases the driver checks for free space once a second. [`FreeSpace`](super::FreeSpace) gives an earlier
+//! warning that the disk is nearly full.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -67,7 +67,7 @@ const MISSING_TICKS: u64 = 20;
 /// The time between two questions to the store.
 const DISK_RETRY: Duration = Duration::from_secs(1);
 /// What a peer or a guest reads whose message this node ignores.
-const IGNORED: &str = "this node's disk is full, and it takes part in nothing until there is room";
+const IGNORED: &str = "this node's disk is full; it ignores all messages until space is freed";
 
 /// What the thread that ran a turn does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -343,7 +343,7 @@ impl Driver {
             Input::Restart { all, reply } => {
                 // Held and delayed messages belong to the experiment that ends here.
                 self.peers.end_faults();
-                self.tracer.record(&mut self.clocks, Kind::Restart, || Description::text("told to restart"));
+                self.tracer.record(&mut self.clocks, Kind::Restart, || Description::text("restart requested"));
                 let restart = if all { Host::restart } else { Host::restart_agreement };
                 restart(&mut self.host, &mut self.out);
                 self.collect(None);
@@ -529,7 +529,7 @@ impl Driver {
                 actions.push(Action::Write(Task::Write(line)));
             }
             Event::Restarted { generation } => {
-                info!("restarted: this is generation {generation}");
+                info!("restarted in generation {generation}");
                 actions.push(Action::Write(Task::Clear));
             }
             Event::Reset { instance } => {
@@ -594,7 +594,7 @@ impl Driver {
                 Err(error) => {
                     // The clients that wait learn that the node stopped: a record that was not written is never
                     // acknowledged.
-                    warn!("the store failed, so this node stops: {error}");
+                    warn!("stopping after a storage failure: {error}");
                     return Err(error);
                 }
             }
@@ -683,12 +683,11 @@ impl Driver {
     /// Goes back to the state on disk after a save failed. Nothing of the batch was saved, so no `actions` that depend
     /// on it may take effect.
     fn reload_after_failed_save(&mut self, actions: Vec<Action>, error: &StoreError) -> Result<(), StoreError> {
-        warn!("this node takes part in nothing until there is room: {error}");
+        warn!("ignoring all messages until disk space is freed: {error}");
         // The driver relies on this state from now on, so it must be synced.
         self.store.idle()?;
         let durable = self.store.load()?;
-        self.tracer
-            .record(&mut self.clocks, Kind::Restart, || Description::text("the disk is full: back to what is on it"));
+        self.tracer.record(&mut self.clocks, Kind::Restart, || Description::text("disk full: reloaded durable state"));
         let reached = self.host.on_disk_full(durable, &mut self.out);
         self.records.clear();
         self.tasks.clear();
@@ -760,7 +759,7 @@ impl Driver {
             DiskSpace::Enough if self.store.is_short() => self.enter_disk_low(),
             DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } if next_try <= Instant::now() => {
                 if self.store.find_room()? {
-                    warn!("there is room again: this node takes writes of clients");
+                    warn!("disk space is available again; accepting writes");
                     self.host.set_disk_low(false);
                     self.disk_space = DiskSpace::Enough;
                 } else if let DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } = &mut self.disk_space

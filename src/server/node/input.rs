@@ -1,4 +1,4 @@
-//! The driver's inputs, and the actions that follow from them.
+//! The driver's inputs, and the actions that result from them.
 
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;

@@ -2,15 +2,24 @@
 //!
 //! # Threads
 //!
-//! | thread | how many | what it does |
+//! An idle client connection holds no thread. Any thread that adds an input may run the driver: see `combining_queue`.
+//! `ID` is the node's ID.
+//!
+//! | thread | count | purpose |
 //! |---|---|---|
-//! | driver | 1 | runs the protocols and the store when no other thread does; see `combining_queue` and [`driver`] |
-//! | files | 1 | writes the decided files, and answers the calls that wait for them |
-//! | snapshot | 0 or 1 | writes the state of a snapshot, or frees an old one, which would block the driver |
-//! | M to N | 1 a peer | brings the peer's answers to the driver, and connects again; see [`crate::rpc::peers`] |
-//! | door-accept | 1 | accepts connections |
-//! | door-N | 1 a connection | brings calls to the driver; sends what the driver does not: answers, changes to a page |
-//! | page-look, page-ask | 1, and 1 a peer | ask the other nodes for their state while a page is open |
+//! | `ID driver` | 1 | runs the ticks, and the [`driver`] when no other thread does |
+//! | `ID files` | 1 | writes the decided files, and responds to the calls that wait for them |
+//! | `ID snapshot` | 1 per job | writes a snapshot or frees an old one, either of which would block the driver |
+//! | `checkpointer` | 1 | runs the store's WAL checkpoints |
+//! | `ID to PEER` | 2 per peer | reads responses and reconnects; one is for elections only; see [`crate::rpc::peers`] |
+//! | `peer-send` | 1 per blocked send | finishes a request that did not fit into the socket's buffer |
+//! | `http-accept` | 1 per listener | accepts connections on the TCP port or the Unix socket |
+//! | `http-poller` | 1 per listener | watches all idle, slow and waiting connections; see [`crate::rpc::http`] |
+//! | `http-N` | a pool per listener | parses requests and starts calls; grows by one per blocking call or event stream |
+//! | `encoder-N` | 2 per process | encodes and sends large responses; started by the first one |
+//! | `page-poll`, `page-call` | 0 or 1; 1 per call | fetch the nodes' state while a web page is open |
+//!
+//! Lab operations from the web page also start an unnamed thread per call.
 
 pub(crate) mod batch_queue;
 pub(crate) mod combining_queue;
@@ -84,6 +93,6 @@ pub enum NodeError {
         source: io::Error,
     },
     /// A thread panicked. This is a bug; the log says more.
-    #[error("the node's driver panicked; this is a bug, and the log above tells more")]
+    #[error("the node's driver panicked; this is a bug; see the diagnostic log")]
     Panicked,
 }

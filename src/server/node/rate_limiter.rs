@@ -1,4 +1,4 @@
-//! Keeps a kind of line from filling the log.
+//! Rate limiting for lines of the diagnostic log.
 
 use std::time::{Duration, Instant};
 

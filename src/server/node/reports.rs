@@ -1,7 +1,7 @@
-//! The lines in the log that tell an operator what happened to the cluster and to the disk.
+//! Diagnostic log lines about the cluster and the disk.
 //!
-//! A state, such as the leader, is reported when it differs from the last report. If the rate limiter does not allow
-//! the line yet, a later look reports it, so the last line of a kind is always true.
+//! A state, such as the leader, is logged when it differs from the last one logged. If the rate limiter suppresses the
+//! line, a later check logs it, so the log always ends up showing the current state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,8 +48,8 @@ impl Reports {
             && self.foreign_heard.allows(Instant::now())
         {
             warn!(
-                "node {node} belongs to another cluster ({}) than this node ({}), and is ignored: correct its address, or empty \
-                 the data directory of the node that is in the wrong cluster and start it with --join, not --new",
+                "node {node} belongs to another cluster ({}) than this node ({}) and is ignored; correct its address, \
+                 or wipe the data directory of the node in the wrong cluster and start it with --join, not --new",
                 described(theirs),
                 described(host.cluster())
             );
@@ -68,7 +68,7 @@ impl Reports {
         if self.members.is_empty() {
             self.members.clone_from(members);
         } else if *members != self.members && self.members_changed.allows(now) {
-            info!("the members have changed: {}", changes(&self.members, members));
+            info!("membership changed: {}", changes(&self.members, members));
             self.members.clone_from(members);
         }
     }
@@ -76,14 +76,14 @@ impl Reports {
     /// Reports a snapshot that covers the log up to this slot.
     pub(super) fn snapshot_written(&mut self, slot: u64) {
         if self.snapshot.allows(Instant::now()) {
-            info!("a snapshot is written: it has the log up to entry {slot}");
+            info!("wrote a snapshot up to log index {slot}");
         }
     }
 
     /// Reports a synced transaction if it was slow.
     pub(super) fn synced(&mut self, took: Duration) {
         if took > SLOW_SYNC && self.slow_sync.allows(Instant::now()) {
-            info!("a write to the disk took {} ms, and clients had to wait for it", took.as_millis());
+            info!("slow disk: a synced write took {} ms and delayed clients", took.as_millis());
         }
     }
 }
@@ -99,19 +99,19 @@ fn described(cluster: &Cluster) -> String {
 fn leader_line(strong: &Strong, me: NodeId, before: Option<(NodeId, Ballot)>) -> String {
     let members = strong.log().membership().addresses();
     if let Some((leader, epoch)) = strong.leader() {
-        let whose = if leader == me { ", which is this node," } else { "" };
-        return format!("{}{whose} leads, in epoch {}", named(leader, members), epoch.round);
+        let whose = if leader == me { " (this node)" } else { "" };
+        return format!("{}{whose} is the leader in epoch {}", named(leader, members), epoch.round);
     }
     let Some((leader, _)) = before else { return "no leader is known".to_owned() };
     let status = strong.bully().status();
     let why = if !status.eligible {
-        "this node does not hear a majority of the members"
+        "this node cannot reach a majority of the members"
     } else if leader == me || status.hears.contains(&leader) {
-        "it has stepped down"
+        "it stepped down"
     } else {
-        "it is not heard any more"
+        "it is unreachable"
     };
-    format!("no leader is known: {} led, and {why}", named(leader, members))
+    format!("no leader is known: the leader was {}, but {why}", named(leader, members))
 }
 
 /// The differences between two memberships.

@@ -1,5 +1,5 @@
-//! Writes the states of snapshots, each in a new thread that ends with it. This takes time and is rare, and there is
-//! never more than one at once.
+//! Writes each snapshot in a short-lived thread of its own. Snapshots are slow and rare, and at most one is written at
+//! a time.
 
 use std::io;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl SnapshotWriter {
         let run = move || {
             let written = match write(own.state()) {
                 Err(error @ StoreError::NoRoom { .. }) => {
-                    warn!("no snapshot: {error}");
+                    warn!("cannot write a snapshot: {error}");
                     None
                 }
                 // After another error the store tries to write the state itself. If it fails too, the node stops.
@@ -48,7 +48,7 @@ impl SnapshotWriter {
             _ = inputs.send(Input::StateWritten(written));
         };
         if let Err(error) = self.spawn(run) {
-            warn!("no thread could be started for a snapshot, so everything waits for it: {error}");
+            warn!("cannot start the snapshot thread: {error}; the snapshot will block the driver");
             _ = self.inputs.send(Input::StateWritten(Some(Box::new(due))));
         }
     }
@@ -66,7 +66,7 @@ impl SnapshotWriter {
             // On Linux each thread has a priority of its own. Elsewhere this would change the whole process.
             #[cfg(target_os = "linux")]
             if let Err(error) = setpriority_process(None, NICENESS) {
-                synod_base::debug!("a snapshot is written at the usual priority: {error}");
+                synod_base::debug!("cannot lower the priority of the snapshot thread: {error}");
             }
             run();
         };

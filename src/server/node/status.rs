@@ -171,28 +171,30 @@ impl RecoveryStatus {
         let mut parts: Vec<String> = Vec::new();
         if !self.blank_until.is_empty() {
             parts.push(format!(
-                "is empty, and has yet to hear from {} that they are empty too and have the same --member list",
+                "has no state and is waiting for {} to confirm that they have none either and use the same --member \
+                 list",
                 names(&self.blank_until)
             ));
         }
         for ForgottenRow { part, waits_for, needed } in &self.forgotten {
             let from = match &waits_for[..] {
-                [] => "there is no other member to tell it".to_owned(),
-                nodes => format!("needs to be told by {needed} others, and waits for {}", names(nodes)),
+                [] => "there is no other member to recover it from".to_owned(),
+                nodes => format!("recovery needs responses from {needed} other members, waiting for {}", names(nodes)),
             };
-            parts.push(format!("may have forgotten what it stored of '{part}': {from}"));
+            parts.push(format!("may have lost its '{part}' state: {from}"));
         }
         for GapRow { first, last } in &self.gaps {
-            parts.push(format!("lacks the entries {first} to {last} of its log, which are damaged"));
+            parts.push(format!("is missing log entries {first} to {last}, which are corrupt"));
         }
         if parts.is_empty() && host.strong().is_some_and(|strong| strong.log().members().len() == 1) {
-            return Some(format!("{me} has just started alone, and listens for former peers for a moment").into());
+            return Some(format!("{me} has just started alone and is waiting briefly for former peers").into());
         }
         if parts.is_empty() {
-            parts.push("is still taking over the log of another node".to_owned());
+            parts.push("is still copying the replicated log from another node".to_owned());
         }
         let text = format!(
-            "{me} {}; start the nodes that are down; if nobody has it any more, 'synod recover' on the stopped node gives it up",
+            "{me} {}; start the nodes that are down; if no node has the data, stop this node and run 'synod recover' \
+             to accept the loss",
             parts.join("; it ")
         );
         Some(text.into())
@@ -202,9 +204,8 @@ impl RecoveryStatus {
 /// Why a node that knows nothing yet hears no other node in this generation, and what an operator can do about it.
 pub(super) fn left_behind(me: NodeId, generation: u64, later: u64) -> String {
     format!(
-        "{me} knows nothing yet and is in generation {generation} of its cluster, and other nodes are in generation {later}, \
-         because their cluster was restored from a backup: if this node belongs to it, start it again with --generation \
-         {later}"
+        "{me} has no state and is in generation {generation}, but other nodes are in generation {later} because their \
+         cluster was restored from a backup; if this node belongs to it, restart it with --generation {later}"
     )
 }
 

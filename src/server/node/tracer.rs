@@ -1,5 +1,4 @@
-//! The tracer: it records what the driver does in the node's ring of events. Each record is one event of the node's
-//! logical clocks.
+//! Records the driver's actions in the node's trace ring. Each record is one event of the node's logical clocks.
 
 use std::sync::Arc;
 
@@ -71,7 +70,7 @@ impl Tracer {
         let Some(before) = self.view.replace(view).filter(|before| *before != view) else { return };
         let hears = || {
             let nodes: Vec<String> = status.hears.iter().map(ToString::to_string).collect();
-            format!("hears {}", if nodes.is_empty() { "nobody".to_owned() } else { nodes.join(", ") })
+            format!("reaches {}", if nodes.is_empty() { "no peer".to_owned() } else { nodes.join(", ") })
         };
         let mut record = |name: &'static str, ballot: Option<Ballot>| {
             self.ring

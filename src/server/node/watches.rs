@@ -1,8 +1,8 @@
-//! Clients' calls that wait for a change.
+//! Client calls that wait for a change (long polls).
 //!
-//! A change wakes only the calls that wait for its topic, so that thousands of calls can wait beside a busy log.
+//! A change wakes only the calls that watch its topic, so thousands of calls can wait while the replicated log is busy.
 //!
-//! Checks may be expensive, so they wait in a queue, of which each turn takes one time slice.
+//! Checks can be expensive, so they are queued, and each driver turn runs them for one time slice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! What nodes say to each other, byte for byte: as calls, as answers, and several at once.
+//! Messages between nodes, byte for byte: as requests, as responses, and batched.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -39,7 +39,7 @@ fn calls_between_nodes_are_what_they_were() {
 
 #[test]
 fn calls_between_nodes_are_heard_as_they_were_said() {
-    let speaker = "8000 to 8001, generation 3, clock 17 8000:12,8001:4, life 0.3.4711.120 8002:8589934599";
+    let speaker = "8000 to 8001, generation 3, clock 17 8000:12,8001:4, identity 0.3.4711.120 8002:8589934599";
     for message in calls() {
         let body = exchange::sent(std::slice::from_ref(&message));
         assert_eq!(exchange::heard(&body), Ok((message, speaker.to_owned())), "{body}");

@@ -1,4 +1,4 @@
-//! The methods and the faults, as `system.*` and `synod.faults` tell of them, and who may call which method where.
+//! The methods and faults as `system.*` and `synod.faults` report them, and the role and kind of node that each needs.
 
 use std::fmt::Write as _;
 

@@ -1,30 +1,30 @@
-//! What must stay as it is while the code behind it changes: golden files in `tests/record/`, one for each surface.
+//! Golden files in `tests/record/` that pin the external behaviour, one per interface.
 //!
-//! | file | what it has |
+//! | file | content |
 //! |---|---|
-//! | `messages.xml`, `answers.xml` | what nodes say to each other, byte for byte |
-//! | `odd_messages.txt` | what is refused of that, and what is heard all the same |
-//! | `methods.txt` | the methods and the faults, as `system.*` and `synod.faults` tell them |
-//! | `traces.txt`, `traces_1000.txt` | what simulated clusters do (`src/sim/tests/record.rs`) |
+//! | `messages.xml`, `answers.xml` | requests and responses between nodes, byte for byte |
+//! | `odd_messages.txt` | which unusual messages are rejected, and which are accepted |
+//! | `methods.txt` | the methods and the faults, as `system.*` and `synod.faults` report them |
+//! | `traces.txt`, `traces_1000.txt` | traces of simulated clusters (`src/sim/tests/record.rs`) |
 //! | `node_5.sql` | a node's database (`src/store/tests/record.rs`) |
-//! | `kills.txt` | which seed has killed each mutant (`src/sim/tests/mutants/search.rs`) |
-//! | `help.txt` | what the program says about itself (`client/record.rs`) |
+//! | `kills.txt` | the seed that killed each mutant (`src/sim/tests/mutants/search.rs`) |
+//! | `help.txt` | the program's help (`client/record.rs`) |
 //!
-//! The README and the guide are golden files, too, where a table repeats definitions: between `<!-- made from PATH -->`
-//! and `<!-- end -->`. `tables` makes those of the library, `client/record.rs` those of the program.
+//! The README and the guide are golden files too, where a table repeats definitions: between `<!-- made from PATH -->`
+//! and `<!-- end -->`. `tables` generates the library's tables, `client/record.rs` the program's.
 //!
-//! The tests reach the transport through [`crate::rpc::exchange`] only, and name the messages in [`samples`] only. A change that
-//! moves or renames something adapts these two; the files stay.
+//! The tests use the transport only through [`crate::rpc::exchange`], and name messages only in [`samples`]. A
+//! refactoring adapts these two and leaves the files unchanged.
 //!
-//! After a change that is wanted, this writes all files again, in some minutes; without the last two words, in seconds, all
-//! but the two of the simulation:
+//! After an intended change, this command regenerates all files in a few minutes. Without its last two words it takes
+//! seconds and skips the two simulation files:
 //!
 //! ```text
 //! UPDATE_GOLDENFILES=1 cargo test --lib --bins record:: -- --include-ignored
 //! ```
 //!
-//! Then review `git diff`. Other versions of the program speak to this one, and nodes keep their databases: a
-//! difference in the first three files or in that of the database needs a good reason, and an answer for who has the old one.
+//! Then review `git diff`. Other releases talk to this one, and nodes keep their databases across upgrades: a change to
+//! the first three files or to the database needs a good reason and an upgrade path.
 
 mod messages;
 mod methods;

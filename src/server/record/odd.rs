@@ -1,5 +1,4 @@
-//! What nodes of today do not say: what of it is refused, and what is heard all the same, since nodes of other versions and
-//! guests may say it.
+//! Messages that this release never sends, but other releases and guests might: which are rejected, and which accepted.
 
 use std::fmt::Write as _;
 
@@ -34,7 +33,7 @@ fn envelope(more: &[(&str, &str)]) -> String {
 fn outcome(body: &str) -> String {
     match exchange::heard(body) {
         Err(code) => format!("refused with fault {code}"),
-        Ok((message, speaker)) => format!("heard from {speaker}, as\n{}", exchange::sent(&[message])),
+        Ok((message, speaker)) => format!("accepted from {speaker}, as\n{}", exchange::sent(&[message])),
     }
 }
 
@@ -93,7 +92,7 @@ fn about_others() -> Vec<(&'static str, String)> {
         ("an overlay's message", said("dht.message", &[("dht", &find(&[("key", "<string>k</string>")]))])),
         ("an overlay's message without its key", said("dht.message", &[("dht", &find(&[]))])),
         ("an overlay's message of no known kind", said("dht.message", &[("dht", &unknown)])),
-        ("an unknown part of the memory", said("recovery.inquire", &[("part", "<string>all</string>")])),
+        ("an unknown part of the state", said("recovery.inquire", &[("part", "<string>all</string>")])),
         ("an unknown method", said("log.guess", &[epoch])),
     ]
 }

@@ -1,4 +1,4 @@
-//! Each message that nodes send each other, with all that may be absent there once, and absent once.
+//! A sample of every message between nodes, with each optional member present once and absent once.
 
 mod complete;
 mod overlays;

@@ -1,20 +1,19 @@
-//! The audit log: what administrators did, and who was refused what.
+//! The audit log: administrators' actions and refused calls.
 //!
-//! Each is one JSON object in one line of the log, under the target `audit`:
+//! Each record is one JSON object on one line of the diagnostic log, under the target `audit`:
 //!
-//! | member | what it is |
+//! | member | meaning |
 //! |---|---|
-//! | `caller` | the name in its credentials; absent if it has none, or if the node does not know the name |
-//! | `address` | where it called from |
+//! | `caller` | the user's name; absent if the client is unauthenticated |
+//! | `address` | the client's IP address |
 //! | `method` | absent if the node did not read the call |
-//! | `objects` | the names that the call concerned, as in rules; the first 16 |
-//! | `outcome` | `done`; `refused`; `failed` without effect; or `unknown`, if the call may have had its effect |
-//! | `fault` | the code of the fault that the caller got |
-//! | `unlogged` | how many refusals of callers without a name had no line since the last one |
+//! | `objects` | the first 16 names that the call concerned, written as in access rules |
+//! | `outcome` | `done`; `refused`; `failed` (definite); or `unknown` (indefinite) |
+//! | `fault` | the fault code returned to the client |
+//! | `unlogged` | the number of refusals of unauthenticated clients suppressed since the last one logged |
 //!
-//! Values never stand in it, nor the parameters of calls. Callers without a name can cause one line a second. All
-//! others have a name that an administrator gave them, and each line of theirs is written: if the log cannot take it now,
-//! it waits.
+//! Values and call parameters are never logged. Unauthenticated clients cause at most one line per second. Records of
+//! authenticated users are never dropped: if the diagnostic log is busy, they wait.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Bounds the results that the calls of one multicall produce.
 //!
-//! The driver answers all calls of a multicall before the response is written, so the limit on the response alone would
-//! bound neither memory nor driver time. Each result is charged to a shared budget as soon as it exists. Once that is
-//! spent, large results are dropped and reads are skipped.
+//! The driver completes all calls of a multicall before the response is written, so the limit on the response alone
+//! would bound neither memory use nor driver time. Each result is charged to a shared budget as soon as it exists. Once
+//! that is spent, large results are dropped and reads are skipped.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,5 +1,4 @@
-//! A client of a node's XML-RPC interface. The shell, the tests and the benchmarks use it, and connections between
-//! nodes with TLS.
+//! An XML-RPC client for a node, used by the shell, the tests, the benchmarks, and peer connections over TLS.
 
 use std::fmt;
 use std::fs;
@@ -113,7 +112,7 @@ fn read_certificates(path: &Path) -> io::Result<(Vec<Certificate<'static>>, Vec<
         }
     }
     if certificates.is_empty() {
-        let what = not_a_certificate(&pem).unwrap_or("there is no certificate in it");
+        let what = not_a_certificate(&pem).unwrap_or("the file contains no certificate");
         return Err(io::Error::other(what));
     }
     Ok((certificates, pem))
@@ -161,16 +160,16 @@ pub enum CallError {
     #[error("cannot connect: {0}")]
     Unreachable(Error),
     /// Indefinite: the call was sent, and no answer came.
-    #[error("no answer: {0}")]
+    #[error("no response: {0}")]
     NoAnswer(Error),
     /// The answer has another HTTP status than 200. A node that answers 401, 403, 429 or 503 has not read the call.
     #[error("{}", status_hint(*.0))]
     Status(u16),
     /// The answer is not XML-RPC over HTTP.
-    #[error("not an XML-RPC answer: {0}")]
+    #[error("not an XML-RPC response: {0}")]
     Garbled(String),
     /// The arguments cannot be expressed in XML-RPC; nothing was sent.
-    #[error("the arguments cannot be sent: {0}")]
+    #[error("cannot encode the arguments: {0}")]
     Arguments(#[from] EncodeError),
 }
 
@@ -389,10 +388,10 @@ pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<Result<T, Fault
 /// Describes an HTTP status other than 200.
 pub(super) fn status_hint(status: u16) -> String {
     let hint = match status {
-        401 => ": the node does not know this name and secret, or none was given",
+        401 => ": missing or wrong user name or secret",
         403 => ": the node does not serve calls under this host name",
         429 => ": too many wrong secrets came from this address",
-        503 => ": the node has too many callers now",
+        503 => ": the node is overloaded",
         _ => "",
     };
     format!("HTTP status {status}{hint}")

@@ -105,7 +105,7 @@ fn wait_for_id(handle: &Handle) -> Result<Arc<str>, Fault> {
     }
     let node = handle.node_info.id;
     Err(UNAVAILABLE
-        .fault(format!("unavailable: {node} does not know its cluster's ID yet; nothing was done; ask another node")))
+        .fault(format!("unavailable: {node} does not know its cluster's ID yet; nothing was done; try another node")))
 }
 
 /// Adds the header to a reply, if there is an ID.

@@ -92,7 +92,7 @@ pub(crate) fn sent(messages: &[Message]) -> String {
 pub(crate) fn heard(body: &str) -> Result<(Message, String), i32> {
     match request(body).map_err(|fault| fault.code)? {
         Request::Message { message, envelope } => Ok((message, speaker(envelope))),
-        request => panic!("{request:?} is no message"),
+        request => panic!("{request:?} is not a message"),
     }
 }
 
@@ -107,7 +107,7 @@ fn request(body: &str) -> Result<Request, Fault> {
 fn speaker(envelope: Option<Envelope>) -> String {
     let Some(Envelope { from, to, generation, clock, life, .. }) = envelope else { return "a guest".to_owned() };
     let clock = clock.map_or_else(String::new, |clock| format!(", clock {clock}"));
-    let life = life.map_or_else(String::new, |life| format!(", life {life}"));
+    let life = life.map_or_else(String::new, |life| format!(", identity {life}"));
     format!("{from} to {to}, generation {generation}{clock}{life}")
 }
 

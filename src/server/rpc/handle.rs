@@ -1,4 +1,4 @@
-//! The handle through which connections' threads reach the driver.
+//! The handle through which the HTTP threads reach the driver.
 
 use std::path::PathBuf;
 use std::sync::Arc;

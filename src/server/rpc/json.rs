@@ -1,7 +1,8 @@
-//! Calls with JSON: `POST /v1/<method>` with an array of parameters, or an object that names them.
+//! JSON calls: `POST /v1/<method>` with an array of positional parameters or an object of named ones.
 //!
-//! Only the form differs from XML-RPC. The parameters become the values that `system.multicall` has, too. The reply is
-//! the XML-RPC reply, rewritten: so each answer and each fault is the same, whichever way a client asks.
+//! Only the encoding differs from XML-RPC. The parameters are converted to the untyped values that `system.multicall`
+//! also uses, and the response is the XML-RPC response converted to JSON, so results and faults are the same either
+//! way.
 
 use std::mem;
 
@@ -62,7 +63,7 @@ pub(super) fn parameters(method: &Method, body: &[u8], limits: &Limits) -> Resul
             for (parameter, name) in places {
                 match named.remove(name) {
                     None if !parameter.is_optional => {
-                        return Err(invalid(format!("the parameter '{name}' is missing")));
+                        return Err(invalid(format!("missing parameter '{name}'")));
                     }
                     // An optional parameter that is nil counts as missing.
                     value => values.push(value.unwrap_or_default()),
@@ -70,12 +71,12 @@ pub(super) fn parameters(method: &Method, body: &[u8], limits: &Limits) -> Resul
             }
             match named.keys().next() {
                 None => Ok(values),
-                Some(name) => Err(invalid(format!("there is no parameter '{}'", name.escape_debug()))),
+                Some(name) => Err(invalid(format!("unknown parameter '{}'", name.escape_debug()))),
             }
         }
         _ => Err(Fault {
             code: -32600,
-            string: "a call is an array of parameters, or an object that names them".to_owned(),
+            string: "expected an array of positional parameters or an object of named ones".to_owned(),
         }),
     }
 }
@@ -101,7 +102,7 @@ fn rewritten(reply: Reply, preserved: &[&str]) -> Reply {
     let json = match xmlrpc::from_response::<Value>(&reply.body, &limits) {
         Ok(Ok(value)) => Reply::new(200_u16, "application/json", xmlrpc::to_json_preserving(&value, preserved)),
         Ok(Err(fault)) => problem(&fault),
-        Err(error) => problem(&Fault { code: -32603, string: format!("the result cannot be sent: {error}") }),
+        Err(error) => problem(&Fault { code: -32603, string: format!("cannot encode the result: {error}") }),
     };
     cluster_id::with_id(json, reply.header(cluster_id::HEADER))
 }

@@ -1,4 +1,4 @@
-//! The lab's methods: gates that hold messages, links that fail on demand, and the trace of events.
+//! The lab's methods: gates that hold messages, injected link faults, and the event trace.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,18 +50,15 @@ impl<'de> Deserialize<'de> for GateKind {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
         let kind = name.parse().map_err(|()| {
-            D::Error::custom(
-                "a gate holds one of the methods prepare, accept, commit and learn, another one of nodes among themselves, \
-                 or all",
-            )
+            D::Error::custom("expected prepare, accept, commit, learn, another method between nodes, or all")
         })?;
         Ok(Self(kind))
     }
 }
 
 method! {
-    /// Holds this node's messages of one kind (prepare, accept, commit, learn; a method of nodes among themselves, such as
-    /// register.store; or all) to one node, itself included, until released or until ttl_ms (default 30000) have passed.
+    /// Holds this node's messages of one kind (prepare, accept, commit, learn; another method between nodes, such as
+    /// register.store; or all) to one node, possibly itself, until they are released or ttl_ms (default 30000) expires.
     /// Returns held (int).
     lab admin(Node to) "lab.gate.hold" as GateHold(method: GateKind, to: NodeId, ttl_ms: Option<u32>) -> Held
 }
@@ -79,10 +76,10 @@ impl Method for GateHold {
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Held>, Fault> {
         let ttl = Duration::from_millis(self.ttl_ms.unwrap_or(DEFAULT_GATE_TTL_MS).into());
         if ttl > MAX_GATE_TTL {
-            return Err(BAD_OPTION.fault("ttl_ms is above 600000"));
+            return Err(BAD_OPTION.fault("ttl_ms must be at most 600000"));
         }
         if !handle.peers.knows(self.to) {
-            return Err(BAD_OPTION.fault(format!("{} is no member of this cluster", self.to)));
+            return Err(BAD_OPTION.fault(format!("{} is not a member of this cluster", self.to)));
         }
         handle.peers.gates().hold(self.method.0, self.to, ttl);
         Ok(Plan::Answer(Ok(Held { held: 0 })))
@@ -90,8 +87,8 @@ impl Method for GateHold {
 }
 
 method! {
-    /// Sends what a gate holds and opens it; with count (int) only the first so many, and the gate stays closed. Returns
-    /// released (int).
+    /// Opens a gate and sends the messages that it holds; with count (int), sends only that many and leaves the gate
+    /// closed. Returns released (int).
     lab admin(Node to) "lab.gate.release" as GateRelease(method: GateKind, to: NodeId, count: Option<u32>) -> Released
 }
 
@@ -124,7 +121,7 @@ fn release(handle: &Handle, messages: Vec<Outgoing>) -> Result<Plan<Released>, F
 }
 
 method! {
-    /// Waits until a gate holds count messages. Returns held (int), which is less if the time was up.
+    /// Waits until a gate holds count messages. Returns held (int), which is less than count after a timeout.
     lab admin reads "lab.gate.wait" as GateWait(method: GateKind, to: NodeId, count: u32, timeout_ms: u32) -> Held
 }
 
@@ -134,7 +131,7 @@ impl Method for GateWait {
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Held>, Fault> {
         let timeout = Duration::from_millis(self.timeout_ms.into());
         if timeout > MAX_DEADLINE {
-            return Err(BAD_OPTION.fault("timeout_ms is above 60000"));
+            return Err(BAD_OPTION.fault("timeout_ms must be at most 60000"));
         }
         let handle = Arc::clone(handle);
         Ok(Plan::Wait(Box::new(move || {
@@ -145,7 +142,7 @@ impl Method for GateWait {
 }
 
 method! {
-    /// The gates that stand: an array of structs of method, to and held (int).
+    /// Lists the closed gates: an array of structs of method, to and held (int).
     lab admin reads "lab.gate.list" as GateList() -> [GateRow]
 }
 
@@ -174,7 +171,7 @@ impl Method for GateList {
 }
 
 method! {
-    /// Opens all gates of this node and sends what they held. Returns released (int).
+    /// Opens all gates of this node and sends the held messages. Returns released (int).
     lab admin "lab.gate.clear" as GateClear() -> Released
 }
 
@@ -187,7 +184,7 @@ impl Method for GateClear {
 }
 
 method! {
-    /// The message that this node's gates have held the longest: held (boolean) and, if there is one, method, to and
+    /// Returns the oldest message held by this node's gates: held (boolean) and, if there is one, method, to and
     /// waiting_ms (int). lab.gate.release(method, to, 1) sends it.
     lab admin reads "lab.gate.next" as GateNext() -> NextRow
 }
@@ -223,8 +220,8 @@ impl Method for GateNext {
 }
 
 method! {
-    /// Nothing that this node says reaches another, be it a call or the answer to one, until healed or until ttl_ms (default
-    /// 300000) have passed. What the other says still arrives. Returns what lab.link.list returns.
+    /// Cuts the link to another node in one direction: this node's requests and responses are lost until the link is
+    /// healed or ttl_ms (default 300000) expires. Returns the same as lab.link.list.
     lab admin(Node to) "lab.link.cut" as LinkCut(to: NodeId, ttl_ms: Option<u32>) -> Vec<LinkRow>
 }
 
@@ -242,8 +239,8 @@ fn links(handle: &Handle) -> Result<Plan<Vec<LinkRow>>, Fault> {
 }
 
 method! {
-    /// All that this node says reaches another so much later, until healed or until ttl_ms (default 300000) have passed.
-    /// Returns what lab.link.list returns.
+    /// Delays this node's messages to another node by delay_ms, until the link is healed or ttl_ms (default 300000)
+    /// expires. Returns the same as lab.link.list.
     lab admin(Node to) "lab.link.delay" as LinkDelay(to: NodeId, delay_ms: u32, ttl_ms: Option<u32>) -> Vec<LinkRow>
 }
 
@@ -253,7 +250,9 @@ impl Method for LinkDelay {
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
         let (ttl, delay) = (checked(handle, self.to, self.ttl_ms)?, Duration::from_millis(self.delay_ms.into()));
         if delay > MAX_DELAY {
-            return Err(BAD_OPTION.fault(format!("delay_ms is above {}; nothing was done", MAX_DELAY.as_millis())));
+            return Err(
+                BAD_OPTION.fault(format!("delay_ms must be at most {}; nothing was done", MAX_DELAY.as_millis()))
+            );
         }
         handle.peers.links().delay(self.to, delay, ttl);
         links(handle)
@@ -261,8 +260,8 @@ impl Method for LinkDelay {
 }
 
 method! {
-    /// So many of a hundred messages of this node to another are lost, by chance, until healed or until ttl_ms (default
-    /// 300000) have passed. Returns what lab.link.list returns.
+    /// Drops a random percentage of this node's messages to another node, until the link is healed or ttl_ms (default
+    /// 300000) expires. Returns the same as lab.link.list.
     lab admin(Node to) "lab.link.drop" as LinkDrop(to: NodeId, percent: u32, ttl_ms: Option<u32>) -> Vec<LinkRow>
 }
 
@@ -272,14 +271,14 @@ impl Method for LinkDrop {
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
         let ttl = checked(handle, self.to, self.ttl_ms)?;
         let percent = u8::try_from(self.percent).ok().filter(|percent| *percent <= 100);
-        let percent = percent.ok_or_else(|| BAD_OPTION.fault("percent is above 100; nothing was done"))?;
+        let percent = percent.ok_or_else(|| BAD_OPTION.fault("percent must be at most 100; nothing was done"))?;
         handle.peers.links().lose(self.to, percent, ttl);
         links(handle)
     }
 }
 
 method! {
-    /// Ends what is wrong with the link to one node, or with all links of this node. Returns healed (int).
+    /// Heals the link to one node, or all links of this node. Returns healed (int).
     lab admin "lab.link.heal" as LinkHeal(to: Option<NodeId>) -> Healed
 }
 
@@ -300,8 +299,8 @@ impl Method for LinkHeal {
 }
 
 method! {
-    /// The links of this node with which something is wrong: an array of structs of to, cut (boolean), delay_ms (int),
-    /// drop_percent (int), those two only if they are set, and ttl_ms (int).
+    /// Lists this node's faulty links: an array of structs of to, cut (boolean), delay_ms (int, if set), drop_percent
+    /// (int, if set) and ttl_ms (int).
     lab admin reads "lab.link.list" as LinkList() -> [LinkRow]
 }
 
@@ -401,24 +400,25 @@ fn checked(handle: &Handle, to: NodeId, ttl_ms: Option<u32>) -> Result<Duration,
     is_other(handle, to)?;
     let ttl = Duration::from_millis(ttl_ms.unwrap_or(DEFAULT_TTL_MS).into());
     if ttl > MAX_TTL {
-        return Err(BAD_OPTION.fault(format!("ttl_ms is above {}; nothing was done", MAX_TTL.as_millis())));
+        return Err(BAD_OPTION.fault(format!("ttl_ms must be at most {}; nothing was done", MAX_TTL.as_millis())));
     }
     Ok(ttl)
 }
 
 fn is_other(handle: &Handle, to: NodeId) -> Result<(), Fault> {
     if to == handle.node_info.id {
-        return Err(NO_LINK.fault(format!("{to} is this node, which always hears itself; nothing was done")));
+        return Err(NO_LINK.fault(format!("{to} is this node, which has no link to itself; nothing was done")));
     }
     if !handle.peers.knows(to) {
-        return Err(NO_LINK.fault(format!("{to} is no member of this cluster; nothing was done")));
+        return Err(NO_LINK.fault(format!("{to} is not a member of this cluster; nothing was done")));
     }
     Ok(())
 }
 
 method! {
-    /// Begins a proposal of a race in the instance default, and does not wait for its end. The proposer uses no clock: it waits
-    /// for held messages until a restart, and answers each rejection at once with a new ballot. Returns true.
+    /// Starts a race's proposal in the instance default without waiting for the outcome. The proposer has no timeouts:
+    /// it waits for held messages until a restart, and retries immediately with a new ballot after each rejection.
+    /// Returns true.
     lab admin "lab.propose" as StartProposal(value: Value) -> bool as "boolean"
 }
 
@@ -442,11 +442,12 @@ impl Method for StartProposal {
 }
 
 method! {
-    /// What happened at this node, from the event of the number since on, at most limit (0 to 1000) events. Returns node, on
-    /// (boolean), next (int, the since to go on with), last (int, the number of the next event to come), lost (int, how many
-    /// are no longer kept: of the last 65536 each is), now_us (int, the node's time) and events: an array of structs of seq,
+    /// Returns this node's trace: at most limit (0 to 1000) events, starting at the number since. The result has node,
+    /// on (boolean), next (int, since for the next call), last (int, the number of the next event to be recorded), lost
+    /// (int, requested events already discarded; the last 65536 are kept), now_us (int, the node's clock) and events:
+    /// an array of structs of seq,
     /// us, clock ('8000:12,8001:4'), kind, text and, where they apply, message, peer, name, instance, ballot, value,
-    /// accepted, promised, counter, entries, committed and note.
+    /// accepted, promised, `counter` (a log index), entries, committed and note.
     admin reads "lab.trace" as Trace(since: u64, limit: u32) -> TracePage
 }
 
@@ -474,7 +475,7 @@ impl Method for Trace {
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<TracePage>, Fault> {
         if self.limit > MAX_EVENTS {
-            return Err(BAD_OPTION.fault(format!("limit is above {MAX_EVENTS}; ask for the rest with next")));
+            return Err(BAD_OPTION.fault(format!("limit must be at most {MAX_EVENTS}; use next to fetch the rest")));
         }
         let page = handle.ring.since(self.since, self.limit as usize);
         Ok(Plan::Answer(Ok(TracePage {
@@ -490,7 +491,7 @@ impl Method for Trace {
 }
 
 method! {
-    /// Writes a text of at most 200 bytes into this node's trace, as an event of the kind note with the name Mark. Returns true.
+    /// Adds a string of at most 200 bytes to this node's trace, as an event of kind note named Mark. Returns true.
     lab admin "lab.trace.mark" as TraceMark(text: String) -> bool as "boolean"
 }
 
@@ -504,7 +505,7 @@ impl Method for TraceMark {
 }
 
 method! {
-    /// Forgets what happened at this node. Returns next (int).
+    /// Clears this node's trace. Returns next (int).
     admin "lab.trace.clear" as TraceClear() -> Cleared
 }
 
@@ -525,7 +526,7 @@ impl Method for TraceClear {
 }
 
 method! {
-    /// Whether this node keeps what happens from now on; what it has stays. Returns on (boolean).
+    /// Turns tracing on or off; recorded events are kept. Returns on (boolean).
     admin "lab.trace.switch" as TraceSwitch(on: bool) -> Switched
 }
 

@@ -1,5 +1,5 @@
-//! The transport: XML-RPC over HTTP, in ([`http`]) and out ([`peers`]), and the methods in between. Clients may also call
-//! with JSON (`json`).
+//! XML-RPC over HTTP: the server ([`http`]), the connections to [`peers`], and the methods. Clients may also call with
+//! JSON (`json`).
 
 pub mod access;
 pub(crate) mod audit;

@@ -1,9 +1,9 @@
-//! `system.multicall`: several calls in one request. The node reads all of them, starts all of them, and answers them
+//! `system.multicall`: several calls in one request. The node decodes them all, starts them, and returns the results
 //! together.
 //!
-//! The node reads the calls directly from the text if all of them are valid and name their method first, as nodes and
-//! most clients write them. Otherwise it reads them again as untyped values, so that each invalid call gets its own
-//! fault and the others run.
+//! If every call is valid and names its method first, as nodes and most clients do, the calls are decoded directly from
+//! the XML. Otherwise they are decoded again as untyped values, so that each invalid call gets its own fault and the
+//! others run.
 
 use std::borrow::Cow;
 use std::marker::PhantomData;
@@ -93,8 +93,8 @@ pub(super) fn write(
 /// An internal error rather than a definite fault: the call had its effect, and only its result is missing.
 pub(super) fn too_much(output_bytes: usize) -> Fault {
     let string = format!(
-        "the call was made, but its result is left out: the results of a multicall may have {output_bytes} bytes together; \
-         ask for fewer at once"
+        "the call was executed, but its result was omitted: the results of a multicall are limited to {output_bytes} \
+         bytes in total; send fewer calls at once"
     );
     Fault { code: -32603, string }
 }
@@ -159,7 +159,7 @@ fn one_of_many(mut call: Value) -> Result<OneCall, Fault> {
     };
     let method = Method::known(&name)?;
     if method.is_multicall() {
-        return Err(Fault { code: -32603, string: "a multicall cannot hold a multicall".to_owned() });
+        return Err(Fault { code: -32603, string: "multicalls cannot be nested".to_owned() });
     }
     let request = method.read_values(params)?;
     Ok(OneCall { method, request })
@@ -188,7 +188,7 @@ impl<'de> Deserialize<'de> for OneCall {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<OneCall, A::Error> {
-                let again = || A::Error::custom("to be read untyped");
+                let again = || A::Error::custom("needs untyped decoding");
                 if members.next_key()? != Some("methodName") {
                     return Err(again());
                 }
@@ -291,7 +291,7 @@ impl<'de, E: serde::de::Error> Deserializer<'de> for Missing<E> {
     type Error = E;
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, E> {
-        Err(E::custom("to be read untyped"))
+        Err(E::custom("needs untyped decoding"))
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {

@@ -1,4 +1,4 @@
-//! The methods about a node itself: its state, its restart, and its process.
+//! Methods on the node itself: status, restart, and process control.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,15 +33,15 @@ methods! {
 }
 
 method! {
-    /// How this node is: node, address, members, founders (the acceptors of single values and registers),
-    /// handoff (whether they still differ from the members), cluster_id, initial_members, members_without_contacts, mode,
-    /// generation, restarts, resets, uptime_ms, counters, log (what bully.status returns), disk (only if that is full: 'reserve' while
-    /// writes are refused, 'full' while nothing can be saved), certificate_expiry_s (only with TLS: the seconds until
-    /// its certificate expires), register_quorum (the larger of its read and write quorums, if it has registers),
-    /// formats (for each stored format, reads_from and writes: the oldest version that it reads and the one that it writes),
-    /// and per instance what it promised, accepted and knows to be decided: of the one named,
-    /// or of the first hundred if none is, or ''; a caller with rules sees only those that they name. Options: i8
-    /// (boolean: false for an answer without i8, not even in the values).
+    /// Returns this node's status: node, address, members, `founders` (the acceptors of Paxos instances and registers),
+    /// handoff (whether the acceptors still differ from the members), cluster_id, initial_members,
+    /// members_without_contacts, mode, generation, restarts, resets, uptime_ms, `counters`, log (as from bully.status),
+    /// disk (only if full: 'reserve' while writes are rejected, 'full' while nothing can be persisted),
+    /// certificate_expiry_s (only with TLS: seconds until the certificate expires), register_quorum (the larger of the
+    /// read and write quorums, if it has registers), formats (for each stored format, reads_from and writes: the oldest
+    /// version read and the version written), and the promised, accepted and learned state of the named instance, or of
+    /// the first 100 if the name is omitted or ''. A user with access rules sees only the instances that they allow.
+    /// Options: i8 (boolean: false for a response without i8, even in values).
     public "status" as AskStatus(instance: Option<InstanceName>; options: AnswerOptions) -> Status
 }
 
@@ -264,9 +264,10 @@ fn instance_row(status: InstanceStatus) -> InstanceRow {
 }
 
 method! {
-    /// Makes this lab node forget what it promised, accepted and decided: nothing said of that before acts after. Keys, files,
-    /// boards and locks stay. Restart all nodes of the lab; those that are not told follow when they hear of it. Options: all
-    /// (boolean: true wipes everything, and begins a new generation). Returns generation (int) and message.
+    /// Deletes this lab node's promises, accepted values and learned values; earlier messages about them have no effect
+    /// afterwards. Keys, files, boards and locks are kept. Restart all nodes of the lab; a node that is not called
+    /// follows when another contacts it. Options: all (boolean: true wipes everything and starts a new generation).
+    /// Returns generation (int) and message.
     lab admin "restart" as Restart(; options: RestartOptions) -> Restarted
 }
 
@@ -305,9 +306,9 @@ impl Method for Restart {
 }
 
 method! {
-    /// Deletes the promises, acceptances and decision of the instance default in this lab. Other instances, keys and files
-    /// stay. Call one node: the others follow at its next message, and a node that is down when it is started. Returns the
-    /// number of resets since the last restart, which status reports as resets.
+    /// Deletes the promises, accepted values and learned value of the instance default in this lab. Other instances,
+    /// keys and files are kept. Call one node: the others follow at its next message, or when they are next started.
+    /// Returns the number of resets since the last restart, which status reports as resets.
     lab admin "lab.reset" as Reset() -> u64 as "int"
 }
 
@@ -325,14 +326,14 @@ impl Method for Reset {
 }
 
 method! {
-    /// Kills a node of this lab without warning. The shell or 'synod up' that started the nodes does that, and refuses it for
-    /// the last one. Call another node than the one to be killed, or no answer comes. Returns up (boolean).
+    /// Kills a node of this lab without warning. The shell or 'synod up' that started the nodes does this, and refuses
+    /// to kill the last one. Call a different node, or there is no response. Returns up (boolean).
     lab admin(Node node) "lab.node.crash" as Crash(node: NodeId) -> ProcessState
 }
 
 method! {
-    /// Starts a node of this lab that is down, and waits until it answers. The shell or 'synod up' that started the nodes does
-    /// that. Returns up (boolean).
+    /// Starts a stopped node of this lab and waits until it responds. The shell or 'synod up' that started the nodes
+    /// does this. Returns up (boolean).
     lab admin(Node node) "lab.node.start" as Start(node: NodeId) -> ProcessState
 }
 
@@ -361,12 +362,12 @@ impl Method for Start {
 
 fn ask_parent(handle: &Arc<Handle>, request: Request) -> Result<Plan<ProcessState>, Fault> {
     if !handle.peers.knows(request.node) {
-        return Err(NO_MEMBER.fault(format!("{} is no member of this cluster; nothing was done", request.node)));
+        return Err(NO_MEMBER.fault(format!("{} is not a member of this cluster; nothing was done", request.node)));
     }
     let handle = Arc::clone(handle);
     Ok(Plan::Wait(Box::new(move || {
-        let by_hand = "no shell and no 'synod up' has started this node, so it cannot stop or start nodes; do that where \
-                       they were started";
+        let by_hand = "this node was not started by a shell or 'synod up', so it cannot stop or start nodes; do that \
+                       where they were started";
         let parent = handle.parent.as_ref().ok_or_else(|| NOT_NOW.fault(by_hand))?;
         parent.ask(request).map_err(|_| stopped())?.map_err(|why| NOT_NOW.fault(why))?;
         Ok(ProcessState { up: request.up })

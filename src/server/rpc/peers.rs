@@ -1,4 +1,4 @@
-//! HTTP to the peers: two connections (`super::connection`) to each, and the lab's gates and links before them.
+//! Outgoing HTTP: two connections (`super::connection`) to each peer, behind the lab's gates and link faults.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -164,7 +164,7 @@ impl Peers {
             FaultAction::Late(delay) => {
                 let to = outgoing.to;
                 if !self.links().postpone(Late::Leaves(outgoing), delay) {
-                    debug!("too much is late: the link to {to} lost a message");
+                    debug!("too many delayed messages: dropped a message to {to}");
                 }
             }
         }
@@ -176,7 +176,7 @@ impl Peers {
         let threads = std::mem::take(&mut *self.threads.lock());
         for thread in threads {
             if thread.join().is_err() {
-                info!("the thread of a line panicked");
+                info!("a peer connection thread panicked");
             }
         }
     }
@@ -193,12 +193,12 @@ impl Peers {
     fn enqueue(&self, outgoing: Outgoing) {
         if outgoing.kind() == Kind::Answer {
             // An answer travels back with the call that asked for it. No call of the peer is waiting for this one.
-            debug!("dropped an answer to {} for which no call waits", outgoing.to);
+            debug!("dropped a response to {}: no request is pending", outgoing.to);
             return;
         }
         match self.connections.read().get(&outgoing.to) {
             Some(connections) => connections.push(outgoing),
-            None => debug!("dropped a message to {}, which is no peer", outgoing.to),
+            None => debug!("dropped a message to {}, which is not a peer", outgoing.to),
         }
     }
 }
@@ -259,7 +259,7 @@ impl Transport for Peers {
                 Ok(opened) => _ = connections.insert(peer, opened),
                 // The node treats the peer as unreachable. It tries again at the next change of the members, and after
                 // a restart.
-                Err(error) => warn!("no thread could be started that sends to {peer}: {error}"),
+                Err(error) => warn!("cannot start a connection thread for {peer}: {error}"),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Faults as HTTP has them: a status, and problem details (RFC 9457).
+//! Maps faults to HTTP statuses and problem details (RFC 9457).
 
 use serde_json::json;
 use synod_protocol::faults::FaultKind;

@@ -100,7 +100,7 @@ impl RawConnection {
             filled += self.read(filled)?;
         }
         if filled > end {
-            return Err(io::Error::other("there is more than one reply"));
+            return Err(io::Error::other("received more than one response"));
         }
         self.closing = head.closes;
         Ok(RawReply { status: head.status, head: &self.buffer[..head.bytes], body: &self.buffer[head.bytes..end] })
@@ -115,7 +115,7 @@ impl RawConnection {
     fn read(&mut self, filled: usize) -> io::Result<usize> {
         if filled == self.buffer.len() {
             if filled >= MAX_REPLY_BYTES {
-                return Err(io::Error::other("the reply is too long"));
+                return Err(io::Error::other("the response is too long"));
             }
             self.buffer.resize(filled * 2, 0);
         }

@@ -1,5 +1,4 @@
-//! The head of an HTTP reply, as a node's server writes it. Connections between nodes and the benchmark's clients read
-//! it.
+//! Parses the head of an HTTP response from a node, for peer connections and the benchmark's clients.
 
 /// The longest body of a reply, in bytes. It is larger than the longest call, because a reply can contain values from
 /// several calls, with more XML around them.
@@ -32,7 +31,7 @@ impl ReplyHead {
         let head_bytes = match response.parse(bytes) {
             Ok(httparse::Status::Complete(head_bytes)) => head_bytes,
             Ok(httparse::Status::Partial) if bytes.len() > MAX_HEAD_BYTES => {
-                return Err("its head is too long".to_owned());
+                return Err("the response head is too long".to_owned());
             }
             Ok(httparse::Status::Partial) => return Ok(None),
             Err(error) => return Err(error.to_string()),
@@ -42,12 +41,13 @@ impl ReplyHead {
             str::from_utf8(header.value).ok()
         };
         if field("Transfer-Encoding").is_some() || field("Content-Encoding").is_some() {
-            return Err("it is coded in a way that was not asked for".to_owned());
+            return Err("unexpected transfer or content encoding".to_owned());
         }
         // The server sends a length with every body. Without one, only the end of the connection would end the reply.
         let length = field("Content-Length").and_then(|length| length.trim().parse().ok());
         let length = if response.code == Some(204) { Some(0) } else { length };
-        let body_bytes = length.filter(|&length| length <= MAX_REPLY_BYTES).ok_or("it has no usable length")?;
+        let body_bytes =
+            length.filter(|&length| length <= MAX_REPLY_BYTES).ok_or("missing, invalid or too large Content-Length")?;
         let closes = field("Connection").is_some_and(|value| value.eq_ignore_ascii_case("close"));
         Ok(Some(Self { bytes: head_bytes, body_bytes, status: response.code.unwrap_or_default(), closes }))
     }

@@ -1,8 +1,8 @@
-//! Carries out the plans of methods, and delivers their answers to the callers.
+//! Executes the plans of methods and delivers their results.
 //!
-//! A call that involves other nodes or waits for a change takes a while, but no thread has to wait for it. The call
-//! defers its reply (see [`DeferredReply`]), and the thread that runs the driver encodes the answer and sends it. Waking
-//! another thread for that cost more than the rest of an answer. Only large answers go to the [`encoders`].
+//! A call that involves other nodes or waits for a change takes time, but needs no waiting thread. It defers its
+//! response (see [`DeferredReply`]), and the thread that runs the driver encodes and sends the result. Waking another
+//! thread would cost more than the rest of the response. Only large results go to the [`encoders`].
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -224,7 +224,7 @@ impl Drop for Recipient {
 /// [`DeferredReply`] sends a reply in any case.
 fn contain(send: impl FnOnce()) {
     if let Err(cause) = panic::catch_unwind(AssertUnwindSafe(send)) {
-        error!("an answer panicked: {}; this is a bug", words_of(&*cause));
+        error!("sending a response panicked: {}; this is a bug", words_of(&*cause));
     }
 }
 
@@ -374,7 +374,7 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
                 (Some(To::Connection(deferred, _)), Some(if_gone)) => {
                     let own = Arc::clone(handle);
                     deferred.if_gone(Box::new(move || {
-                        debug!("the caller that waited at {} is gone", own.node_info.id);
+                        debug!("a waiting client disconnected from {}", own.node_info.id);
                         carry_out(&own, boxed(if_gone()), Recipient::nobody());
                     }));
                 }
@@ -422,14 +422,14 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
 fn guarded<A>(run: impl FnOnce() -> Plan<A>) -> Plan<A> {
     panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
         error!("a call panicked: {}; this is a bug", words_of(&*cause));
-        let string = "internal error; the call may or may not have had its effect; the log says more".to_owned();
+        let string = "internal error; outcome unknown; see the diagnostic log".to_owned();
         Plan::Answer(Err(Fault { code: -32603, string }))
     })
 }
 
 pub(super) fn words_of(cause: &(dyn Any + Send)) -> &str {
     let said = cause.downcast_ref::<&str>().copied();
-    said.or_else(|| cause.downcast_ref::<String>().map(String::as_str)).unwrap_or("without words")
+    said.or_else(|| cause.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
 
 impl Waiter {
@@ -462,9 +462,9 @@ fn wait_and_look(
         }
         if if_gone.lock().is_some() && caller_is_gone() {
             let if_gone = if_gone.lock().take();
-            debug!("the caller that waited at {} is gone", handle.node_info.id);
+            debug!("a waiting client disconnected from {}", handle.node_info.id);
             if_gone.into_iter().for_each(|plan| carry_out(handle, boxed(plan()), Recipient::nobody()));
-            return Err(UNKNOWN.fault("outcome unknown: the caller is gone, and its place in the queue is given up"));
+            return Err(UNKNOWN.fault("outcome unknown: the client disconnected and was removed from the wait queue"));
         }
     }
 }
@@ -480,9 +480,9 @@ fn with_what_is_missing(handle: &Handle, fault: Fault) -> Fault {
 }
 
 pub(super) fn stopped() -> Fault {
-    STOPPED.fault("the node stopped before it could answer; ask another node what became of it")
+    STOPPED.fault("the node stopped before responding; check the outcome on another node")
 }
 
 pub(super) fn cannot_encode(error: EncodeError) -> Fault {
-    Fault { code: -32603, string: format!("the result cannot be sent: {error}") }
+    Fault { code: -32603, string: format!("cannot encode the result: {error}") }
 }

@@ -1,4 +1,4 @@
-//! The XML-RPC service of a node. It starts every call and then waits for the answer, so that the calls of a multicall
+//! A node's XML-RPC service. Starting a call is separate from waiting for its result, so that the calls of a multicall
 //! run concurrently.
 
 use std::panic::{self, AssertUnwindSafe};
@@ -209,16 +209,18 @@ impl Service {
     fn permit(&self, method: &Method, request: &Request, known: &Principal) -> Result<(), Fault> {
         if !known.grant.includes(method.role) {
             let role = format!("{:?}", method.role).to_lowercase();
-            let text = format!("forbidden: {} is for the role {role}; nothing was done", method.name);
+            let text = format!("forbidden: {} requires the role {role}; nothing was done", method.name);
             return Err(FORBIDDEN.fault(text));
         }
         if method.lab && !self.handle.node_info.lab {
             let text =
-                format!("{} is for lab nodes, and {} was started for service", method.name, self.handle.node_info.id);
+                format!("{} needs a lab node, but {} is a production node", method.name, self.handle.node_info.id);
             return Err(NOT_A_LAB.fault(text));
         }
         if matches!(request, Request::Message { envelope: Some(_), .. }) && !known.grant.is_node() {
-            return Err(FORBIDDEN.fault("forbidden: only nodes of the cluster speak as such; nothing was done"));
+            return Err(
+                FORBIDDEN.fault("forbidden: only nodes of the cluster may send peer messages; nothing was done")
+            );
         }
         let (Some(rules), Some(name)) = (&known.rules, &known.name) else { return Ok(()) };
         acl::check(rules, name, method.name, request.objects().as_deref())
@@ -273,14 +275,17 @@ impl Service {
         let (is_peer, clock) = (envelope.is_some(), envelope.as_ref().and_then(|envelope| envelope.clock.clone()));
         let sender = match envelope {
             Some(envelope) if envelope.to != self.handle.node_info.id => {
-                let text = format!("the message is for {}, and this is {}", envelope.to, self.handle.node_info.id);
+                let text = format!(
+                    "the message is addressed to {}, but this node is {}",
+                    envelope.to, self.handle.node_info.id
+                );
                 return Err(IGNORED.fault(text));
             }
             Some(envelope) => envelope.into_sender(),
             None if self.handle.node_info.lab => Sender::GUEST,
             None => {
                 let text = format!(
-                    "guests may speak to lab nodes only, and {} was started for service",
+                    "only lab nodes accept messages from guests, and {} is a production node",
                     self.handle.node_info.id
                 );
                 return Err(NOT_A_LAB.fault(text));
@@ -325,8 +330,7 @@ fn guarded<T>(panics: &AtomicU64, run: impl FnOnce() -> Result<T, Fault>) -> Res
     panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
         let id = panics.fetch_add(1, Ordering::Relaxed) + 1;
         error!("a call panicked [panic-{id}]: {}; this is a bug", words_of(&*cause));
-        let string =
-            format!("internal error; the call may or may not have had its effect; the log has it as panic-{id}");
+        let string = format!("internal error; outcome unknown; see panic-{id} in the diagnostic log");
         Err(Fault { code: -32603, string })
     })
 }

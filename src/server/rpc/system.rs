@@ -1,4 +1,4 @@
-//! The methods by which a node describes itself.
+//! Methods that report a node's version, faults and capabilities.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ methods! {
 }
 
 method! {
-    /// Returns synod (the program's version), protocol (int, that of the messages between nodes) and process (int, the id of
-    /// the process that answers).
+    /// Returns synod (the program's version), protocol (int, the version of the peer protocol) and process (int, the
+    /// process ID).
     public "synod.version" as AskVersion() -> Version
 }
 
@@ -45,7 +45,7 @@ impl Method for AskVersion {
 }
 
 method! {
-    /// The faults that are this program's own: an array of structs of code (int), name, definite (boolean: the call
+    /// Lists Synod's own faults: an array of structs of code (int), name, definite (boolean: the call
     /// certainly had no effect) and meaning.
     public "synod.faults" as Faults() -> [FaultRow]
 }
@@ -78,7 +78,7 @@ impl Method for Faults {
 }
 
 method! {
-    /// The specifications that this node keeps to: a struct of structs of specUrl and specVersion (int).
+    /// Returns the specifications that this node implements: a struct of structs of specUrl and specVersion (int).
     public "system.getCapabilities" as GetCapabilities() -> BTreeMap<String, Capability>
 }
 

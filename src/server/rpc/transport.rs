@@ -1,10 +1,10 @@
 //! A plain transport for ureq, over TCP or a Unix socket, with fewer system calls than ureq's own.
 //!
 //! ureq's own transport makes three system calls before each call to check that a pooled connection is still open. It
-//! sets the socket's timeouts anew in each phase, because the remaining time has changed by microseconds, and it writes
-//! head and body separately. On one machine that was most of the cost of a call. This transport checks a connection
-//! with one system call, rounds timeouts to coarse steps, and sends a request in one write, when ureq first waits for
-//! the answer.
+//! sets the socket's timeouts again in each phase, because the remaining time has changed by microseconds, and it
+//! writes head and body separately. On one machine that was most of the cost of a call. This transport checks a
+//! connection with one system call, rounds timeouts to coarse steps, and sends a request in one write, when ureq first
+//! waits for the response.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -135,10 +135,10 @@ impl Transport for Plain {
             }
         };
         if count == 0 && !self.answering {
-            return Err(io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed before any answer").into());
+            return Err(io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed without a response").into());
         }
         if !self.answering && self.buffers.input_append_buf().first() == Some(&TLS_ALERT) {
-            return Err(Error::Tls("the server speaks TLS only"));
+            return Err(Error::Tls("the server requires TLS"));
         }
         self.answering |= count > 0;
         self.buffers.input_appended(count);

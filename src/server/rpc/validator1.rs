@@ -1,5 +1,5 @@
-//! The eight methods of the validator1 suite, an old test of XML-RPC implementations. Each takes values of some
-//! structure, and returns a result that needs a correct decoder.
+//! The eight methods of validator1, an old conformance suite for XML-RPC implementations. Each takes structured values
+//! and returns a result that depends on decoding them correctly.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ type Answer = Result<Plan<types::Value>, Fault>;
 fn answer(value: impl Into<Value>) -> Answer {
     let value = value.into();
     if holds_nil(&value) {
-        let string = "the value holds nil, which stock clients cannot read back".to_owned();
+        let string = "the value contains nil, which standard clients cannot read".to_owned();
         return Err(Fault { code: -32602, string });
     }
     Ok(Plan::Answer(Ok(types::Value::new(&to_fragment(&value).map_err(cannot_encode)?))))
@@ -62,45 +62,45 @@ tests! {
 }
 
 method! {
-    /// The sum of all members curly. One of the validator1 suite.
+    /// Returns the sum of all members named curly. Part of the validator1 suite.
     lab public "validator1.arrayOfStructsTest" as ArrayOfStructs(array: Vec<Value>) -> types::Value as "int"
 }
 
 method! {
-    /// How many of the five characters that XML escapes are in the text. One of the validator1 suite.
+    /// Counts each of the five characters that XML escapes. Part of the validator1 suite.
     lab public "validator1.countTheEntities" as CountTheEntities(text: String) -> types::Value
 }
 
 method! {
-    /// The sum of the members moe, larry and curly. One of the validator1 suite.
+    /// Returns the sum of the members moe, larry and curly. Part of the validator1 suite.
     lab public "validator1.easyStructTest" as EasyStruct(value: Members) -> types::Value as "int"
 }
 
 method! {
-    /// The struct. One of the validator1 suite.
+    /// Returns the struct. Part of the validator1 suite.
     lab public "validator1.echoStructTest" as EchoStruct(value: Members) -> types::Value
 }
 
 method! {
-    /// The six values, in an array. One of the validator1 suite.
+    /// Returns the six values in an array. Part of the validator1 suite.
     lab public "validator1.manyTypesTest" as ManyTypes(
         number: i64, boolean: bool, string: String, double: f64, date: DateTime, bytes: Bytes
     ) -> types::Value as "array"
 }
 
 method! {
-    /// The first and the last string, joined. One of the validator1 suite.
+    /// Concatenates the first and the last string. Part of the validator1 suite.
     lab public "validator1.moderateSizeArrayCheck" as ModerateSizeArray(array: Vec<Value>) -> types::Value as "string"
 }
 
 method! {
-    /// The sum of moe, larry and curly of the day 01 in the month 04 of the year 2000 in a calendar of structs. One of the
-    /// validator1 suite.
+    /// Returns the sum of moe, larry and curly for 2000-04-01 in a calendar of nested structs. Part of the validator1
+    /// suite.
     lab public "validator1.nestedStructTest" as NestedStruct(calendar: Members) -> types::Value as "int"
 }
 
 method! {
-    /// The number times 10, 100 and 1000. One of the validator1 suite.
+    /// Returns the number times 10, 100 and 1000. Part of the validator1 suite.
     lab public "validator1.simpleStructReturnTest" as SimpleStructReturn(number: i64) -> types::Value
 }
 
@@ -148,25 +148,25 @@ fn add(sum: i64, next: Result<i64, Fault>) -> Result<i64, Fault> {
 }
 
 fn too_large() -> Fault {
-    BAD_OPTION.fault("the result is larger than 64 bits hold")
+    BAD_OPTION.fault("the result overflows 64 bits")
 }
 
 fn int(value: &Value) -> Result<i64, Fault> {
     match value {
         Value::Int(number) => Ok(*number),
-        _ => Err(BAD_OPTION.fault("a member that must be an int is not")),
+        _ => Err(BAD_OPTION.fault("expected an int member")),
     }
 }
 
 fn members(value: &Value) -> Result<&Members, Fault> {
     match value {
         Value::Struct(members) => Ok(members),
-        _ => Err(BAD_OPTION.fault("a member that must be a struct is not")),
+        _ => Err(BAD_OPTION.fault("expected a struct member")),
     }
 }
 
 fn member<'a>(members: &'a Members, name: &str) -> Result<&'a Value, Fault> {
-    members.get(name).ok_or_else(|| BAD_OPTION.fault(format!("the member {name} is missing")))
+    members.get(name).ok_or_else(|| BAD_OPTION.fault(format!("missing member '{name}'")))
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! What the transport adds to the protocols' messages: the envelope, and the results of a `system.multicall`.
+//! The transport's additions to protocol messages: the envelope, and the results of a `system.multicall`.
 //!
-//! A message that asks is a call, and a message that answers is its result (`protocol::answer`). The *envelope*
-//! is a struct with the sender, the receiver, the sender's generation and its logical clocks; guests leave it out.
+//! A request message is an XML-RPC call, and its response message is the call's result (`protocol::answer`). The
+//! *envelope* is a struct with the sender, the receiver, and the sender's generation and logical clocks; guests omit
+//! it.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Turns the answers of real nodes into the input of the [quorum x-ray](synod_lab::xray), for the shell and the page.
+//! Converts the status of real nodes into the input of the [quorum x-ray](synod_lab::xray), for the shell and the page.
 
 use synod_lab::xray::{Acceptor, Cluster, Node, Protocol};
 use synod_protocol::recovery::state::Part;

@@ -1,5 +1,5 @@
-//! Decides at a start whether the node's member list becomes the cluster's initial members. Mostly it does not: see
-//! [`crate::guide::membership`].
+//! Determines at start-up whether the node's member list becomes the cluster's initial members. Usually it does not:
+//! see [`crate::guide::membership`].
 
 use std::fs;
 use std::io::ErrorKind;

@@ -1,7 +1,7 @@
-//! The Unix socket of a node, for programs on the same machine.
+//! A node's Unix socket, for programs on the same machine.
 //!
-//! Its file mode is the credential: who may open the file is an administrator. By default that is only the user who runs
-//! the node, and who could read its state and its secrets anyway.
+//! The file mode is the credential: any client that can open the socket is an administrator. By default only the
+//! account that runs the node can, and it could read the node's state and secrets anyway.
 
 use std::fs::{self, Metadata, Permissions};
 use std::io::{self, ErrorKind};
@@ -62,9 +62,7 @@ fn remove_stale(path: &Path) -> Result<(), NodeError> {
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Ok(found) if !found.file_type().is_socket() => {
-            return refused(
-                "is there already, and is no socket: choose another path with --listen unix:PATH".to_owned(),
-            );
+            return refused("exists and is not a socket; choose another path with --listen unix:PATH".to_owned());
         }
         // What else is wrong with the path shows itself when the socket is bound.
         _ => {}
@@ -72,9 +70,9 @@ fn remove_stale(path: &Path) -> Result<(), NodeError> {
     match UnixStream::connect(path) {
         Ok(_) => refused("is in use by another process; choose another path with --listen unix:PATH".to_owned()),
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-            fs::remove_file(path).or_else(|error| refused(format!("is left from a dead process, and stays: {error}")))
+            fs::remove_file(path).or_else(|error| refused(format!("is a stale socket that cannot be removed: {error}")))
         }
-        Err(error) => refused(format!("is there already, and cannot be tried: {error}")),
+        Err(error) => refused(format!("exists, but connecting to it failed: {error}")),
     }
 }
 
@@ -88,7 +86,7 @@ impl Drop for SocketFile {
         if fs::symlink_metadata(&self.path).is_ok_and(|file| identity(&file) == self.identity)
             && let Err(error) = fs::remove_file(&self.path)
         {
-            synod_base::warn!("{} cannot be removed: {error}", self.path.display());
+            synod_base::warn!("cannot remove {}: {error}", self.path.display());
         }
     }
 }
@@ -113,7 +111,7 @@ mod tests {
         drop(LocalSocket::bind(&path, 0o600).unwrap());
         assert!(!path.exists());
         fs::write(&path, "text").unwrap();
-        assert!(why(&path).contains("is no socket"));
+        assert!(why(&path).contains("is not a socket"));
         assert_eq!(fs::read(&path).unwrap(), b"text");
         assert!(why(&dir.path().join("x".repeat(200))).contains("cannot listen on"));
     }

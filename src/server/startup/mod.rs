@@ -1,4 +1,4 @@
-//! Puts a node together: its store, its driver, its connections to peers and its HTTP server; and stops it.
+//! Starts and stops a node: its store, its driver, its peer connections and its HTTP server.
 
 mod identity;
 mod local;
@@ -146,13 +146,12 @@ impl Node {
             members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();
         let contacts = contacts(id, &members, join)?;
         let io = |doing| move |source| NodeError::Io { doing, source };
-        let address = listener.local_addr().map_err(io("asking for the address that was bound"))?;
+        let address = listener.local_addr().map_err(io("reading the bound address"))?;
 
         if access.is_open() && !address.ip().is_loopback() {
             return Err(NodeError::Settings(format!(
-                "{address} can be reached from other machines, and anyone there could use this node: give it \
-                 --credentials and --cluster-secret ('synod credentials --help' says how to make them), or listen on \
-                 127.0.0.1"
+                "{address} is reachable from other machines, and this node has no authentication; pass --credentials \
+                 and --cluster-secret (see 'synod credentials --help'), or listen on 127.0.0.1"
             )));
         }
 
@@ -163,7 +162,7 @@ impl Node {
         let (was_empty, is_owned_lab) = (durable.recovery.is_empty(), lab && parent.is_some());
         let random = || {
             getrandom::u64().map_err(|error| NodeError::Io {
-                doing: "asking for a random number",
+                doing: "generating a random number",
                 source: io::Error::other(error.to_string()),
             })
         };
@@ -176,12 +175,12 @@ impl Node {
         store.write(&begun, "", true)?;
         let contacts = identity::without_claim(id, contacts, &durable);
         debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
-        let files = DecidedFiles::open(&data.join("decided")).map_err(io("making the directory of decided files"))?;
+        let files = DecidedFiles::open(&data.join("decided")).map_err(io("creating the directory of decided files"))?;
         let line =
             |decision: synod_store::Decision| Line::new(decision.instance, &decision.at, &shown(&decision.value));
         files
             .rebuild(store.decisions()?.into_iter().map(line).collect())
-            .map_err(io("bringing the decided files up to date"))?;
+            .map_err(io("rebuilding the decided files"))?;
 
         let seed = random()?;
         let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
@@ -189,7 +188,7 @@ impl Node {
         let inputs = Arc::new(CombiningQueue::default());
         let ring = Arc::new(Ring::new(trace));
         let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()));
-        let peers = Arc::new(peers.map_err(io("starting the threads that call the peers"))?);
+        let peers = Arc::new(peers.map_err(io("starting the peer connection threads"))?);
         let file_writer =
             FileWriter::start(files, format!("{id} files")).map_err(io("starting the writer of the decided files"))?;
         let helpers = (file_writer, SnapshotWriter::new(id, inputs.clone()));
@@ -213,7 +212,7 @@ impl Node {
             slow_calls: Mutex::default(),
             slots: Arc::default(),
         });
-        let web = Arc::new(Web::new(handle.clone(), &calling, open_metrics).map_err(io("preparing the page"))?);
+        let web = Arc::new(Web::new(handle.clone(), &calling, open_metrics).map_err(io("preparing the web pages"))?);
         let driver = thread::Builder::new()
             .name(format!("{id} driver"))
             .spawn(move || inputs.run(driver))
@@ -241,7 +240,7 @@ impl Node {
             Server::open(listener, plain, Arc::new(LocalWeb(Arc::clone(&web)))).map(|server| (server, file))
         };
         let local = Mutex::new(local.map(open_local).transpose().map_err(io("opening the Unix socket"))?);
-        let server = Server::open(listener, options, web).map_err(io("opening the door"))?;
+        let server = Server::open(listener, options, web).map_err(io("starting the HTTP server"))?;
         Ok(Self { handle, server, local, driver: Mutex::new(Some(driver)) })
     }
 
@@ -323,7 +322,7 @@ fn entry(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<
     };
     durable.begin_in(generation).ok_or_else(|| {
         NodeError::Settings(format!(
-            "{} holds generation {} of a cluster, not {generation}: leave out --generation, or choose another directory \
+            "{} holds generation {} of a cluster, not {generation}; omit --generation, or choose another directory \
              with --data",
             data.display(),
             durable.generation
@@ -334,12 +333,10 @@ fn entry(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<
 /// The nodes in the start options.
 fn contacts(id: NodeId, members: &BTreeMap<NodeId, String>, join: bool) -> Result<Membership, NodeError> {
     if !join && !members.contains_key(&id) {
-        return Err(NodeError::Settings(format!(
-            "node {id} is not among the members it was given; add it, or pass --join"
-        )));
+        return Err(NodeError::Settings(format!("node {id} is not in its member list; add it, or pass --join")));
     }
     if members.is_empty() {
-        return Err(NodeError::Settings(format!("node {id} joins, and was given no member of the cluster to join")));
+        return Err(NodeError::Settings(format!("node {id} cannot join: no member of the cluster was given")));
     }
     let addresses = members.iter().map(|(member, address)| (*member, Arc::from(&**address))).collect();
     Membership::new(addresses).ok_or_else(|| {

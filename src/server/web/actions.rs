@@ -1,7 +1,7 @@
-//! The handlers of the page's forms: posts, proposals, overlay lookups, and a lab's races and faults.
+//! Handlers of the page's forms: posts, proposals, overlay lookups, and a lab's races and faults.
 //!
-//! After a form the server sends a browser back to the page (303), so that a reload does not repeat the form. A client
-//! that does not accept HTML gets a status and a line of JSON.
+//! After a form is submitted, a browser is redirected to the page (303), so that a reload does not submit it again. A
+//! client that does not accept HTML gets a status and one line of JSON.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -100,7 +100,7 @@ impl PostId {
                 is_stamp.then(|| Self::Stamp(text.to_owned()))
             }
         };
-        id.ok_or_else(|| Failure { status: 404, why: format!("There is no post '{text}'; nothing was done.") })
+        id.ok_or_else(|| Failure { status: 404, why: format!("Post '{text}' not found; nothing was done.") })
     }
 }
 
@@ -210,7 +210,7 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
 fn dispatch(web: &Web, request: &Request<'_>, caller: &Caller) -> Result<Success, Failure> {
     let media = request.headers.value("Content-Type").map(|media| media.split(';').next().unwrap_or(media).trim());
     if media.is_some_and(|media| !media.eq_ignore_ascii_case(FORM)) {
-        return Err(Failure { status: 415, why: format!("A form here is {FORM}; nothing was done.") });
+        return Err(Failure { status: 415, why: format!("Expected a form of type {FORM}; nothing was done.") });
     }
     let form = Form::read(request.body).map_err(|error| bad_request(&format!("{error}; nothing was done")))?;
     web.token.check(request.headers, &form).map_err(|why| Failure { status: 403, why: why.to_owned() })?;
@@ -221,13 +221,13 @@ fn dispatch(web: &Web, request: &Request<'_>, caller: &Caller) -> Result<Success
         Some(Route::Lab) => web.expiring(lab(&web.nodes, caller, &form)),
         Some(Route::Race) => web.expiring(race(web, caller, &form)),
         Some(Route::Overlay) => overlay(web, caller, &form),
-        None => Err(Failure { status: 404, why: "Nothing here takes a form.".to_owned() }),
+        None => Err(Failure { status: 404, why: "This path accepts no forms.".to_owned() }),
     }
 }
 
 fn entry(form: &Form) -> Result<&str, Failure> {
     let entry = form.value("entry").filter(|entry| !entry.trim().is_empty());
-    entry.ok_or_else(|| bad_request("The form has no entry, or an empty one; nothing was done."))
+    entry.ok_or_else(|| bad_request("The field entry is missing or empty; nothing was done."))
 }
 
 fn post(web: &Web, caller: &Caller, board: Board, form: &Form) -> Result<Success, Failure> {
@@ -235,7 +235,7 @@ fn post(web: &Web, caller: &Caller, board: Board, form: &Form) -> Result<Success
     await_applied(web, caller, counter);
     Ok(Success {
         status: 201,
-        message: format!("Posted, with id {id}."),
+        message: format!("Posted with ID {id}."),
         notice: None,
         location: Some(format!("{}/{id}/", board.path())),
         back_to: board.section(),
@@ -257,17 +257,15 @@ fn change(web: &Web, caller: &Caller, (board, id): (Board, &str), form: &Form) -
         "0" => {
             let Changed { counter } = web.nodes.call_local(caller, &board.method("modify"), &(&id, entry(form)?))?;
             await_applied(web, caller, counter);
-            format!("Post {id} has a new text.")
+            format!("Post {id} was updated.")
         }
         "1" => {
             let Changed { counter } = web.nodes.call_local(caller, &board.method("delete"), &(&id,))?;
             await_applied(web, caller, counter);
-            format!("Post {id} is deleted.")
+            format!("Post {id} was deleted.")
         }
         _ => {
-            return Err(bad_request(
-                "The field delete is 0, to change the post, or 1, to delete it; nothing was done.",
-            ));
+            return Err(bad_request("The field delete must be 0 (modify) or 1 (delete); nothing was done."));
         }
     };
     Ok(Success { status: 200, message, notice: None, location: None, back_to: board.section() })
@@ -288,7 +286,9 @@ fn outcome(wanted: &Value, proposed: Proposed) -> Result<String, Failure> {
         return Ok(proposed.message);
     }
     let (wanted, chosen) = (shown(wanted), shown(&proposed.value));
-    let why = format!("Your value '{wanted}' was not chosen: this instance has chosen '{chosen}', and that is final.");
+    let why = format!(
+        "Your value '{wanted}' was not chosen: '{chosen}' was already chosen, and a chosen value never changes."
+    );
     Err(Failure { status: 409, why })
 }
 
@@ -319,7 +319,7 @@ fn overlay(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> 
 /// The value in a field.
 fn value(form: &Form, field: &str) -> Result<Value, Failure> {
     let text = form.value(field).filter(|text| !text.is_empty());
-    let text = text.ok_or_else(|| bad_request(&format!("The form has no {field}; nothing was done.")))?;
+    let text = text.ok_or_else(|| bad_request(&format!("The field {field} is missing or empty; nothing was done.")))?;
     let fragment =
         xmlrpc::to_fragment(&parse_value(text)).map_err(|error| bad_request(&format!("{error}; nothing was done")))?;
     Ok(Value::new(&fragment))
@@ -350,7 +350,7 @@ fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     require_lab_admin(nodes, caller)?;
     let case = form.value("case").and_then(Case::named).ok_or_else(|| {
         bad_request(&format!(
-            "The field case is one of {}; nothing was done.",
+            "The field case must be one of {}; nothing was done.",
             Case::ALL.map(|case| case.name()).join(", ")
         ))
     })?;
@@ -366,7 +366,7 @@ fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
         // What would stop the race must be found before anything is changed.
         race.check_nodes(&(nodes, caller))?;
         control::end_faults(&(nodes, caller))?;
-        format!("The race has chosen '{}'.", race.play(&(nodes, caller), &mut notice)?.value)
+        format!("The race chose '{}'.", race.play(&(nodes, caller), &mut notice)?.value)
     };
     Ok(Success { back_to: "/stage?step=1", notice: notice.0, ..on_stage(message) })
 }
@@ -415,7 +415,7 @@ fn on_stage(message: String) -> Success {
 /// The node in a field.
 fn node(nodes: &Nodes, form: &Form, field: &str) -> Result<NodeId, Failure> {
     let node = form.value(field).and_then(|node| node.parse().ok()).filter(|node| nodes.all().contains(node));
-    node.ok_or_else(|| bad_request(&format!("The field {field} is no member of this cluster; nothing was done.")))
+    node.ok_or_else(|| bad_request(&format!("The field {field} must name a member of this cluster; nothing was done.")))
 }
 
 /// The calls that a form about links or an election needs, and the sentence for the user.
@@ -430,11 +430,11 @@ fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
         }
         Some("rejoin") => {
             let node = link("node")?;
-            (between("lab.link.heal", &[node], &members), format!("The links of {node} are whole."))
+            (between("lab.link.heal", &[node], &members), format!("The links of {node} are healed."))
         }
         Some("sever") => match (link("from")?, link("to")?) {
             (from, to) if from == to => {
-                return Err(bad_request("A link is between two different nodes; nothing was done."));
+                return Err(bad_request("A link needs two different nodes; nothing was done."));
             }
             (from, to) => {
                 (between("lab.link.cut", &[from], &[to]), format!("The link between {from} and {to} is cut."))
@@ -442,18 +442,18 @@ fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
         },
         Some("heal") => {
             let heal = |&node: &NodeId| Call::new(node, "lab.link.heal", []);
-            (members.iter().map(heal).collect(), "All links are whole.".to_owned())
+            (members.iter().map(heal).collect(), "All links are healed.".to_owned())
         }
         Some("elect") => {
-            (vec![Call::new(nodes.handle.node_info.id, "bully.elect", [])], "An election is held.".to_owned())
+            (vec![Call::new(nodes.handle.node_info.id, "bully.elect", [])], "Election requested.".to_owned())
         }
         Some(fault @ ("cut" | "delay" | "drop" | "mend")) => {
             let (from, to) = (link("from")?, link("to")?);
             let (method, how, effect) = match fault {
                 "cut" => ("lab.link.cut", None, "is cut"),
-                "delay" => ("lab.link.delay", Some(200), "is 200 ms late"),
+                "delay" => ("lab.link.delay", Some(200), "is delayed by 200 ms"),
                 "drop" => ("lab.link.drop", Some(30), "loses 30 % of the messages"),
-                _ => ("lab.link.heal", None, "is whole"),
+                _ => ("lab.link.heal", None, "is healed"),
             };
             let params = [Some(to.number()), how];
             (
@@ -463,8 +463,8 @@ fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
         }
         _ => {
             return Err(bad_request(
-                "The field do is partition, isolate, rejoin, sever, cut, delay, drop, mend, heal, elect, crash, start or \
-                 restart; nothing was done.",
+                "The field do must be partition, isolate, rejoin, sever, cut, delay, drop, 'mend', heal, elect, crash, \
+                 start or restart; nothing was done.",
             ));
         }
     })
@@ -482,7 +482,7 @@ fn partition(members: &[NodeId], form: &Form) -> Result<(Vec<Call>, String), Fai
     let one: Vec<NodeId> = members.iter().filter(is_chosen).copied().collect();
     let other: Vec<NodeId> = members.iter().filter(|node| !one.contains(node)).copied().collect();
     if one.is_empty() || other.is_empty() {
-        return Err(bad_request("Choose some of the nodes, and not all; nothing was done."));
+        return Err(bad_request("Select at least one node, but not all; nothing was done."));
     }
     let calls = between("lab.link.cut", &one, &other);
     let names: Vec<String> = one.iter().map(ToString::to_string).collect();
@@ -512,7 +512,7 @@ fn call_all(nodes: &Nodes, caller: &Caller, calls: Vec<Call>) -> Result<(), Fail
     if failed.is_empty() {
         return Ok(());
     }
-    Err(Failure { status: 502, why: format!("Not all nodes have done it. {}", failed.join("; ")) })
+    Err(Failure { status: 502, why: format!("The action failed on some nodes. {}", failed.join("; ")) })
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! Protection against cross-site request forgery.
 //!
-//! A page of another site can make a browser POST a form here with the credentials that the browser has for this node.
-//! The HTTP server refuses forms with the `Origin` of another site. This module makes the remaining checks: a browser
-//! must say that the form comes from this node's page (`Sec-Fetch-Site`), and the form must contain a token that other
-//! sites cannot read. Programs other than browsers need neither: `curl -d entry=hello 127.0.0.1:8000/board`.
+//! Another site's page can make a browser POST a form here with the browser's credentials for this node. The HTTP
+//! server rejects forms with another site's `Origin`. This module adds the remaining checks: the browser must mark the
+//! request as same-origin (`Sec-Fetch-Site`), and the form must contain a token that other sites cannot read. Other
+//! programs need neither: `curl -d entry=hello 127.0.0.1:8000/board`.
 
 use subtle::ConstantTimeEq as _;
 
@@ -36,13 +36,13 @@ impl Token {
     /// The reason for the refusal, for the user.
     pub(super) fn check(&self, headers: Headers<'_>, form: &Form) -> Result<(), &'static str> {
         if headers.value("Sec-Fetch-Site").is_some_and(|site| site != "same-origin") {
-            return Err("forms of other sites are not taken; nothing was done");
+            return Err("cross-site forms are rejected; nothing was done");
         }
         let is_right = |token: &str| bool::from(self.0.as_bytes().ct_eq(token.as_bytes()));
         match form.value(FIELD) {
             Some(token) if is_right(token) => Ok(()),
-            Some(_) => Err("the form is of an earlier start of this node; nothing was done. Load the page anew"),
-            None if is_browser(headers) => Err("the form lacks its token; nothing was done. Load the page anew"),
+            Some(_) => Err("the form's token is invalid or predates a restart; nothing was done; reload the page"),
+            None if is_browser(headers) => Err("the form has no token; nothing was done; reload the page"),
             None => Ok(()),
         }
     }

@@ -14,9 +14,9 @@ pub(super) struct Form(Vec<(String, String)>);
 pub(super) enum FormError {
     #[error("the form has more than {MAX_FIELDS} fields")]
     TooManyFields,
-    #[error("the form is not in UTF-8")]
+    #[error("the form is not valid UTF-8")]
     NotUtf8,
-    #[error("the form has a field twice")]
+    #[error("the form has a duplicate field")]
     DuplicateField,
 }
 

@@ -1,6 +1,6 @@
-//! Health checks for programs that start nodes or send them work: whether a node is alive, and whether it is ready.
+//! Liveness and readiness probes, for orchestrators and load balancers.
 //!
-//! The node answers both without credentials: the answers contain only yes or no, and the reason.
+//! Neither needs credentials: the responses contain only the verdict and its reason.
 
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
@@ -46,14 +46,14 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
     let Snapshot { strong, members, commit_stall, .. } = status(handle)?;
     let Some(log) = strong else { return Ok(()) };
     if !log.votes {
-        return Err("this node's memory is empty or damaged, and not repaired yet".to_owned());
+        return Err("this node's state is empty or corrupt, and not yet recovered".to_owned());
     }
     let Some(leader) = log.leader else {
         let hears = log.hears.len() + 1;
-        return Err(format!("no leader is known: this node hears {hears} of {} nodes", members.len()));
+        return Err(format!("no leader is known: this node reaches {hears} of {} nodes", members.len()));
     };
     if log.applied < log.committed {
-        return Err(format!("behind the log: {} of {} entries are applied", log.applied, log.committed));
+        return Err(format!("catching up: {} of {} committed entries are applied", log.applied, log.committed));
     }
     // Knowing the leader is not enough, because the connection to it may be broken. A linearizable read needs an answer
     // from the leader.
@@ -62,7 +62,9 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
     handle.ask(Ask::Read, ticks, Box::new(move |_, done| _ = sender.send(done.readable())));
     match answer.recv_timeout(2 * DRIVER_TIMEOUT) {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => Err(format!("{leader} leads, and does not confirm it within {} s", DRIVER_TIMEOUT.as_secs())),
+        Ok(Err(_)) => {
+            Err(format!("the leader {leader} did not confirm its leadership within {} s", DRIVER_TIMEOUT.as_secs()))
+        }
         Err(_) => Err("the node is stopping, or its driver is stuck".to_owned()),
     }?;
     // Reads need no new entry, so they succeed while writes are stuck. Only the leader knows of entries that reach no

@@ -1,4 +1,4 @@
-//! The parts that all pages share, and the last step from a template to a response body.
+//! Markup shared by all pages, and the conversion of a template to a response body.
 //!
 //! Templates are [`maud`] macros, which escape every spliced value and put attribute values in double quotes.
 //! `PreEscaped` is only for constants and for SVG diagrams, which escape their own text.

@@ -1,12 +1,12 @@
-//! The state that the page shows. It is kept up to date while a page is open.
+//! The state shown on the web page, refreshed while a page is open.
 //!
-//! All open pages share one view. A request that finds the view too old refreshes it, and concurrent requests use the
-//! existing one. So a hundred open pages cost as much as one, and without open pages there is no cost. A separate
-//! thread asks the other nodes, and ends with their answers.
+//! All open pages share one view. A request that finds the view stale refreshes it, while concurrent requests use the
+//! existing one. So a hundred open pages cost as much as one, and there is no cost when none is open. A short-lived
+//! thread polls the other nodes.
 //!
-//! A panel that has changed gets the next version number, which is part of the id of its event. A page that connects
-//! again sends the last id that it has seen, and gets only the later changes. After a restart of the node old ids are
-//! invalid, and the page gets all panels.
+//! A changed panel gets the next version number, which is part of its event ID. A page that reconnects sends the last
+//! ID that it saw, and receives only later changes. A restart of the node invalidates old IDs, and the page then
+//! receives all panels.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -275,8 +275,8 @@ impl LiveView {
         }
         let (live_view, caller) = (Arc::clone(self), caller.clone());
         let poll = move || live_view.poll_peers(&caller, MAX_PEER_AGE);
-        if let Err(error) = thread::Builder::new().name("page-look".to_owned()).spawn(poll) {
-            synod_base::warn!("the page cannot ask the other nodes: {error}");
+        if let Err(error) = thread::Builder::new().name("page-poll".to_owned()).spawn(poll) {
+            synod_base::warn!("cannot start the thread that polls peers for the web page: {error}");
         }
     }
 

@@ -10,14 +10,14 @@ pub(super) fn page(handle: &Handle) -> Markup {
     let (node, address) = (handle.node_info.id, handle.node_info.address);
     let content = html! {
         h1 { "Methods of node " (node) }
-        p { "This is a node of a Synod cluster. It speaks XML-RPC: POST to this address, or, in Python:" }
+        p { "This is a node of a Synod cluster. POST XML-RPC calls to this address, for example from Python:" }
         pre {
             "from xmlrpc.client import ServerProxy\n"
             "node = ServerProxy(\"http://" (address) "\")\n"
             "print(node.propose(5)[\"value\"])"
         }
         p { (LONG_NUMBERS.trim_start()) }
-        p { a href="/" { "The page of this node" } }
+        p { a href="/" { "Home page of this node" } }
         @for method in METHODS.iter() {
             h2 id=(method.name) { code { (method.name) "(" (method.usage) ")" } }
             p { (method.help) @if method.lab { " " small { "Lab nodes only." } } }

@@ -1,8 +1,7 @@
 //! `GET /metrics`: metrics in Prometheus' text format.
 //!
-//! Metrics that etcd also has are named as in etcd, with `synod_` in place of `etcd_`, so that its dashboards and
-//! alerts need few changes. `synod_paxos_*` are those of single-decree Paxos, and `process_*` are the usual ones of a
-//! process.
+//! Metrics that etcd also has keep etcd's names, with `synod_` in place of `etcd_`, so that its dashboards and alerts
+//! need few changes. `synod_paxos_*` describe single-decree Paxos, and `process_*` are the standard process metrics.
 
 use std::fmt::{Display, Write as _};
 use std::fs;
@@ -32,9 +31,15 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
     let snapshot = handle.status(None, 0).recv_timeout(DRIVER_TIMEOUT);
     let snapshot = snapshot.map_err(|_| "the node is stopping, or its driver is stuck")?;
     let mut out = Exposition(String::with_capacity(8 << 10));
-    out.one("synod_server_id", GAUGE, "The node; always 1.", &[("server_id", &handle.node_info.id)], 1);
+    out.one("synod_server_id", GAUGE, "Node ID, as a label; always 1.", &[("server_id", &handle.node_info.id)], 1);
     let version = env!("CARGO_PKG_VERSION");
-    out.one("synod_server_version", GAUGE, "The program; always 1.", &[("server_version", &version)], 1);
+    out.one(
+        "synod_server_version",
+        GAUGE,
+        "Program version, as a label; always 1.",
+        &[("server_version", &version)],
+        1,
+    );
     if let Some(log) = &snapshot.strong {
         server(&mut out, handle, log, &snapshot.counters);
         keys(&mut out, log.kv);
@@ -48,7 +53,7 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
     }
     paxos(&mut out, &snapshot);
     memory(&mut out, &snapshot);
-    let help = "Pages that are told what changes.";
+    let help = "Open event streams to web pages.";
     out.one("synod_page_streams", GAUGE, help, &[], streams as u64);
     process(&mut out, handle);
     Ok(out.0)
@@ -58,11 +63,11 @@ fn server(out: &mut Exposition, handle: &Handle, log: &StrongStatus, counters: &
     let leads = log.leader == Some(handle.node_info.id);
     for (name, kind, help, value) in [
         ("has_leader", GAUGE, "Whether a leader is known.", u64::from(log.leader.is_some())),
-        ("is_leader", GAUGE, "Whether this node leads.", u64::from(leads)),
-        ("leader_changes_seen_total", COUNTER, "Leaders seen.", counters.leader_changes),
-        ("proposals_committed_total", COUNTER, "The last entry known to be chosen.", log.committed),
-        ("proposals_applied_total", COUNTER, "The last entry applied.", log.applied),
-        ("proposals_pending", GAUGE, "Calls that wait for the leader.", log.waiting),
+        ("is_leader", GAUGE, "Whether this node is the leader.", u64::from(leads)),
+        ("leader_changes_seen_total", COUNTER, "Leader changes seen.", counters.leader_changes),
+        ("proposals_committed_total", COUNTER, "Last committed log index.", log.committed),
+        ("proposals_applied_total", COUNTER, "Last applied log index.", log.applied),
+        ("proposals_pending", GAUGE, "Calls waiting for the leader.", log.waiting),
         ("proposals_failed_total", COUNTER, "Commands that failed.", counters.commands_failed),
         ("read_indexes_failed_total", COUNTER, "Reads that no leader confirmed.", counters.reads_failed),
     ] {
@@ -72,10 +77,10 @@ fn server(out: &mut Exposition, handle: &Handle, log: &StrongStatus, counters: &
 
 fn keys(out: &mut Exposition, KvUsage { limits, used }: KvUsage) {
     for (name, help, value) in [
-        ("keys", "Keys.", used.keys),
-        ("keys_limit", "How many keys there may be.", limits.keys),
+        ("keys", "Number of keys.", used.keys),
+        ("keys_limit", "Maximum number of keys.", limits.keys),
         ("bytes", "Bytes of all keys and values.", used.bytes),
-        ("bytes_limit", "How many bytes of keys and values there may be.", limits.bytes),
+        ("bytes_limit", "Maximum bytes of all keys and values.", limits.bytes),
     ] {
         out.one(&format!("synod_kv_{name}"), GAUGE, help, &[], value);
     }
@@ -85,17 +90,17 @@ fn disk(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     let help = "Whether clients' writes are refused because the disk is full.";
     out.one("synod_disk_full", GAUGE, help, &[], u64::from(snapshot.disk.is_some()));
     if let Ok(FreeSpace { free, size }) = FreeSpace::on_disk_of(&handle.data) {
-        out.one("synod_disk_free_bytes", GAUGE, "Room for the node's state.", &[], free);
-        out.one("synod_disk_size_bytes", GAUGE, "The size of the disk with the node's state.", &[], size);
+        out.one("synod_disk_free_bytes", GAUGE, "Free disk space in the data directory.", &[], free);
+        out.one("synod_disk_size_bytes", GAUGE, "Size of the data directory's disk.", &[], size);
     }
-    let help = "How long it took to write a batch of records and sync it.";
+    let help = "Latency of writing and syncing a batch of records.";
     out.family("synod_disk_wal_fsync_duration_seconds", HISTOGRAM, help);
     out.histogram("synod_disk_wal_fsync_duration_seconds", &[], &snapshot.counters.syncs);
 }
 
 fn network(out: &mut Exposition, handle: &Handle, log: Option<&StrongStatus>) {
     let traffic = handle.peers.traffic();
-    out.family("synod_network_active_peers", GAUGE, "Whether a peer and this node hear each other.");
+    out.family("synod_network_active_peers", GAUGE, "Whether a peer is reachable in both directions.");
     for peer in traffic.keys() {
         let hears = log.is_some_and(|log| log.hears.contains(peer));
         out.sample(
@@ -104,20 +109,20 @@ fn network(out: &mut Exposition, handle: &Handle, log: Option<&StrongStatus>) {
             u64::from(hears),
         );
     }
-    out.family("synod_network_peer_sent_bytes_total", COUNTER, "Bytes of the calls to a peer.");
+    out.family("synod_network_peer_sent_bytes_total", COUNTER, "Request bytes sent to a peer.");
     for (peer, traffic) in &traffic {
         out.sample("synod_network_peer_sent_bytes_total", &[("To", peer)], traffic.sent.load(Relaxed));
     }
-    out.family("synod_network_peer_received_bytes_total", COUNTER, "Bytes of a peer's answers.");
+    out.family("synod_network_peer_received_bytes_total", COUNTER, "Response bytes received from a peer.");
     for (peer, traffic) in &traffic {
         out.sample("synod_network_peer_received_bytes_total", &[("From", peer)], traffic.received.load(Relaxed));
     }
-    out.family("synod_network_peer_sent_failures_total", COUNTER, "Calls that a peer did not answer.");
+    out.family("synod_network_peer_sent_failures_total", COUNTER, "Requests to a peer that got no response.");
     for (peer, traffic) in &traffic {
         out.sample("synod_network_peer_sent_failures_total", &[("To", peer)], traffic.failures.load(Relaxed));
     }
     let name = "synod_network_peer_round_trip_time_seconds";
-    out.family(name, HISTOGRAM, "How long a peer's answers took.");
+    out.family(name, HISTOGRAM, "Round-trip time of requests to a peer.");
     for (peer, traffic) in &traffic {
         out.histogram(name, &[("To", peer)], &traffic.round_trips.lock());
     }
@@ -125,8 +130,8 @@ fn network(out: &mut Exposition, handle: &Handle, log: Option<&StrongStatus>) {
 
 fn access(out: &mut Exposition, counts: Counts) {
     for (name, help, value) in [
-        ("hashes_total", "Secrets checked against their slow hashes.", counts.hashes),
-        ("busy_total", "Calls refused because too many secrets waited to be checked.", counts.busy),
+        ("hashes_total", "Secrets checked against their hashes.", counts.hashes),
+        ("busy_total", "Calls refused because the authentication queue was full.", counts.busy),
         ("put_off_total", "Calls refused because of wrong secrets from their address.", counts.put_off),
         ("wrong_secrets_total", "Calls with a wrong name or secret.", counts.wrong),
     ] {
@@ -139,13 +144,13 @@ fn memory(out: &mut Exposition, snapshot: &Snapshot) {
     let damaged = memory.damage.iter().filter(|row| row.table != Corruption::BY_HAND).count() as u64;
     let missing: u64 = memory.gaps.iter().map(|gap| gap.last + 1 - gap.first).sum();
     for (name, kind, help, value) in [
-        ("whole", GAUGE, "Whether the node remembers all that it ever promised and took.", u64::from(memory.whole)),
-        ("forgotten_parts", GAUGE, "Parts of the memory that have yet to be recovered.", memory.forgotten.len() as u64),
-        ("damaged_records", GAUGE, "Notes of damaged records that are not repaired.", damaged),
-        ("missing_entries", GAUGE, "Damaged entries of the log that are not repaired.", missing),
-        ("incarnations_total", COUNTER, "How often the node has lost its memory, or a part of it.", memory.incarnation),
-        ("starts_total", COUNTER, "How often the node was started on its memory.", memory.start),
-        ("alarm", GAUGE, "Whether a leader lacks what is committed here.", u64::from(memory.alarm.is_some())),
+        ("whole", GAUGE, "Whether the node's persistent state is intact.", u64::from(memory.whole)),
+        ("forgotten_parts", GAUGE, "Parts of the persistent state not yet recovered.", memory.forgotten.len() as u64),
+        ("damaged_records", GAUGE, "Findings of corrupt records not yet repaired.", damaged),
+        ("missing_entries", GAUGE, "Corrupt log entries not yet repaired.", missing),
+        ("incarnations_total", COUNTER, "Times the node lost some or all of its state.", memory.incarnation),
+        ("starts_total", COUNTER, "Times the node was started on its current state.", memory.start),
+        ("alarm", GAUGE, "Whether a leader lacks entries committed here.", u64::from(memory.alarm.is_some())),
     ] {
         out.one(&format!("synod_memory_{name}"), kind, help, &[], value);
     }
@@ -156,10 +161,10 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
     for (name, kind, help, value) in [
         ("proposals_total", COUNTER, "Values proposed by clients.", proposals),
         ("ballots_total", COUNTER, "Ballots started.", ballots),
-        ("decisions_total", COUNTER, "Instances learned to be decided.", decisions),
-        ("messages_received_total", COUNTER, "Messages of peers and guests, of all protocols.", messages_in),
+        ("decisions_total", COUNTER, "Instances whose chosen value was learned.", decisions),
+        ("messages_received_total", COUNTER, "Messages from peers and guests, in all protocols.", messages_in),
         ("instances", GAUGE, "Instances known.", snapshot.instances_total as u64),
-        ("ballots_running", GAUGE, "Ballots that run now.", snapshot.ballots_running as u64),
+        ("ballots_running", GAUGE, "Ballots in progress.", snapshot.ballots_running as u64),
     ] {
         out.one(&format!("synod_paxos_{name}"), kind, help, &[], value);
     }
@@ -169,17 +174,17 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
 fn process(out: &mut Exposition, handle: &Handle) {
     let started = SystemTime::now().checked_sub(handle.since.elapsed());
     if let Some(started) = started.and_then(|started| started.duration_since(UNIX_EPOCH).ok()) {
-        let help = "When the process started, in seconds since 1970.";
+        let help = "Start time of the process, in seconds since the Unix epoch.";
         out.one("process_start_time_seconds", GAUGE, help, &[], started.as_secs_f64());
     }
     let time = clock_gettime(ClockId::ProcessCPUTime);
     let seconds = time.tv_sec as f64 + time.tv_nsec as f64 / 1e9;
-    out.one("process_cpu_seconds_total", COUNTER, "Time on processors.", &[], seconds);
+    out.one("process_cpu_seconds_total", COUNTER, "User and system CPU time, in seconds.", &[], seconds);
     if let Some(kib) = fs::read_to_string("/proc/self/status").ok().as_deref().and_then(resident_kib) {
-        out.one("process_resident_memory_bytes", GAUGE, "Memory in use.", &[], kib << 10);
+        out.one("process_resident_memory_bytes", GAUGE, "Resident memory size, in bytes.", &[], kib << 10);
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        out.one("process_open_fds", GAUGE, "Descriptors in use.", &[], open.count() as u64);
+        out.one("process_open_fds", GAUGE, "Open file descriptors.", &[], open.count() as u64);
     }
 }
 

@@ -1,49 +1,49 @@
-//! The HTTP routes of a node besides XML-RPC: the page, the routes of the course, and the endpoints for operators.
+//! A node's HTTP routes: RPC, the web pages, the course's board routes, and the endpoints for operators.
 //!
-//! | route | what it is |
+//! | route | purpose |
 //! |---|---|
-//! | `POST /`, `POST /RPC2` | XML-RPC, see [`crate::rpc`]; also `/RPC2/` and `//RPC2`, as clients make them |
+//! | `POST /`, `POST /RPC2` | XML-RPC, see [`crate::rpc`]; also `/RPC2/` and `//RPC2`, which some clients send |
 //! | `POST /v1/<method>`, `GET /v1/openapi.json` | the same calls with JSON, and their description |
 //! | `GET /` | the stage for the administrator of a lab, the dashboard otherwise |
 //! | `GET /stage` | the [`stage`]; `instance=NAME` or `show=replication` chooses the run, `step=N` a step of it |
 //! | `GET /run` | that run alone; 204 if its version is `after` |
 //! | `GET /dashboard`, `/boards`, `/keys`, `/files`, `/locks`, `/services`, `/overlays` | the other pages |
-//! | `GET /board` | the strong board, as a page or as JSON |
+//! | `GET /board` | the replicated board, as a page or as JSON |
 //! | `POST /board` | a new post: `entry` |
 //! | `POST /board/<id>/` | changes a post (`entry`, `delete` is 0) or deletes it (`delete` is 1) |
 //! | `GET /eventual`, `POST /eventual`, `POST /eventual/<id>/` | the same for the eventual board |
-//! | `POST /propose` | proposes `value` in `instance`, here; 409 if another value is chosen |
+//! | `POST /propose` | proposes `value` in `instance` on this node; 409 if another value is chosen |
 //! | `POST /race` | plays a race in a lab: `case`, `p1`, `p2`, `v1`, `v2` |
-//! | `POST /lab` | breaks and heals a lab: `do`, and `node`, or `from` and `to`, or `side-<node>` for each node on one side |
+//! | `POST /lab` | injects or heals faults: `do`, and `node`, or `from` and `to`, or `side-<node>` for each node on one side |
 //! | `POST /overlays` | gets or sets (`do`) the `value` of a `key` in an `overlay` |
 //! | `GET /live` | the panels that have changed since `after` or `Last-Event-ID`; as a stream or as JSON |
 //! | `GET /live?trace=1` | also the trace events of all nodes; deprecated, see [`trace_feed`] |
-//! | `GET /panel/<name>` | one part of the page |
+//! | `GET /panel/<name>` | one panel of the page |
 //! | `GET /RPC2` | the descriptions of all methods |
 //! | `GET /guide`, `GET /guide/<chapter>` | the [`guide`](crate::guide) |
 //! | `GET /assets/<name>` | style, scripts, icon |
-//! | `GET /livez`, `GET /readyz` | whether the process is alive; whether it is ready, and if not (503), why |
+//! | `GET /livez`, `GET /readyz` | liveness and readiness probes; 503 with a reason on failure |
 //! | `GET /readyz?stalled_ms` | for other nodes: how long this leader has been unable to commit |
 //! | `GET /metrics` | metrics for Prometheus |
 //!
-//! The page works without scripts: the server draws all of it, and its forms are plain HTML forms.
+//! The page works without scripts: the server renders all of it, and its forms are plain HTML forms.
 //! Scripts keep it up to date, send the forms in the background, and play the steps of a run.
 //!
-//! # What is not possible
+//! # Security
 //!
-//! - No text of a user becomes markup: the templates escape every value ([`html`]). Scripts and styles come from separate files, and
-//!   the content security policy allows no others.
-//! - A page of another site cannot make a browser act here ([`csrf`]), read answers (there is no CORS header), or show
-//!   this page in a frame.
+//! - User input never becomes markup: the templates escape every value ([`html`]). Scripts and styles come from
+//!   separate files, and the content security policy allows no others.
+//! - Another site cannot make a browser act here ([`csrf`]), read responses (there is no CORS header), or frame the
+//!   page.
 //! - The page gives no user more rights than XML-RPC: every panel and every form calls the methods, in process, with
 //!   the roles of the user ([`nodes`]).
-//! - Open pages cannot use up the HTTP server's threads: at most 64 streams are open, and further pages poll.
+//! - Open pages cannot exhaust the HTTP server's threads: at most 64 streams are open, and further pages poll.
 //!
 //! # Caveats
 //!
-//! All users of a node share one token. It protects against other sites, not against other users; that is what
-//! credentials are for. If the answer to a new post is lost and the user sends the form again, the post appears twice:
-//! the page sends no request ids.
+//! All users of a node share one CSRF token. It protects against other sites; credentials protect against other users.
+//! The page sends no request IDs, so if the response to a new post is lost and the user submits the form again, the
+//! post appears twice.
 
 mod actions;
 pub(crate) mod assets;
@@ -97,8 +97,7 @@ use crate::rpc::service::Service;
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-const NOT_FOUND: &str =
-    "There is nothing here. The page is at /, the guide at /guide, and XML-RPC calls are POSTed to /RPC2.";
+const NOT_FOUND: &str = "Not found. The home page is at /, the guide at /guide, and XML-RPC calls are POSTed to /RPC2.";
 
 /// The service behind a node's HTTP server.
 pub(crate) struct Web {
@@ -179,14 +178,10 @@ impl Web {
             authorization.or_else(|| request.certified.and_then(|user| self.nodes.handle.access.header_for(user)));
         let caller = Caller { known, authorization };
         let reply = if !caller.known.grant.includes(Role::Reader) {
-            refusal(request, 403, "This page is for callers; a node's own secret does not open it.")
+            refusal(request, 403, "This page needs a user's credentials, not the cluster secret.")
         } else if caller.known.rules.is_some() {
             // Parts of it are kept, and shown to several users.
-            refusal(
-                request,
-                403,
-                "This page shows everything, and you may use only the names in your rules: call methods.",
-            )
+            refusal(request, 403, "This page shows all data, so users with access rules cannot open it; use the API.")
         } else if request.method == Method::Post {
             actions::answer(self, request, &caller)
         } else {
@@ -198,7 +193,7 @@ impl Web {
     /// # Errors
     /// The system gives no random numbers.
     pub(crate) fn new(handle: Arc<Handle>, calling: &Calling, open_metrics: bool) -> io::Result<Self> {
-        let random = |_| io::Error::other("the system gives no random numbers");
+        let random = |_| io::Error::other("cannot get random numbers from the system");
         let (token, boot_id) = (Token::random().map_err(random)?, getrandom::u64().map_err(random)?);
         let service = Arc::new(Service::new(Arc::clone(&handle)));
         let nodes = Arc::new(Nodes::new(handle, Arc::clone(&service), calling));
@@ -209,7 +204,7 @@ impl Web {
 
     fn show(&self, request: &Request<'_>, caller: &Caller) -> Reply {
         let Ok(query) = Form::read(request.query.as_bytes()) else {
-            return refusal(request, 400, "The address has a query that cannot be read.");
+            return refusal(request, 400, "Invalid query string.");
         };
         let path = match request.path {
             "/" if self.nodes.handle.node_info.lab && caller.known.grant.includes(Role::Admin) => page::STAGE,
@@ -227,7 +222,7 @@ impl Web {
             "/metrics" => self.metrics(request),
             OPENAPI => Reply::new(200_u16, "application/json", openapi::DOCUMENT.as_str()),
             path if method_of(path).is_some() => {
-                let why = format!("This takes calls with POST and JSON; {OPENAPI} describes them.");
+                let why = format!("Use POST with a JSON body; see {OPENAPI}.");
                 unread(405, &why).with_header("Allow", "POST")
             }
             path if is_rpc2(path) => html::reply(200, methods::page(&self.nodes.handle)),
@@ -248,7 +243,7 @@ impl Web {
 
     fn page(&self, page: &Page, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
         let Ok(instance) = query.value("instance").map(str::parse::<Instance>).transpose() else {
-            return refusal(request, 400, "That is not the name of an instance.");
+            return refusal(request, 400, "Invalid instance name.");
         };
         let topic = topic(query);
         let has_stage = page.path == page::STAGE && caller.known.grant.includes(Panel::Stage.role());
@@ -270,7 +265,7 @@ impl Web {
     /// The run for the stage, unless the client has this version of it.
     fn run(&self, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
         if !caller.known.grant.includes(Panel::Stage.role()) {
-            return refusal(request, 403, "Only administrators see the nodes' messages.");
+            return refusal(request, 403, "Only administrators can see the nodes' messages.");
         }
         let instance = query.value("instance").and_then(|name| name.parse().ok());
         let run = self.runs.lock().last(&self.nodes, caller, topic(query), instance.as_ref());
@@ -303,7 +298,7 @@ impl Web {
         let name = path.strip_prefix("/panel/")?;
         let panel = Panel::ALL.into_iter().find(|panel| panel.name() == name)?;
         if !caller.known.grant.includes(panel.role()) {
-            return Some(Reply::text(403_u16, "This part of the page is for administrators.\n"));
+            return Some(Reply::text(403_u16, "Only administrators can see this panel.\n"));
         }
         let instance = query.value("instance").and_then(|name| name.parse().ok());
         Some(match self.live_view.snapshot(caller, instance) {
@@ -322,7 +317,7 @@ impl Web {
         }
         match self.live_view.stream(caller.clone(), after, with_trace) {
             Some(events) => Reply::stream("text/event-stream", Box::new(events)),
-            None => Reply::text(503_u16, "Too many pages are open on this node; this one may poll.\n")
+            None => Reply::text(503_u16, "Too many event streams are open on this node; poll instead.\n")
                 .with_header("Retry-After", "5"),
         }
     }
@@ -338,8 +333,8 @@ fn not_in_file(request: &Request<'_>, name: &str) -> Reply {
     let escaped = escape_controls(name);
     let (name, word) = (name.escape_debug(), shell_word(&escaped));
     let why = format!(
-        "forbidden: your certificate names '{name}', who is not in the credentials file of this node; an admin adds it \
-         with: synod credentials add {word}; nothing was done"
+        "forbidden: your certificate names '{name}', who is not in this node's credentials file; an administrator can \
+         add the user with: synod credentials add {word}; nothing was done"
     );
     let is_post = request.method == Method::Post;
     if is_post && is_for_calls(request.path) {
@@ -364,12 +359,12 @@ fn denial(denied: Denied, is_tls: bool, form: RefusalForm) -> Reply {
         Denied::Unknown | Denied::NotInFile => {
             let scheme = if is_tls { "https" } else { "http" };
             let text = format!(
-                "Name yourself: {scheme}://NAME:SECRET@HOST:PORT. 'synod credentials' makes names and secrets."
+                "Authentication required: use {scheme}://NAME:SECRET@HOST:PORT. Create users with 'synod credentials'."
             );
             form(401, &text).with_header("WWW-Authenticate", "Basic realm=\"synod\"")
         }
         Denied::Busy => {
-            let text = "Too many callers wait for their secrets to be checked; try again later.";
+            let text = "Too many clients are waiting for authentication; try again later.";
             later(503, text, Duration::from_secs(1))
         }
         Denied::PutOff(after) => {

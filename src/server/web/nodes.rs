@@ -1,10 +1,10 @@
-//! Calls to nodes for the page: to this node in process, to the others by HTTP, always with the public methods.
+//! The page's calls to nodes: in process to this node, over HTTP to the others, always through the public methods.
 //!
-//! So the page shows and does nothing that XML-RPC does not allow, and the same roles apply. Calls to other nodes carry
-//! the credentials of the page's user. A user who has shown a certificate has none: then this node says for whom it
-//! calls.
+//! The page therefore shows and does nothing that XML-RPC does not allow, and the same roles apply. Calls to other
+//! nodes carry the user's credentials. For a user who presented a certificate, this node sends the cluster secret with
+//! the user's name.
 //!
-//! Each call looks up the current members, so that the page follows their changes.
+//! Each call looks up the current members, so the page follows membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -122,7 +122,7 @@ impl Nodes {
             return Ok(self.call_local(caller, method, params)?);
         }
         let client =
-            self.client(node, timeout).ok_or_else(|| NO_MEMBER.fault(format!("{node} is no member any more")))?;
+            self.client(node, timeout).ok_or_else(|| NO_MEMBER.fault(format!("{node} is no longer a member")))?;
         client.naming(caller.authorization.clone()).call(method, params)
     }
 
@@ -167,7 +167,7 @@ impl Nodes {
         let task = &task;
         thread::scope(|scope| {
             let start = |node: NodeId| {
-                let builder = thread::Builder::new().name("page-ask".to_owned());
+                let builder = thread::Builder::new().name("page-call".to_owned());
                 // If no thread can be started, the node counts as not answering.
                 (node, builder.spawn_scoped(scope, move || task(node)).ok())
             };

@@ -1,4 +1,4 @@
-//! The live pages with their navigation, and the small pages besides them.
+//! The live pages with their navigation, and the small static pages.
 
 use maud::{Markup, html};
 use synod_protocol::types::Instance;
@@ -60,8 +60,8 @@ pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, 
             a class="skip" href="#main" { "Skip the navigation" }
             header class="top" {
                 h1 { "Synod " span { "node " (node) } }
-                p class="mode" { (view.here.mode) }
-                p id="live" class="live" role="status" { noscript { a href=(page.path) { "Look again" } } }
+                p class="mode" { (if view.is_lab() { "lab" } else { "production" }) }
+                p id="live" class="live" role="status" { noscript { a href=(page.path) { "Reload" } } }
                 nav aria-label="Pages" {
                     @for Page { path, title, .. } in &PAGES {
                         a href=(path) aria-current=(if *path == page.path { "page" } else { "false" }) { (title) }
@@ -73,7 +73,7 @@ pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, 
                 @if let Some(selection) = selection {
                     (stage::draw(selection, view, context))
                 } @else if page.path == STAGE {
-                    p class="note" { "Only administrators see the nodes' messages." }
+                    p class="note" { "Only administrators can see the nodes' messages." }
                 }
                 @for row in page.rows {
                     div class="row" {
@@ -99,11 +99,11 @@ pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, 
 /// A page with only one board.
 pub(super) fn board(panel: Panel, view: &View, token: &str) -> Markup {
     let content = html! {
-        h1 { "The " (panel.name()) " board" }
+        h1 { (panel.labels().1) }
         (panels::draw(panel, view, token))
         p { a href="/boards" { "Both boards" } }
     };
-    static_page(&format!("node {}: {} board", view.here.node, panel.name()), "text", content)
+    static_page(&format!("node {}: {}", view.here.node, panel.labels().1), "text", content)
 }
 
 /// A page with one sentence: a refusal, or the result of a form that changes no page.

@@ -1,6 +1,6 @@
 //! The trace events of all nodes in one numbered sequence, for `GET /live?trace=1`.
 //!
-//! Deprecated: the page no longer uses it, and programs can call `lab.trace` on each node. Nodes are polled only while
+//! Deprecated: the page does not use it, and programs can call `lab.trace` on each node. Nodes are polled only while
 //! a client requests the feed. Event times are converted to this node's clock.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -1,4 +1,4 @@
-//! The cases: which message reaches which acceptor next, and the words for it.
+//! The race cases: the delivery order of the messages, and its narration.
 
 use synod_protocol::delivery::Kind::{Accept, Commit, Prepare};
 use synod_protocol::types::{NodeId, Value};
@@ -17,7 +17,7 @@ pub(super) fn play<'a>(
     if !acceptors.down.is_empty() {
         let (down, majority, all) = (are_down(&acceptors.down), acceptors.majority(), acceptors.all.len());
         let so = if needs_all(acceptors) { ", so a proposer needs every node that is up" } else { "" };
-        run.tell(format!("{down}: messages that go there are lost. A majority is still {majority} of {all}{so}."));
+        run.tell(format!("{down}: messages sent there are lost. A majority is still {majority} of {all}{so}."));
     }
     let ([p1, _], [v1, v2]) = (race.proposers, &race.values);
     run.propose(p1, v1)?;
@@ -47,7 +47,7 @@ fn a_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes>
     // The second proposer must find out by Paxos, and not because it was told.
     run.deliver(p1, Commit, &without(all, &[p2]))?;
     run.propose(p2, &race.values[1])?;
-    run.tell(format!("{p2} has accepted '{v1}' too, but has not heard that it is chosen. It proposes '{v2}'."));
+    run.tell(format!("{p2} has accepted '{v1}' too, but has not learned that it is chosen. It proposes '{v2}'."));
     let second = run.deliver(p2, Prepare, all)?;
     run.deliver(p2, Accept, all)?;
     run.tell(format!("The promises for {second} report '{v1}', as those of any majority would: {p2} must adopt it."));
@@ -65,7 +65,7 @@ fn b_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes>
     // If both majorities are the same nodes, the value would be chosen once all of them accept.
     let early = if needs_all(acceptors) { &row[majority - 2..majority - 1] } else { shared };
     let first = run.deliver(p1, Accept, early)?;
-    run.tell(format!("Its Accept reaches only {}. That is no majority, so '{v1}' is not chosen.", list(early)));
+    run.tell(format!("Its Accept reaches only {}. That is not a majority, so '{v1}' is not chosen.", list(early)));
 
     let asked = without(all, only_first);
     run.propose(p2, &race.values[1])?;
@@ -74,7 +74,7 @@ fn b_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes>
     run.tell(format!("{p2} proposes '{v2}'. Its ballot {second} is promised by {promised}."));
     run.deliver(p2, Accept, &asked)?;
     run.tell(format!(
-        "{p2} hears of '{v1}' from {}, adopts it, gets it chosen in {second}, and answers first.",
+        "{p2} receives '{v1}' from {}, adopts it, gets it chosen in {second}, and responds first.",
         list(early)
     ));
     run.deliver(p2, Commit, &without(&asked, &[p1]))?;
@@ -105,7 +105,7 @@ fn bb_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes
     let asked = if needs_all(acceptors) { all } else { &others };
     run.propose(p2, &race.values[1])?;
     let second = run.deliver(p2, Prepare, asked)?;
-    run.tell(format!("Its Accepts are still under way when {p2} proposes '{v2}', and a majority promises {second}."));
+    run.tell(format!("Its Accepts are still in flight when {p2} proposes '{v2}', and a majority promises {second}."));
     run.deliver(p2, Accept, asked)?;
     run.tell(format!("No promise reports a value, so {p2} keeps '{v2}', and gets it chosen in {second}."));
     run.deliver(p2, Commit, &others)?;
@@ -121,10 +121,10 @@ fn retry(
     acceptors: &Acceptors,
     run: &mut Schedule<'_, impl Nodes>,
 ) -> Result<(), Error> {
-    run.tell(format!("Accept({refused}) arrives late, and is refused: {by} had been promised."));
+    run.tell(format!("Accept({refused}) arrives late and is rejected: {by} was already promised."));
     let next = run.deliver(proposer, Prepare, &acceptors.all)?;
     run.deliver(proposer, Accept, &acceptors.all)?;
-    run.tell(format!("{proposer} tries again with {next}, hears of '{chosen}', and adopts it."));
+    run.tell(format!("{proposer} retries with {next}, finds '{chosen}' in the promises, and adopts it."));
     run.deliver(proposer, Commit, &acceptors.all).map(drop)
 }
 
@@ -139,14 +139,14 @@ fn livelock<'a>(
     run.propose(ahead, v2)?;
     let mut highest = run.deliver(ahead, Prepare, all)?;
     run.tell(format!(
-        "Its Accepts are still under way when {ahead} proposes '{}', and they promise {highest}.",
+        "Its Accepts are still in flight when {ahead} proposes '{}', and they promise {highest}.",
         shown(v2)
     ));
     for round in 1..u32::MAX {
         let refused = run.deliver_too_late(behind, all)?;
         let next = run.deliver(behind, Prepare, all)?;
         run.tell(format!(
-            "Round {round}: Accept({refused}) is refused: {highest} had been promised. {behind} prepares {next}."
+            "Round {round}: Accept({refused}) is rejected: {highest} was already promised. {behind} prepares {next}."
         ));
         (behind, ahead, highest) = (ahead, behind, next);
         let goes_on = match rounds {
@@ -158,11 +158,11 @@ fn livelock<'a>(
         }
     }
     run.tell(format!(
-        "This ends only when one of them waits. Outside a race random pauses decide which; here it is {behind}."
+        "This ends only when one of them waits. Normally random backoff picks which; here it is {behind}."
     ));
     let chosen = &race.values[usize::from(ahead == race.proposers[1])];
     run.deliver(ahead, Accept, all)?;
-    run.tell(format!("{ahead} is left alone for long enough: '{}' is chosen in {highest}.", shown(chosen)));
+    run.tell(format!("{ahead} is not pre-empted this time: '{}' is chosen in {highest}.", shown(chosen)));
     run.deliver(ahead, Commit, all).map(|_| chosen)
 }
 

@@ -1,17 +1,17 @@
-//! The textbook races of two proposers, on the real nodes, the same way every time.
+//! The textbook races between two proposers, played deterministically on real nodes.
 //!
-//! The cases are those of the usual lecture on Paxos: a proposer comes late, and either the earlier value is already chosen
-//! (`A_wins`), or it is not and the late one sees it (`B_wins`), or it is not and the late one does not see it (`BB_wins`).
-//! What decides is which message arrives first; so that is what a race controls:
+//! The cases are those of the usual Paxos lecture. When the second proposer starts, the first value is already chosen
+//! (`A_wins`), is not chosen but visible to it (`B_wins`), or is neither chosen nor visible (`BB_wins`). The outcome
+//! depends on message order, so a race controls that order:
 //!
-//! - `cases` says, for each case, which message goes to which node next, and tells why.
-//! - `schedule` holds every message at its sender's gate, releases one, and waits for its answer. The proposers use no
-//!   clock. So each node sees the same messages in the same order, however slow the machine is.
-//! - `order` makes one trace of the nodes' events, without what else the nodes did meanwhile.
+//! - `cases` defines the delivery order and the narration of each case.
+//! - `schedule` holds every message at its sender's gate, releases one, and waits for the response. The proposers use
+//!   no timeouts, so each node sees the same messages in the same order however slow the machine is.
+//! - `order` merges the nodes' events into one trace, without unrelated events.
 //!
-//! A race needs an unused instance `default`. If a node has voted in it, the race first resets that instance.
+//! A race needs the instance `default` to be unused. If a node has voted in it, the race resets that instance first.
 //!
-//! *Caveat*: a race does not lock the lab. A client that proposes during a race takes part in it, and the race fails.
+//! *Caveat*: a race does not lock the lab. A client that proposes during a race interferes with it, and the race fails.
 
 mod cases;
 mod order;
@@ -215,15 +215,12 @@ impl Race {
         let all = xray::acceptors(statuses.values()).to_vec();
         for node in self.running() {
             if !nodes.all().contains(node) {
-                return Err(Error::Usage(format!("there is no node {node}; the nodes are {}", list(&nodes.all()))));
+                return Err(Error::Usage(format!("unknown node {node}; the nodes are {}", list(&nodes.all()))));
             }
-            let down =
-                || format!("node {node} is down, and cannot propose; start it ('start {node}'), or name another");
+            let down = || format!("node {node} is down and cannot propose; run 'start {node}' or choose another node");
             let status = statuses.get(node).ok_or_else(|| Error::Unavailable(down()))?;
             if status.mode != "lab" {
-                return Err(Error::Refused(format!(
-                    "node {node} was started for service, and races are for lab nodes"
-                )));
+                return Err(Error::Refused(format!("node {node} is a production node; races need lab nodes")));
             }
             if !all.contains(node) {
                 return Err(Error::Refused(format!("{node} is not an acceptor; the acceptors are {}", list(&all))));
@@ -233,12 +230,11 @@ impl Race {
         let acceptors = Acceptors { all, up, down };
         let (all, majority) = (acceptors.all.len(), acceptors.majority());
         if all < 3 && self.case != Case::Single {
-            return Err(Error::Refused(format!("a race takes at least 3 nodes, and there are {all}")));
+            return Err(Error::Refused(format!("a race needs at least 3 nodes; the cluster has {all}")));
         }
         if acceptors.up.len() < majority {
             let down = are_down(&acceptors.down);
-            let text =
-                format!("a race takes a majority, {majority} of {all} nodes, and {down}; 'start <port>' starts one");
+            let text = format!("a race needs a majority ({majority} of {all} nodes), but {down}; run 'start <port>'");
             return Err(Error::Unavailable(text));
         }
         Ok(acceptors)
@@ -254,12 +250,16 @@ impl Acceptors {
 fn check_network(nodes: &impl Nodes) -> Result<(), Error> {
     let links: BTreeMap<NodeId, Vec<LinkRow>> = call_all(nodes, "lab.link.list", &())?;
     if let Some((from, link)) = links.iter().find_map(|(from, links)| Some((from, links.first()?))) {
-        let text = format!("a race takes links that work, and {from} → {}: {}; type heal first", link.to, link.fault());
+        let text = format!(
+            "a race needs healthy links, but {from} → {} is faulty ({}); run 'heal' first",
+            link.to,
+            link.fault()
+        );
         return Err(Error::Refused(text));
     }
     let gates: BTreeMap<NodeId, Vec<GateRow>> = call_all(nodes, "lab.gate.list", &())?;
     let Some((node, _)) = gates.iter().find(|(_, gates)| !gates.is_empty()) else { return Ok(()) };
-    Err(Error::Refused(format!("node {node} holds messages, by 'hold' or for another race; type restart first")))
+    Err(Error::Refused(format!("node {node} is holding messages ('hold' or another race); run 'restart' first")))
 }
 
 /// The status of each acceptor that is up, once all of them vote.
@@ -268,7 +268,7 @@ fn voting_statuses(nodes: &impl Nodes, acceptors: &Acceptors) -> Result<BTreeMap
     let votes = |status: &Status| status.memory.forgotten.is_empty() && status.memory.blank_until.is_empty();
     let all_vote = |all: &BTreeMap<NodeId, Status>| acceptors.up.iter().filter_map(|node| all.get(node)).all(votes);
     let mut statuses = poll(PATIENCE, || Ok(Some(settled(nodes)?).filter(all_vote)))?.ok_or_else(|| {
-        Error::Unavailable("a node has lost its memory, and does not vote yet; 'status' says what it needs".to_owned())
+        Error::Unavailable("a node is recovering lost state and cannot vote yet; see 'status'".to_owned())
     })?;
     statuses.retain(|node, _| acceptors.up.contains(node));
     Ok(statuses)
@@ -288,17 +288,17 @@ fn reset_if_used(
     let decided = rows().find_map(|(_, row)| row.value.as_ref());
     let promised = rows().find_map(|(node, row)| Some((node, row.promised_ballot?)));
     let why = match (decided, promised) {
-        (Some(value), _) => format!("'{}' was decided", shown(value)),
+        (Some(value), _) => format!("'{}' was chosen", shown(value)),
         (None, Some((node, ballot))) => format!("{node} had promised {ballot}"),
         (None, None) => return Ok(()),
     };
     if let Some((node, _)) = statuses.iter().find(|(_, status)| status.resets.is_none()) {
         let text = format!("{why}, and node {node} runs an older release that cannot reset one instance");
-        return Err(Error::Refused(format!("{text}; type restart first")));
+        return Err(Error::Refused(format!("{text}; run 'restart' first")));
     }
     let _: IgnoredAny = nodes.call(via, "lab.reset", &()).map_err(|error| Error::Call(via, error))?;
     settled(nodes)?;
-    observer.instance_reset(&format!("Reset the instance 'default' ({why}); all other data stays."));
+    observer.instance_reset(&format!("Reset the instance 'default' ({why}); all other data is kept."));
     Ok(())
 }
 
@@ -311,13 +311,10 @@ fn wait_until_all_know(nodes: &impl Nodes, acceptors: &Acceptors, chosen: &Value
             Ok(row(&status).and_then(|row| row.value.clone()).filter(|_| has_written))
         })?;
         let decided =
-            decided.ok_or_else(|| in_vain(&format!("node {node} to learn the decision and write its file")))?;
+            decided.ok_or_else(|| in_vain(&format!("node {node} to learn the value and write its decided file")))?;
         if decided != *chosen {
-            let text = format!(
-                "node {node} has decided '{}', and the race must end with '{}'",
-                shown(&decided),
-                shown(chosen)
-            );
+            let text =
+                format!("node {node} learned '{}', but this race should choose '{}'", shown(&decided), shown(chosen));
             return Err(Error::Refused(text));
         }
     }
@@ -329,7 +326,7 @@ fn row(status: &Status) -> Option<&InstanceRow> {
 }
 
 fn in_vain(what: &str) -> Error {
-    Error::Unknown(format!("waited in vain for {what}; the gates are open again; try again"))
+    Error::Unknown(format!("timed out waiting for {what}; the gates are open again; try again"))
 }
 
 /// `8000, 8001 and 8002`.

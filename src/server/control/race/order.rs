@@ -1,12 +1,12 @@
-//! Makes the trace of a race from the events that the nodes have recorded.
+//! Builds the trace of a race from the events that the nodes recorded.
 //!
-//! Every event of a race follows from one *cause*: a call of a proposer, or the release of a message. The releases of the same
-//! message to one acceptor after the other are a *broadcast*. The trace lists each broadcast as a lecture draws it: first what
-//! the acceptors do, then what the proposer does with their answers. That keeps each node's own order, and each receipt
-//! behind its send.
+//! Every event of a race has one *cause*: a call to a proposer, or the release of a message. Successive releases of the
+//! same message to several acceptors form a *broadcast*. The trace orders each broadcast as a lecture draws it: first
+//! the acceptors' steps, then the proposer's handling of their responses. This preserves each node's own order and
+//! keeps every receipt after its send.
 //!
-//! A race holds every message for a moment. The trace shows that only where the other proposer acts meanwhile. Clocks,
-//! messages and clients are numbered anew, because the nodes' own numbers also count heartbeats and earlier runs.
+//! A race holds every message briefly. The trace shows a hold only if the other proposer acts during it. Clocks,
+//! messages and clients are renumbered, because the nodes' own numbers also count heartbeats and earlier runs.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Delivers the proposers' messages one at a time, and reads in the nodes' traces what came of each.
+//! Delivers the proposers' messages one at a time, and reads the effect of each from the nodes' traces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -186,7 +186,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
             let answer: Released = schedule.call(from, "lab.gate.release", &(name, to, 1))?;
             Ok((answer.released > 0).then_some(()))
         })?;
-        let what = format!("node {to} to answer the {name} of {from}");
+        let what = format!("node {to} to respond to the {name} from {from}");
         if kind == Kind::Commit && self.acceptors.up.contains(&to) {
             // A proposer does not read the answer to its Commit, so only the receiver's trace has it.
             self.read(from)?;
@@ -199,7 +199,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
             has_left && event.peer == Some(to.number()) && matches!(event.kind, Happening::Receive | Happening::Lose)
         })?;
         if (end.kind == Happening::Lose) != self.acceptors.down.contains(&to) {
-            let text = format!("node {to} has gone or come during the race; the gates are open again; try again");
+            let text = format!("node {to} stopped or started during the race; the gates are open again; try again");
             return Err(Error::Unknown(text));
         }
         Ok(end)
@@ -220,7 +220,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
     }
 
     fn wait<T>(&mut self, what: &str, mut look: impl FnMut(&mut Self) -> Result<Option<T>, Error>) -> Result<T, Error> {
-        let text = "interrupted; the gates are open again. What had begun may still be decided";
+        let text = "interrupted; the gates are open again; a value already proposed may still be chosen";
         let look = || if self.observer.is_interrupted() { Err(Error::Unknown(text.to_owned())) } else { look(self) };
         poll(PATIENCE, look)?.ok_or_else(|| in_vain(what))
     }

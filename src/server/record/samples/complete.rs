@@ -1,4 +1,4 @@
-//! That no message lacks a sample.
+//! Checks that every message has a sample.
 
 use std::collections::BTreeSet;
 

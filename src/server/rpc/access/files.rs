@@ -1,4 +1,4 @@
-//! The files with credentials: the callers with their hashed secrets, and the cluster's secret.
+//! The credentials file, with users and their hashed secrets, and the cluster secret file.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -31,7 +31,7 @@ pub enum AccessError {
         source: io::Error,
     },
     /// Changing the file would have changed its owner or group.
-    #[error("{path}: its owner and group cannot be kept: {source}; nothing was changed")]
+    #[error("{path}: cannot preserve the owner and group: {source}; nothing was changed")]
     Owner {
         /// The file.
         path: PathBuf,
@@ -39,10 +39,7 @@ pub enum AccessError {
         source: io::Error,
     },
     /// The credentials file has a caller of this name already.
-    #[error(
-        "{path}: {name} is in it already, and a new secret would end the old one: give --replace if you want that; \
-         nothing was changed"
-    )]
+    #[error("{path}: user {name} already exists; pass --replace to replace the secret; nothing was changed")]
     Exists {
         /// The file.
         path: PathBuf,
@@ -79,9 +76,9 @@ impl Entry {
     fn fault(&self, name: &str) -> Option<String> {
         let rules = self.allow.as_deref()?;
         match self.role {
-            Role::Admin => Some(format!("{name} has the role admin, which may do everything, and so takes no rules")),
+            Role::Admin => Some(format!("{name} has the role admin, which is unrestricted and takes no access rules")),
             Role::Reader if rules.iter().any(Rule::writes) => {
-                Some(format!("{name} has the role reader, so its rules can only allow 'read'"))
+                Some(format!("{name} has the role reader, so its access rules can only allow 'read'"))
             }
             _ => None,
         }
@@ -109,7 +106,7 @@ pub fn add(
     let word = name.strip_prefix(OF_SERVER).unwrap_or(name);
     let is_name = !word.is_empty() && word.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b));
     if !is_name || name == NODE_NAME {
-        let what = format!("'{}' is not a name: use letters, digits, '-', '_' and '.'", name.escape_debug());
+        let what = format!("invalid user name '{}': use letters, digits, '-', '_' and '.'", name.escape_debug());
         return Err(AccessError::Malformed { path: path.to_owned(), what });
     }
     let whole = AtomicFile::open(path)?;
@@ -150,9 +147,11 @@ pub fn allow(
         let what = format!("{what}; nothing was changed");
         AccessError::Malformed { path: path.to_owned(), what }
     };
-    let entry = entries.get_mut(name).ok_or_else(|| wrong(&format!("{name} is not in it")))?;
+    let entry = entries.get_mut(name).ok_or_else(|| wrong(&format!("user {name} not found")))?;
     let Some(old) = &entry.allow else {
-        return Err(wrong(&format!("{name} has no rules, and may use all names; a rule would take the others away")));
+        return Err(wrong(&format!(
+            "{name} has no access rules and may use all names; adding a rule would revoke the rest"
+        )));
     };
     let new: Vec<Rule> = rules.into_iter().filter(|rule| !old.contains(rule)).collect();
     entry.allow = Some(old.iter().cloned().chain(new).collect());
@@ -208,9 +207,10 @@ pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
     let malformed = |what: String| AccessError::Malformed { path: path.to_owned(), what };
     let entries: Entries = toml::from_str(&text).map_err(|error| malformed(error.to_string()))?;
     for (name, entry) in &entries {
-        PasswordHash::new(&entry.secret).map_err(|error| malformed(format!("the secret of {name}: {error}")))?;
+        PasswordHash::new(&entry.secret)
+            .map_err(|error| malformed(format!("invalid secret hash for {name}: {error}")))?;
         if entry.role == Role::Peer {
-            return Err(malformed(format!("{name} has the role peer, which only the cluster's own secret gives")));
+            return Err(malformed(format!("{name} has the role peer, which is reserved for the cluster secret")));
         }
         if let Some(what) = entry.fault(name) {
             return Err(malformed(what));
@@ -234,7 +234,7 @@ impl AtomicFile {
         let io = |source| AccessError::Io { path: path.to_owned(), source };
         let target = target_of(path).map_err(io)?;
         if fs::metadata(&target).is_ok_and(|found| !found.is_file()) {
-            return Err(AccessError::Malformed { path: path.to_owned(), what: "is no regular file".to_owned() });
+            return Err(AccessError::Malformed { path: path.to_owned(), what: "not a regular file".to_owned() });
         }
         let directory =
             target.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
@@ -244,7 +244,7 @@ impl AtomicFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(io(error)),
             Err(error) => {
                 // Some file systems have no locks, and some directories can be written but not read.
-                synod_base::warn!("{} cannot be locked against a second writer: {error}", directory.display());
+                synod_base::warn!("cannot lock {} against concurrent writers: {error}", directory.display());
                 None
             }
         };
@@ -319,7 +319,7 @@ fn private(path: &Path, must_be_new: bool) -> io::Result<File> {
 pub(super) fn random_secret() -> Result<String, AccessError> {
     let mut bytes = [0; SECRET_BYTES];
     getrandom::fill(&mut bytes).map_err(|error| AccessError::Io {
-        path: PathBuf::from("the system's random numbers"),
+        path: PathBuf::from("the system's random number generator"),
         source: io::Error::other(error.to_string()),
     })?;
     Ok(URL_SAFE_NO_PAD.encode(bytes))

@@ -1,21 +1,21 @@
-//! Checks of secrets against their hashes, and what keeps those who guess from taking more than their share.
+//! Verification of secrets against their hashes, with throttling of brute-force attempts.
 //!
-//! The hash of a random secret takes some 10 µs, and that of a secret that a person has chosen 20 ms and 19 MiB on purpose.
-//! The node computes one at a time, always in the same memory, so the number of guessers costs neither memory nor
-//! processors. Callers wait for their turn in a short queue, of which one address gets only a part; further callers hear at
-//! once that they should come later. Callers with the same credentials, such as the connections of one pool, share one hash.
+//! Hashing a random secret takes about 10 µs; hashing a human-chosen one deliberately takes 20 ms and 19 MiB. The node
+//! computes one hash at a time in a single reused buffer, so CPU and memory use do not grow with the number of
+//! attackers. Clients wait in a short queue, of which one address gets only a share; further clients are rejected
+//! immediately and must retry. Clients with the same credentials, such as the connections of one pool, share one
+//! computation.
 //!
-//! The callers whose address has sent the fewest wrong secrets go first, and take the place of others when the queue is
-//! full: an honest caller waits for the hash that is computed, and not for those who guess.
+//! Clients whose address has sent the fewest wrong secrets go first, and evict others when the queue is full. A
+//! legitimate client therefore waits for the hash in progress, but not for queued guesses.
 //!
-//! After [`FREE_GUESSES`] wrong secrets from an address, the node computes no hash for it for a second. This pause
+//! After [`FREE_GUESSES`] wrong secrets from an address, the node computes no hash for it for one second. This backoff
 //! doubles with every further wrong secret, up to [`LONGEST_PAUSE`].
 //!
 //! # Caveats
 //!
-//! Callers behind the same address, such as a proxy's, share its pauses, unless the node knows their secrets already.
-//! After the first slow hash the node keeps the 19 MiB: an allocator that gets them back may keep them once for each of its
-//! arenas.
+//! Clients behind one address, such as a proxy's, share its backoff unless their secrets are already cached. The node
+//! keeps the 19 MiB after the first slow hash: if it freed them, the allocator might retain one copy per arena.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;

@@ -1,7 +1,8 @@
-//! Access control: which callers may call which methods.
+//! Access control: authentication, and which clients may call which methods.
 //!
-//! Every method requires a [`Role`]. A node without credentials grants all roles to every caller, and listens on
-//! loopback only. On other nodes a caller names itself by HTTP Basic, which every XML-RPC client can put into the URL.
+//! Every method requires a [`Role`]. A node without credentials grants all roles to every client, and listens on
+//! loopback only. On other nodes a client authenticates with HTTP Basic, which every XML-RPC client can put into the
+//! URL, or with a client certificate.
 //!
 //! The credentials file holds hashed secrets (Argon2id):
 //!
@@ -12,26 +13,26 @@
 //! allow = ["kv:app/* read,write", "lock:app read,write"]
 //! ```
 //!
-//! With `allow` a caller may use only the names in these [`acl`](synod_protocol::acl), and never the page, which
-//! shows all.
+//! A user with `allow` may use only the names in these [access rules](synod_protocol::acl), and cannot open the web
+//! page, which shows everything.
 //!
-//! The nodes of a cluster share a secret, which has its own file, and call each other with it. It is random and long,
-//! so it needs no slow hash. A node also calls with it for a user of its page who has shown a certificate: then the other
-//! node grants what its own file grants this user. That gives nodes no new power: they write the log.
+//! The nodes of a cluster authenticate to each other with a shared secret, kept in a separate file. It is long and
+//! random, so it needs no slow hash. A node also uses it to call on behalf of a web user who presented a certificate;
+//! the called node then grants what its own file grants that user. This gives nodes no new power, since they already
+//! write the replicated log.
 //!
-//! # What was thought of
+//! # Security considerations
 //!
-//! - `synod credentials add` makes secrets of 24 random bytes. They cannot be guessed, however fast their hash is, so it takes
-//!   some 10 µs. For a secret that a person has chosen, put a hash with higher costs into the file: by the usual ones it
-//!   takes 20 ms and 19 MiB. The node keeps each correct secret in memory and compares later calls with that, so a caller
-//!   pays for the hash only once.
-//! - Callers whose secret the node knows wait for no hash. Those whose secret needs one wait in a short queue, and an
-//!   address that guesses is put off: see `hashing`.
-//! - An unknown name takes as long as a wrong secret: the node compares the secret with another caller's hash.
-//! - The node compares secrets in constant time, and never logs them; `Debug` hides them.
-//! - When the node reads the credentials file again, a check that runs at this moment counts for the old callers only. So
-//!   no secret that was replaced stays valid. Calls and streams that are already running are checked again before they
-//!   deliver anything: see [`Access::refresh`].
+//! - `synod credentials add` generates secrets of 24 random bytes. They cannot be guessed however fast the hash is, so
+//!   it takes about 10 µs. For a human-chosen secret, put a costlier hash into the file: the usual parameters take 20
+//!   ms and 19 MiB. The node caches each verified secret in memory, so a client pays for the hash only once.
+//! - Clients with a cached secret never wait for a hash. The others wait in a short queue, and an address that keeps
+//!   guessing is throttled: see `hashing`.
+//! - An unknown name takes as long as a wrong secret: the node checks the secret against another user's hash.
+//! - The node compares secrets in constant time and never logs them; `Debug` hides them.
+//! - A check that is running while the credentials file is reloaded counts only for the old users, so a replaced secret
+//!   never stays valid. Running calls and streams are authorised again before they deliver anything: see
+//!   [`Access::refresh`].
 
 mod files;
 mod hashing;
@@ -186,8 +187,8 @@ impl Secret {
         let secret = text.trim();
         if secret.len() < MIN_CLUSTER_SECRET_BYTES || secret.chars().any(|c| c.is_control() || c.is_whitespace()) {
             let what = format!(
-                "a cluster secret is one word of at least {MIN_CLUSTER_SECRET_BYTES} characters; 'synod credentials \
-                 cluster FILE' makes one"
+                "a cluster secret must be one word of at least {MIN_CLUSTER_SECRET_BYTES} characters; create one with \
+                 'synod credentials cluster FILE'"
             );
             return Err(AccessError::Malformed { path: path.to_owned(), what });
         }
@@ -238,7 +239,7 @@ impl Callers {
     fn read(path: &Path) -> Result<Self, AccessError> {
         let entries = files::read_entries(path)?;
         if entries.is_empty() {
-            let what = "names no caller; 'synod credentials add NAME' adds one".to_owned();
+            let what = "contains no users; add one with 'synod credentials add NAME'".to_owned();
             return Err(AccessError::Malformed { path: path.to_owned(), what });
         }
         Ok(Self { entries, verified: RwLock::default() })

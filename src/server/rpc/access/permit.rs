@@ -1,4 +1,4 @@
-//! Authorizes a call a second time when its answer is ready, because the credentials may be reloaded while it waits.
+//! Authorises a call again when its response is ready, because the credentials may be reloaded while it waits.
 
 use synod_protocol::acl::{self, Object};
 use synod_protocol::faults::{FORBIDDEN, UNKNOWN};

@@ -1,4 +1,4 @@
-//! HTTP/1.1 between nodes: one call at a time, one write a call, and answers with a `Content-Length`.
+//! HTTP/1.1 between nodes: one request at a time, one write per request, and responses with a `Content-Length`.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream, ToSocketAddrs};
@@ -18,7 +18,7 @@ const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Connects to `HOST:PORT`. The socket is non-blocking, because the driver writes to it.
 pub(super) fn connect(address: &str) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(ErrorKind::NotFound, "the name has no address");
+    let mut last = io::Error::new(ErrorKind::NotFound, "the host name resolves to no address");
     for address in address.to_socket_addrs()? {
         match open(&address, CONNECT_TIMEOUT) {
             Ok(stream) => return configure_socket(&stream).map(|()| stream),
@@ -57,7 +57,7 @@ pub(super) fn request_head(address: &str, authorization: Option<&str>) -> String
 pub(super) fn request(head: &str, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(head.len() + 16 + body.len());
     bytes.extend_from_slice(head.as_bytes());
-    write!(bytes, "{}\r\n\r\n", body.len()).expect("a vector takes every write");
+    write!(bytes, "{}\r\n\r\n", body.len()).expect("writing to a Vec cannot fail");
     bytes.extend_from_slice(body);
     bytes
 }

@@ -1,13 +1,13 @@
-//! A connection to a peer: a queue of messages, a TCP connection, and a thread.
+//! A connection to a peer: a message queue, a TCP connection, and a thread.
 //!
-//! At most one call is under way. If there is none, the thread that has a message for the peer, usually the driver,
-//! writes the call itself and does not wait for the answer: waking another thread would cost more than the call. While
-//! a call is under way, further messages are queued. The next call takes them, several as one `system.multicall`. The
-//! connection's thread reads the answers, hands them to the driver as messages, and connects again when the connection
-//! breaks. If a peer is slow or down, only the queue of its own connection grows, and drops its oldest messages.
+//! At most one request is in flight. If there is none, the thread that has a message for the peer, usually the one
+//! running the driver, writes the request itself without waiting for the response: waking another thread would cost
+//! more than the write. Messages sent in the meantime are queued, and the next request carries them as one
+//! `system.multicall`. The connection's thread reads the responses, passes them to the driver as messages, and
+//! reconnects when the connection breaks. A slow or unreachable peer affects only its own queue, which drops its oldest
+//! messages when full.
 //!
-//! To peers with TLS the connection's thread makes the calls, too, with ureq, because threads cannot share a TLS
-//! session.
+//! With TLS the connection's thread also sends the requests, using ureq, because threads cannot share a TLS session.
 
 mod http;
 mod reachability;
@@ -177,7 +177,7 @@ impl PeerConnection {
         let asked = state.take();
         let mut body = Vec::with_capacity(512 * asked.messages.len());
         if let Err(error) = self.encode(&asked.messages, &mut body) {
-            warn!("a message to {} cannot be sent: {error}", self.peer.peer());
+            warn!("cannot encode a message to {}: {error}", self.peer.peer());
             return;
         }
         self.peer.traffic().sent.fetch_add(body.len() as u64, Ordering::Relaxed);
@@ -262,7 +262,7 @@ impl PeerConnection {
         let arrival = Arrival { sender, message, clock };
         let Some(delay) = late else { return Some(arrival) };
         if !self.shared.links.postpone(Late::Arrives(arrival), delay) {
-            debug!("too much is late: the link of {} lost an answer", self.peer.peer());
+            debug!("too many delayed messages: dropped a response from {}", self.peer.peer());
         }
         None
     }
@@ -271,7 +271,7 @@ impl PeerConnection {
     fn may_wait(&self) -> io::Result<()> {
         match &self.state.lock().asked {
             Some(asked) if asked.since.elapsed() > PEER_TIMEOUT => {
-                Err(io::Error::new(ErrorKind::TimedOut, "it took too long"))
+                Err(io::Error::new(ErrorKind::TimedOut, "timed out"))
             }
             _ => Ok(()),
         }
@@ -319,7 +319,7 @@ impl Thread<'_> {
                 Err(no_answer) => break no_answer,
             };
             let mut state = connection.state.lock();
-            let Some(asked) = state.asked.take() else { break NoAnswer::Garbled("nothing was asked".to_owned()) };
+            let Some(asked) = state.asked.take() else { break NoAnswer::Garbled("no request was pending".to_owned()) };
             if answer.is_last {
                 state.stream = None;
             }
@@ -334,7 +334,7 @@ impl Thread<'_> {
                 Err(error) => self.fails(&asked.messages, &error)?,
             }
             if answer.is_last {
-                break NoAnswer::Closed(io::Error::other("the peer has closed the connection"));
+                break NoAnswer::Closed(io::Error::other("the peer closed the connection"));
             }
         };
         _ = stream.shutdown(Shutdown::Both);

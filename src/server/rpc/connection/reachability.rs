@@ -1,4 +1,4 @@
-//! What the connections to one peer share: counters, the round trip, and whether the log says that the peer answers.
+//! State shared by the connections to one peer: traffic statistics, round-trip time, and the last logged reachability.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -79,7 +79,7 @@ impl Reachability {
         let mut told = self.told.lock();
         if told.is_down && told.back.allows(Instant::now()) {
             told.is_down = false;
-            info!("node {} at {} answers again", self.peer, self.address);
+            info!("node {} at {} is reachable again", self.peer, self.address);
         }
     }
 
@@ -87,7 +87,7 @@ impl Reachability {
         let mut told = self.told.lock();
         if !told.is_down && told.lost.allows(Instant::now()) {
             told.is_down = true;
-            info!("node {} at {} does not answer: {error}", self.peer, self.address);
+            info!("node {} at {} is unreachable: {error}", self.peer, self.address);
         }
     }
 }

@@ -159,7 +159,7 @@ function heard({ kind, id, data }) {
     stopPolling();
     poll();
   } else {
-    tell('○ not connected, trying again', 'off');
+    tell('○ disconnected, retrying', 'off');
   }
 }
 
@@ -226,10 +226,10 @@ async function poll() {
     if (number !== polls) return;
     after = news.id;
     news.panels.forEach(show);
-    tell('◐ live, once a second', 'on');
+    tell('◐ polling every second', 'on');
   } catch {
     if (number !== polls) return;
-    tell('○ not connected, trying again', 'off');
+    tell('○ disconnected, retrying', 'off');
   }
   if (isListening) polling = setTimeout(poll, POLL_MS);
 }
@@ -239,7 +239,7 @@ async function poll() {
 const stage = document.getElementById('stage') && new Stage(at);
 
 async function post(action, fields) {
-  let text = 'This node does not answer; whether it was done is not known.';
+  let text = 'No response from this node; the outcome is unknown.';
   try {
     const answer = await fetch(at(action), {
       method: 'POST',

@@ -36,19 +36,19 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
             @if let Some((ballot, value)) = &chosen {
                 ": a majority accepted " strong { bdi { (short(value)) } } " in " (ballot) ", so it is chosen."
             } @else {
-                ": no proposal is seen to be accepted by a majority."
+                ": no proposal is known to be accepted by a majority."
             }
         }
         div class="scroll" role="region" aria-label="Acceptors of one instance" tabindex="0" {
             table class="acceptors" {
-                caption class="sr" { "What each acceptor holds" }
+                caption class="sr" { "State of each acceptor" }
                 thead {
                     tr {
                         th scope="col" { "Acceptor" }
                         th scope="col" title="The highest proposal number it has promised" { "minProposal" }
                         th scope="col" title="The number of the last proposal it accepted" { "acceptedProposal" }
                         th scope="col" title="The value of that proposal" { "acceptedValue" }
-                        th scope="col" title="What it knows to be chosen" { "Knows as chosen" }
+                        th scope="col" title="The value that it has learned is chosen" { "Learned" }
                     }
                 }
                 tbody { (rows) }

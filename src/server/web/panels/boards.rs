@@ -1,4 +1,4 @@
-//! The panels of the two boards: their posts with author, id, order and replication, and the forms to post, modify and
+//! The panels of the two boards: their posts with author, ID, order and replication, and the forms to post, modify and
 //! delete.
 
 use std::collections::BTreeMap;
@@ -58,7 +58,7 @@ fn convergence(eventual: &Eventual) -> Markup {
     let groups: Vec<String> = groups.values().map(|nodes| nodes.join(" ")).collect();
     html! {
         @if groups.len() < 2 {
-            p class="agreement same" { (icon("●")) " All " (eventual.nodes.len()) " that answer show the same." }
+            p class="agreement same" { (icon("●")) " All " (eventual.nodes.len()) " reachable nodes agree." }
         } @else {
             p class="agreement differ" { (icon("◐")) " Boards differ: " (groups.join(" | ")) "." }
         }
@@ -106,7 +106,7 @@ fn item(board: &str, path: &str, post: &Post<'_>, token: &str) -> Markup {
         li class="post" data-key=(key) data-id=(id) {
             p class="text" { bdi { (text) } }
             p class="meta" {
-                span { "id " (id) } " " span { "by " (author) } " " span { "order " (order) } " "
+                span { "ID " (id) } " " span { "by " (author) } " " span { "order " (order) } " "
                 span class={ "reach " (replication) } { (icon(symbol)) " " (replication) }
             }
             details class="edit" {

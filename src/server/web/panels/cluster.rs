@@ -1,5 +1,4 @@
-//! The panel of the cluster: the leader, the progress of each node, which nodes hear each other, and how many more may
-//! fail.
+//! The cluster panel: the leader, each node's progress, connectivity, and how many more failures the cluster tolerates.
 
 use maud::{Markup, html};
 use synod_protocol::strong::status::StrongStatus;
@@ -16,12 +15,12 @@ pub(super) fn draw(view: &View) -> Markup {
         (summary(view))
         div class="scroll" role="region" aria-label="Nodes of the cluster" tabindex="0" {
             table class="cluster" {
-                caption class="sr" { "The nodes, as each tells of itself" }
+                caption class="sr" { "Status reported by each node" }
                 thead {
                     tr {
                         @for name in ["Node", "State", "Leader", "Epoch"] { th scope="col" rowspan="2" { (name) } }
                         @for name in ["Applied", "Behind"] { th scope="col" rowspan="2" class="number" { (name) } }
-                        th scope="colgroup" colspan=(view.here.members.len()) { "hears, and is heard by" }
+                        th scope="colgroup" colspan=(view.here.members.len()) { "Two-way link to" }
                     }
                     tr { @for (node, _) in view.nodes() { th scope="col" class="hears" { (node) } } }
                 }
@@ -30,7 +29,7 @@ pub(super) fn draw(view: &View) -> Markup {
         }
         @if !learners.is_empty() {
             p class="note" {
-                "Learners, without a vote:"
+                "Learners (non-voting):"
                 @for learner in learners { " " a href={ "//" (learner.address) "/dashboard" } { (learner.node) } }
             }
         }
@@ -39,7 +38,7 @@ pub(super) fn draw(view: &View) -> Markup {
 
 /// What an operator must look after on each node.
 pub(super) fn health(view: &View) -> Markup {
-    let columns = ["Node", "Up for", "Disk", "Stored state", "Certificate", "Waiting calls"];
+    let columns = ["Node", "Uptime", "Disk", "Persistent state", "Certificate", "Waiting calls"];
     let rows = html! { @for (node, status) in view.nodes() { (health_row(node, status)) } };
     tables::table("Disks and certificates", "", &columns, view.here.members.len(), rows)
 }
@@ -47,13 +46,13 @@ pub(super) fn health(view: &View) -> Markup {
 fn health_row(node: NodeId, status: Option<&Status>) -> Markup {
     let Some(status) = status else { return tables::row(&node, &node, &[&"✕ down", &"", &"", &"", &""]) };
     let disk = match status.disk.as_deref() {
-        None => "has room",
+        None => "ok",
         Some("reserve") => "▲ only the reserve is left",
         Some(_) => "✕ full",
     };
     let state = match &status.memory {
         state if !state.is_reported() => "not reported: older release",
-        state if state.whole && state.damage.is_empty() => "whole",
+        state if state.whole && state.damage.is_empty() => "intact",
         _ => "▲ needs repair",
     };
     let certificate = match status.certificate_expiry_s.map(u64::try_from) {
@@ -90,11 +89,11 @@ fn summary(view: &View) -> Markup {
             span class="count" {
                 (up) " of " (all) " up, "
                 @if log.is_some_and(|log| !log.eligible) {
-                    "this node hears " (connected) ", no majority"
+                    "this node reaches " (connected) ", no majority"
                 } @else {
-                    @if connected < up { (connected) " with the leader, " }
+                    @if connected < up { (connected) " connected to the leader, " }
                     @match connected.min(up).checked_sub(majority) {
-                        Some(0) => "none may fail",
+                        Some(0) => "tolerates no more failures",
                         Some(more) => { "can lose " (more) " more" },
                         None => { (majority - connected.min(up)) " too few for a majority" },
                     }
@@ -122,7 +121,7 @@ fn row(view: &View, node: NodeId, address: &str) -> Markup {
         tr data-key=(node) class=[is_local.then_some("here")] {
             th scope="row" {
                 @if is_local {
-                    (node) " " small { "this one" }
+                    (node) " " small { "this node" }
                 } @else {
                     a href={ "//" (address) "/dashboard" } { (node) }
                 }
@@ -145,12 +144,12 @@ fn row(view: &View, node: NodeId, address: &str) -> Markup {
 
 fn log_cells(view: &View, node: NodeId, log: &StrongStatus) -> Markup {
     let (class, symbol, state) = match log.state.as_str() {
-        "coordinating" => ("leads", "★", "leads"),
-        "following" => ("follows", "●", "follows"),
+        "coordinating" => ("leads", "★", "leader"),
+        "following" => ("follows", "●", "follower"),
         other => ("unsure", "◌", other),
     };
     html! {
-        td class={ "state " (class) } { (icon(symbol)) " " (state) @if !log.votes { ", may not vote" } }
+        td class={ "state " (class) } { (icon(symbol)) " " (state) @if !log.votes { ", cannot vote" } }
         @match log.leader.zip(log.epoch) {
             Some((leader, epoch)) => { td { (leader) } td { (epoch.round) } },
             None => { td { "none" } td { "none" } },

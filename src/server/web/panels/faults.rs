@@ -1,4 +1,4 @@
-//! The panel of a lab's faults: the failing links, and the forms that cut and heal links.
+//! The lab's fault injection panel: the faulty links, and the forms that cut and heal links.
 
 use maud::{Markup, html};
 use synod_protocol::types::NodeId;
@@ -25,9 +25,9 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
     html! {
         div class="verdict-line" {
             @if failing.is_empty() {
-                p class="verdict" { strong { (icon("●")) " All links are whole." } }
+                p class="verdict" { strong { (icon("●")) " All links are healthy." } }
             } @else {
-                p class="verdict bad" { strong { (icon("✕")) " " (failing.len()) " links fail." } }
+                p class="verdict bad" { strong { (icon("✕")) " Faulty links: " (failing.len()) } }
             }
             (post_form("heal", "/lab", token, buttons))
         }
@@ -41,7 +41,7 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
 fn partition_form(view: &View, token: &str) -> Markup {
     let fields = html! {
         fieldset {
-            legend { "Cut these off from the others" }
+            legend { "Partition these nodes from the others" }
             @for (node, _) in view.nodes() { label { input type="checkbox" name={ "side-" (node) }; " " (node) } " " }
             button name="do" value="partition" { "Cut" }
         }
@@ -68,7 +68,7 @@ fn link_form(view: &View, token: &str) -> Markup {
                 option value="cut" { "cut" }
                 option value="delay" { "200 ms late" }
                 option value="drop" { "30 % lost" }
-                option value="mend" { "whole" }
+                option value="mend" { "healthy" }
             }
             button { "Apply" }
         }
@@ -85,5 +85,5 @@ fn links(failing: &[(u32, &LinkRow)]) -> Markup {
             (row(links, links, &[fault, &format!("within {} min", ttl_ms.div_ceil(60_000))]))
         }
     };
-    table("Links that fail", "", &["Links", "Fault", "Ends by itself"], groups.len(), rows)
+    table("Faulty links", "", &["Links", "Fault", "Expires"], groups.len(), rows)
 }

@@ -1,4 +1,4 @@
-//! The panels: the parts of the page that are kept up to date. Each is drawn from a [`View`], the same for all users.
+//! Panels: the live parts of the page. Each is rendered from a [`View`], identically for all users.
 
 mod acceptors;
 mod boards;
@@ -73,35 +73,35 @@ impl Panel {
             Self::Stage => ("stage", "Stage", ""),
             Self::Controls => ("controls", "Controls", ""),
             Self::Xray => {
-                ("xray", "Quorum x-ray", "Which nodes could decide now, and which single crash would end that.")
+                ("xray", "Quorum x-ray", "Which nodes can reach a quorum, and which single crash would stop them.")
             }
             Self::Cluster => ("cluster", "Cluster", ""),
-            Self::Health => ("health", "Health of each node", ""),
+            Self::Health => ("health", "Node health", ""),
             Self::Strong => (
                 "strong",
-                "Strong board",
-                "The leader's order is everyone's. A post stands here once a majority has it on disk.",
+                "Replicated board",
+                "All nodes show the same order. A post appears once it is durable on a majority.",
             ),
             Self::Eventual => (
                 "eventual",
                 "Eventual board",
-                "Taken at once, also by a node that is cut off; the others come to show it when they can.",
+                "Accepts posts immediately, even during a partition. The nodes converge once they reconnect.",
             ),
-            Self::Acceptors => ("acceptors", "Instances of Paxos", "One value an instance, chosen once, for good."),
-            Self::Faults => ("faults", "Faults by hand", "Links fail until they are healed, or for five minutes."),
+            Self::Acceptors => ("acceptors", "Paxos instances", "Each instance chooses one value, permanently."),
+            Self::Faults => ("faults", "Fault injection", "A link fault lasts five minutes, or until healed."),
             Self::Locks => ("locks", "Locks", ""),
             Self::Elections => {
-                ("elections", "Elections", "The client that holds a lock alone leads the election of the same name.")
+                ("elections", "Elections", "The exclusive holder of a lock is the leader of the election of that name.")
             }
             Self::Sessions => ("sessions", "Sessions", ""),
             Self::Queues => ("queues", "Queues", ""),
             Self::Services => {
-                ("services", "Services", "An instance stays registered as long as its session, or its time to live.")
+                ("services", "Services", "An instance stays registered until its session ends or its TTL expires.")
             }
             Self::Files => ("files", "Files", ""),
             Self::Keys => ("keys", "Keys", ""),
             Self::Changes => {
-                ("changes", "Last changes", "The newest first. The changes of one transaction have the same revision.")
+                ("changes", "Recent changes", "Newest first. The changes of one transaction share a revision.")
             }
             Self::Lookup => (
                 "lookup",

@@ -13,22 +13,22 @@ const ROWS_SHOWN: usize = ROWS as usize;
 
 pub(super) fn locks(view: &View) -> Markup {
     let locks = &view.services.locks;
-    let columns = ["Lock", "For", "Owner", "Token", "Held for", "Time left", "Waiting"];
+    let columns = ["Lock", "Mode", "Owner", "Token", "Held for", "Time left", "Waiting"];
     let rows = html! {
         @for (at, lock) in locks.iter().enumerate().take(ROWS_SHOWN) {
             // A lock may have several holders, or none yet.
             @let is_repeated = locks[..at].last().is_some_and(|previous| previous.name == lock.name);
             @let key = if is_repeated { format!("{} {}", lock.name, lock.token) } else { lock.name.clone() };
-            @let left = lock.session.map_or_else(|| seconds(lock.expires_in_ms), |id| format!("as session {id}"));
+            @let left = lock.session.map_or_else(|| seconds(lock.expires_in_ms), |id| format!("with session {id}"));
             (row(&key, &lock.name, &[&mode(lock), &lock.owner, &lock.token, &held_for(lock), &left, &waiting(lock)]))
         }
     };
-    table("Locks that are held", "No lock is held.", &columns, locks.len(), rows)
+    table("Held locks", "No lock is held.", &columns, locks.len(), rows)
 }
 
 pub(super) fn sessions(view: &View) -> Markup {
     let (sessions, has_more) = &view.services.sessions;
-    let columns = ["Session", "Name", "Time to live", "Keys", "Locks"];
+    let columns = ["Session", "Name", "TTL", "Keys", "Locks"];
     let count = sessions.len() + usize::from(*has_more);
     let rows = html! {
         @for session in sessions.iter().take(ROWS_SHOWN) {
@@ -37,7 +37,7 @@ pub(super) fn sessions(view: &View) -> Markup {
             (row(&session.id, &session.id, &[&name, &ttl, &session.keys, &session.locks]))
         }
     };
-    table("Sessions that are open", "No session is open.", &columns, count, rows)
+    table("Open sessions", "No session is open.", &columns, count, rows)
 }
 
 pub(super) fn files(view: &View) -> Markup {
@@ -73,7 +73,7 @@ pub(super) fn changes(view: &View) -> Markup {
             (row(&key, &change.counter, &[&short(&change.key), &value, &change.version]))
         }
     };
-    table("The last changes of keys", "No key has changed lately.", &columns, changes.len(), rows)
+    table("Recent key changes", "No key has changed recently.", &columns, changes.len(), rows)
 }
 
 /// An election is the lock of the same name, so every lock with one holder is listed.
@@ -81,20 +81,20 @@ pub(super) fn elections(view: &View) -> Markup {
     let is_exclusive =
         |lock: &&LockRow| lock.shared.is_none() && lock.holders.or(lock.together).or(lock.item).is_none();
     let locks: Vec<_> = view.services.locks.iter().filter(is_exclusive).collect();
-    let columns = ["Election", "Leader", "Token", "Has led for", "Next candidates"];
+    let columns = ["Election", "Leader", "Token", "Leader for", "Next candidates"];
     let rows = html! {
         @for lock in locks.iter().take(ROWS_SHOWN) {
             (row(&lock.name, &lock.name, &[&lock.owner, &lock.token, &held_for(lock), &waiting(lock)]))
         }
     };
-    table("Elections and their leaders", "No candidate leads.", &columns, locks.len(), rows)
+    table("Elections and their leaders", "No election has a leader.", &columns, locks.len(), rows)
 }
 
 pub(super) fn queues(view: &View) -> Markup {
     let (queues, has_more) = &view.services.queues;
     let count = queues.len() + usize::from(*has_more);
     let rows = html! { @for queue in queues { (row(&queue.name, &queue.name, &[&queue.items])) } };
-    table("Queues that have items", "No queue has an item.", &["Queue", "Items"], count, rows)
+    table("Non-empty queues", "All queues are empty.", &["Queue", "Items"], count, rows)
 }
 
 pub(super) fn services(view: &View) -> Markup {
@@ -107,7 +107,7 @@ pub(super) fn services(view: &View) -> Markup {
             }
         }
     };
-    table("Instances of services", "No service is registered.", &["Service", "Instance", "Address"], count, rows)
+    table("Service instances", "No service is registered.", &["Service", "Instance", "Address"], count, rows)
 }
 
 fn seconds(ms: u64) -> String {
@@ -117,11 +117,11 @@ fn seconds(ms: u64) -> String {
 /// Who may hold a lock at the same time.
 fn mode(lock: &LockRow) -> String {
     match (lock.shared, lock.holders, lock.together, lock.item) {
-        (Some(_), ..) => "readers".to_owned(),
+        (Some(_), ..) => "shared".to_owned(),
         (_, Some(count), ..) => format!("up to {count}"),
         (.., Some(count), _) => format!("{count} together"),
         (.., Some(id)) => format!("item {id}"),
-        _ => "one".to_owned(),
+        _ => "exclusive".to_owned(),
     }
 }
 
@@ -156,7 +156,7 @@ pub(super) fn table(caption: &str, empty: &str, columns: &[&str], count: usize, 
                     tbody { (rows) }
                 }
             }
-            @if count > ROWS_SHOWN { p class="note" { "The first " (ROWS_SHOWN) "." } }
+            @if count > ROWS_SHOWN { p class="note" { "Showing the first " (ROWS_SHOWN) "." } }
         }
     }
 }

@@ -1,6 +1,6 @@
-//! A frame: the row of nodes at one moment, the messages above them, and the sentence beside them.
+//! A frame: the row of nodes at one moment, the messages above them, and a caption.
 //!
-//! The present and every step of a run are drawn here, so they look alike, with or without scripts.
+//! The current state and every step of a run are rendered here, so they look alike with or without scripts.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub(in crate::web) fn now(view: &View) -> Markup {
     let nodes: Vec<u32> = cluster.nodes().collect();
     let side_of = |node: u32| xray.sides.iter().position(|side| side.nodes.contains(&node));
     let headline = match (xray.sides.len(), xray.down.len()) {
-        (sides @ 2.., _) => format!("The cluster is cut into {sides} sides"),
+        (sides @ 2.., _) => format!("The cluster is partitioned into {sides} sides"),
         (_, 0) if view.is_lab() && view.instances().is_empty() => "Choose a race to begin".to_owned(),
         (_, down) => format!("{} of {} nodes are up", nodes.len() - down, nodes.len()),
     };
@@ -134,7 +134,7 @@ pub(super) fn of_step(steps: &[Step], at: usize, row: &Row, wanted: &BTreeMap<u3
         (held(&step.held))
         @if let Some(chosen) = &step.chosen {
             @let is_known = step.nodes.iter().any(|cells| cells.decided.is_some());
-            li class="chosen" { (value(chosen)) " is chosen" @if !is_known { ", and no node knows it yet" } "." }
+            li class="chosen" { (value(chosen)) " is chosen" @if !is_known { ", but no node has learned it yet" } "." }
         }
     };
     let (tone, label) = (format!("{:?}", row.tone).to_lowercase(), format!("{actor}{}{remark}", row.label));
@@ -219,7 +219,7 @@ impl Render for Card<'_> {
                     span {
                         @match self.wants {
                             _ if cells.down => "✕ down",
-                            Some(text) => { "wants " (value(text)) },
+                            Some(text) => { "proposes " (value(text)) },
                             None if !note.is_empty() => em { @if cells.leads { "★ " } (note) },
                             None if cells.leads => strong { "★ leader" },
                             None => "up",
@@ -257,7 +257,7 @@ fn acceptor_state(cells: &Cells, before: &Cells) -> Markup {
                 }
             }
         }
-        p class="knows" { @if let Some(text) = &cells.decided { "✓ knows " bdi { (short(text)) } } }
+        p class="knows" { @if let Some(text) = &cells.decided { "✓ learned " bdi { (short(text)) } } }
     }
 }
 

@@ -1,8 +1,8 @@
-//! The stage: the nodes in a row, the last operation played on them step by step, and the buttons of a lab.
+//! The stage: the nodes in a row, a step-by-step replay of the last operation, and the lab's controls.
 //!
-//! An operation runs on the real nodes at full speed, and the stage replays its trace. That is why it can step back, and
-//! why a quiz knows the answers. The server draws every [`frame`] of the [`run`]; the script only chooses which one is
-//! visible. The position after the last step is the present, which is a live panel.
+//! An operation runs on the real nodes at full speed, and the stage replays its trace. That is why it can step back,
+//! and why the quiz can check predictions. The server renders every [`frame`] of the [`run`]; the script only selects
+//! the visible one. The position after the last step shows the current state, as a live panel.
 
 pub(super) mod frame;
 pub(super) mod run;
@@ -71,19 +71,19 @@ fn race_form(view: &View, token: &str) -> Markup {
                         option selected[index == at] { (node) }
                     }
                 }
-                " wants "
-                input name={ "v" (at + 1) } value=(value) aria-label={ "What " (name) " wants" } required
+                " proposes "
+                input name={ "v" (at + 1) } value=(value) aria-label={ "Value of " (name) } required
                     maxlength="200" autocomplete="off";
             }
         }
         span class="cases" {
             @for case in Case::ALL {
                 @let (label, hint) = match case {
-                    Case::Single => ("Single proposer", "A proposes alone, to the acceptors as they are now"),
-                    Case::AWins => ("A wins", "Restarts. A's value is chosen before B begins"),
-                    Case::BWins => ("B wins", "Restarts. A's value is not chosen yet, and B sees it"),
-                    Case::BBWins => ("BB wins", "Restarts. A's value is not chosen yet, and B does not see it"),
-                    Case::Livelock(_) => ("Livelock", "Restarts. A and B pre-empt each other again and again"),
+                    Case::Single => ("Single proposer", "A proposes alone, without resetting the instance"),
+                    Case::AWins => ("A wins", "Resets 'default'. A's value is chosen before B begins"),
+                    Case::BWins => ("B wins", "Resets 'default'. A's value is not chosen, but B sees it"),
+                    Case::BBWins => ("BB wins", "Resets 'default'. A's value is not chosen, and B does not see it"),
+                    Case::Livelock(_) => ("Livelock", "Resets 'default'. A and B pre-empt each other repeatedly"),
                 };
                 button name="case" value=(case.name()) title=(hint) { (label) }
             }
@@ -119,10 +119,10 @@ pub(super) fn controls(view: &View, token: &str) -> Markup {
         }
     };
     let lab_fields = html! {
-        button class="plain" name="do" value="restart" title="The acceptors forget; keys, files, boards and locks stay"
+        button class="plain" name="do" value="restart" title="Clears Paxos; keeps keys, files, boards and locks"
             { "Restart" }
         button class="plain" name="do" value="heal" { "Heal" }
-        small { "To cut, drag a line down between two nodes, or one node onto another." }
+        small { "Drag down between nodes to partition, or from node to node to cut a link." }
     };
     html! {
         div class="controls" {

@@ -120,7 +120,7 @@ impl Run {
             div id="run" data-id=(self.id) data-version=(self.version) data-open=(self.is_open) {
                 @if self.frames.is_empty() {
                     p class="empty" {
-                        "Nothing has happened yet. The next operation is drawn here, also one from a shell."
+                        "Nothing has happened yet. The next operation appears here, even if a shell starts it."
                     }
                 } @else {
                     div class="canvas" tabindex="0" role="region" aria-label="Lanes and messages" {
@@ -129,7 +129,7 @@ impl Run {
                         (PreEscaped(self.svg(marked)))
                     }
                     details class="events spoiler" {
-                        summary { "The same as text" }
+                        summary { "Text version" }
                         ol { @for sentence in &self.sentences { li { (sentence) } } }
                     }
                     @for frame in &self.frames { template { (frame) } }

@@ -1,8 +1,8 @@
 //! The recent events of all nodes, for the stage.
 //!
-//! While a stage is open, this node asks every node for its new events. So the stage shows an operation wherever it was
-//! started: on a page, in a shell, or by a program. Each node also reports its own time, which this node uses to convert
-//! the events' times to its own clock.
+//! While a stage is open, this node polls every node for new events, so the stage shows an operation wherever it
+//! started: on a page, in a shell, or in a program. Each node also reports its clock, which this node uses to convert
+//! event times to its own.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -163,7 +163,7 @@ impl Tracer {
             peer: None,
             name: None,
             about: Facts::default(),
-            text: "does not answer".to_owned(),
+            text: "unreachable".to_owned(),
         });
     }
 }
