@@ -29,7 +29,7 @@ impl Rank {
 
 /// The messages of the election; the table in [`super`] lists their senders, receivers and occasions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the module's table says who sends what")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     #[serde(rename = "bully.election", with = "alone::election")]
     Election(Election),
@@ -129,12 +129,12 @@ impl Message {
 pub(super) fn implausible(from: NodeId, message: &Message) -> Option<&'static str> {
     match message {
         Message::Election(Election { rank, .. }) | Message::Heartbeat(Heartbeat { rank, .. }) if rank.id != from => {
-            Some("the rank is another node's")
+            Some("the rank is not the sender's")
         }
         Message::Coordinator(Announcement { epoch }) | Message::Resign(Announcement { epoch })
             if epoch.node != from =>
         {
-            Some("the epoch is another node's")
+            Some("the sender does not own the epoch")
         }
         _ => None,
     }
@@ -152,5 +152,5 @@ pub(super) fn leaps(message: &Message, known: Option<Ballot>) -> Option<&'static
     let bound = known.map_or(0, |known| known.round).saturating_add(MAX_ROUND_LEAP);
     epoch
         .is_some_and(|epoch| epoch.round > bound && !mutant!(EpochsLeap))
-        .then_some("the epoch leaps too far above what is known here")
+        .then_some("the epoch is too far above the highest known epoch")
 }

@@ -1,78 +1,89 @@
-//! Bully elects the coordinator. Source: Garcia-Molina, "Elections in a Distributed Computing System" (1982), section
-//! 3; the messages Election, Answer and Coordinator are the textbook's.
+//! Leader election with the Bully algorithm. Source: Garcia-Molina, "Elections in a Distributed Computing System"
+//! (1982), section 3. The term *coordinator* and the messages Election, Answer and Coordinator follow the textbook
+//! version.
 //!
-//! # What it guarantees
+//! # Guarantees
 //!
-//! An election is only an optimisation: the log is safe whichever nodes consider themselves coordinator. So winning
-//! gives no authority. The winner asks the log for a new epoch ([`Bully::take_victory`]), which a majority must
-//! promise; only then is it coordinator ([`Bully::established`]). So there is at most one coordinator per epoch. An
-//! epoch is a ballot that one node owns; the log makes epochs durable, and the election itself stores nothing.
+//! The election is only an optimisation: the log is safe even if several nodes consider themselves coordinator, and
+//! winning confers no authority. The winner requests a new epoch from the log ([`Bully::take_victory`]), and becomes
+//! coordinator only once a majority has promised it ([`Bully::established`]). There is therefore at most one
+//! coordinator per epoch. An epoch is a ballot owned by one node; the log makes epochs durable, and the election has no
+//! persistent state.
 //!
-//! A set of nodes that each hear a majority elects one coordinator, and keeps it as long as the coordinator hears a
-//! majority, whatever the other nodes hear, and whichever nodes come back.
+//! A set of nodes that are each connected to a majority elects one coordinator. It stays coordinator while it is
+//! connected to a majority, regardless of the other nodes' connectivity and of nodes that rejoin.
 //!
-//! # How it works
+//! # Protocol
 //!
-//! 1. Every node sends all others a Heartbeat, periodically and on every change: which nodes it hears, and which
+//! 1. Every node broadcasts a Heartbeat, periodically and on every change, with the peers that it receives from and its
 //!    coordinator.
-//! 2. A node is *eligible* while it hears a majority in both directions, itself included. Only an eligible node becomes
-//!    a candidate, answers "ok", or wins. A coordinator that is not eligible for a while sends Resign and steps down,
-//!    whether it is deaf or mute.
-//! 3. A node follows the coordinator with the highest epoch that it hears itself, or that a peer hears and *vouches*
-//!    for. Any two majorities share a node, so every eligible node hears the coordinator or a node that vouches for it.
-//!    So no second election starts in a ring, a bridge or a chain of nodes.
-//! 4. A node without such a coordinator asks all others for a heartbeat. If it has *evidence* that the previous
-//!    coordinator has failed (its process ended, it resigned, or it was silent for 300 ms), it becomes a candidate as
-//!    soon as all nodes that it hears have answered without vouching. Without evidence (it has just started, or had no
-//!    majority) it becomes a candidate when it hears all members, or else after 300 ms; so a returning node first finds
-//!    a living coordinator.
-//! 5. A candidate sends Election with its rank to all nodes that it hears. The rank is (epoch, counter, id): the node
-//!    with the newer log wins, and the id breaks ties. A receiver of higher rank answers "ok" and becomes a candidate
-//!    itself. One of lower rank yields, and answers that too, so that the candidate need not wait for it. One that
-//!    hears the coordinator names it instead.
-//! 6. A candidate wins when all nodes have yielded. It waits a moment for silent ones, and a majority must have
-//!    answered. A candidate that was told "ok" waits for a Coordinator message, and looks for a coordinator again if
-//!    none arrives.
-//! 7. When a majority has promised its epoch, the winner sends Coordinator to all.
+//! 2. A node is *eligible* while it is connected in both directions to a majority, itself included. Only an eligible
+//!    node becomes a candidate, responds "ok", or wins. A coordinator that stays ineligible sends Resign and steps
+//!    down, whether its inbound or its outbound links have failed.
+//! 3. A node follows the coordinator with the highest epoch that it receives from directly, or that a directly
+//!    connected peer *vouches* for. Any two majorities intersect, so every eligible node is connected to the
+//!    coordinator or to a node that vouches for it. A partial partition (a ring, bridge or chain) therefore triggers no
+//!    second election.
+//! 4. A node without such a coordinator requests a heartbeat from all peers. With *evidence* that the previous
+//!    coordinator failed (its process exited, it resigned, or it was silent for 300 ms), the node becomes a candidate
+//!    as soon as all connected peers have responded without vouching. Without evidence (it has just started, or had no
+//!    majority), it waits until it is connected to all members, or for 300 ms, so that a rejoining node first discovers
+//!    a live coordinator.
+//! 5. A candidate sends Election with its rank to all connected peers. The rank is (epoch, log index, node ID): the
+//!    more up-to-date log wins, and the ID breaks ties. A receiver of higher rank responds "ok" and becomes a candidate
+//!    itself. A receiver of lower rank yields, and responds too, so that the candidate need not wait for a timeout. A
+//!    receiver that is connected to the coordinator names it instead.
+//! 6. A candidate wins when all peers have yielded, or after a short timeout if a majority has. A candidate that
+//!    receives "ok" waits for a Coordinator message, and returns to step 4 if none arrives.
+//! 7. Once a majority has promised its epoch, the winner broadcasts Coordinator.
 //!
-//! The times above are those on loopback. They grow with the measured latency, and after elections that time out.
+//! These timeouts apply on loopback. They grow with the measured latency, and after elections that time out.
 //!
 //! # Who takes part
 //!
-//! Each node uses the members in its own log. After every membership change the logs differ for a while. If the leader
-//! fails in that time, nodes that know of the change need the others' votes. So a node that is no member by its own log
-//! still answers heartbeats from a node whose log is at least as new. And a node that is no member by our log, but
-//! whose log is newer, is a *caller*: we hear it, answer it and can follow it. A caller has no vote here, because a
-//! majority always consists of our own members; but it hears us, and may count us in its own majority. A removed member
-//! that has not learned of its removal has an older log than the nodes that have; none of them hears it, so it cannot
-//! be elected. Messages to a caller are always answers to its own, because its log has its address and ours has not.
+//! Each node uses the membership in its own log, and the logs differ for a while after every membership change. If the
+//! leader fails during that time, the nodes that have the change need the votes of those that do not. Two rules allow
+//! this:
+//!
+//! - A node that is not a member according to its own log still responds to heartbeats from a node whose log is at
+//!   least as up to date.
+//! - A node that is not a member according to the local log, but has a more up-to-date log, is a *caller*. The local
+//!   node accepts its messages, responds to them, and can follow it. A caller does not count towards the local
+//!   majority, but may count the local node towards its own. The local log lacks its address, so it is reached only
+//!   through responses.
+//!
+//! A removed member that has not learned of its removal has an older log than the nodes that have. They all ignore it,
+//! so it cannot be elected.
 //!
 //! # Messages
 //!
 //! | message | sender | when | receiver |
 //! |---|---|---|---|
-//! | Election | a candidate | it has no coordinator, or is forced | every node that it hears |
-//! | Answer | each receiver of an Election | at once | the candidate, which counts it for that election only |
+//! | Election | a candidate | it has no coordinator, or the election is forced | all connected peers |
+//! | Answer | each receiver of an Election | immediately | the candidate, which counts it for that election only |
 //! | Coordinator | the coordinator | a majority has promised its epoch | all nodes |
-//! | Heartbeat | every node | every 50 ms, on a change, and when asked | all nodes |
-//! | Resign | the coordinator | it has lost its majority, or is still taken for coordinator | all; followers react |
+//! | Heartbeat | every node | every 50 ms, on a change, and on request | all nodes |
+//! | Resign | the coordinator | it lost its majority, or restarted and is still followed | all; followers react |
 //!
 //! # Invariants
 //!
-//! A coordinator owns its epoch, and the log has reported it as promised. A node never follows itself, an epoch that
-//! was resigned, or a lower one than before; nor does it begin to follow one below its log's. It asks for each victory
-//! only once. The tests assert that a core gets one coordinator within a bound and keeps it, and that the messages of an
-//! election stay below c·n².
+//! - A coordinator owns its epoch, and the log has reported that epoch as promised.
+//! - A node never follows itself, a resigned epoch, or a lower epoch than before, and never starts to follow an epoch
+//!   below its log's.
+//! - A node requests an epoch only once per victory.
+//!
+//! The tests also assert that a connected majority elects one coordinator within a time bound and keeps it, and that an
+//! election takes fewer than c·n² messages.
 //!
 //! # Caveats
 //!
-//! - If not all nodes hear each other, two candidates may not know of one another, and both ask for an epoch. So a
-//!   candidate that does not hear some member waits a moment longer, in which a shared neighbour can stop it; if that
-//!   fails, the log's ballots decide.
-//! - There are no leases: a coordinator that was suspended for a long time considers itself coordinator until it hears
-//!   of a higher epoch. So the log must confirm its leadership with a majority before it answers a read.
-//! - With `preempt` a node starts an election against a coordinator of lower rank. While entries are written, the
-//!   coordinator usually has the newest log, and keeps its place until they pause.
+//! - Under a partial partition, two candidates may be unaware of each other and both request an epoch. A candidate that
+//!   cannot reach some member therefore waits slightly longer, so that a common neighbour can stop it. If that fails,
+//!   the log's ballots resolve the conflict.
+//! - There are no leader leases: after a long pause, a coordinator considers itself current until it sees a higher
+//!   epoch. The log must therefore confirm leadership with a majority before serving a read.
+//! - With `preempt`, a node starts an election against a coordinator of lower rank. Under write load the coordinator
+//!   usually has the most up-to-date log, and keeps its leadership until writes pause.
 
 mod message;
 mod peer;
@@ -242,7 +253,7 @@ impl Bully {
         let calls = !is_peer && self.is_call(from, &message);
         if !is_peer && !calls {
             self.hang_up(from, out);
-            return out.ignore(from, "the sender has no part in elections here");
+            return out.ignore(from, "the sender is not a participant in this node's elections");
         }
         let wrong = implausible(from, &message).filter(|_| !mutant!(AnyonesWord));
         if let Some(reason) = wrong.or_else(|| leaps(&message, self.known.max(self.rank.epoch))) {
@@ -252,7 +263,7 @@ impl Bully {
             self.callers.insert(from);
         }
         if !self.peers.entry(from).or_default().arrived(self.now) {
-            return out.ignore(from, "the sender's process has just been seen to die");
+            return out.ignore(from, "the sender's process has just exited");
         }
         match message {
             Message::Election(election) => self.on_election(from, election, out),
@@ -326,7 +337,7 @@ impl Bully {
     pub fn established(&mut self, epoch: Ballot, out: &mut Out) {
         let higher = self.living().filter(|&living| living > epoch);
         if epoch.node != self.id || higher.is_some() || !self.is_eligible() {
-            debug!("epoch {epoch} was established here, and is superseded already, or came too late");
+            debug!("epoch {epoch} was established too late or is already superseded");
             return self.deposed(higher.unwrap_or(epoch), out);
         }
         if self.coordinated() == Some(epoch) {
@@ -1006,25 +1017,27 @@ impl Bully {
     /// Asserts the invariants that hold after every step, whatever the input.
     pub fn check_invariants(&self) {
         let voices = self.addressed().filter(|&peer| Some(peer) != self.leaving);
-        assert!(voices.eq(self.members.others(self.id)), "the peers are not the members");
-        assert!(self.callers.iter().all(|caller| self.peers.contains_key(caller)), "a caller is no peer");
+        assert!(voices.eq(self.members.others(self.id)), "the peers do not match the members");
+        assert!(self.callers.iter().all(|caller| self.peers.contains_key(caller)), "a caller is not a peer");
         assert!(self.callers.iter().all(|caller| !self.members.contains(*caller)), "a caller is a member");
-        assert!(!self.victory || matches!(self.phase, Phase::Won { .. }), "a victory without having won");
+        assert!(!self.victory || matches!(self.phase, Phase::Won { .. }), "a pending victory outside the Won phase");
         match &self.phase {
-            Phase::Coordinating { epoch, .. } => assert_eq!(epoch.node, self.id, "coordinates in another's epoch"),
+            Phase::Coordinating { epoch, .. } => {
+                assert_eq!(epoch.node, self.id, "coordinates an epoch that it does not own")
+            }
             Phase::Following { epoch } => {
                 assert_ne!(epoch.node, self.id, "follows itself");
-                assert!(!self.is_resigned(*epoch), "follows an epoch that was resigned");
+                assert!(!self.is_resigned(*epoch), "follows a resigned epoch");
             }
             Phase::Electing { answered, waiting, .. } => {
-                assert!(answered.is_disjoint(waiting), "waits for one that has answered");
-                assert!(answered.union(waiting).all(|peer| self.peers.contains_key(peer)), "waits for a stranger");
+                assert!(answered.is_disjoint(waiting), "waits for a node that has already responded");
+                assert!(answered.union(waiting).all(|peer| self.peers.contains_key(peer)), "waits for a non-peer");
             }
             Phase::Yielding { to, .. } => assert_ne!(*to, self.id, "yields to itself"),
             Phase::Looking { .. } | Phase::Won { .. } => {}
         }
         if let Some((_, epoch)) = self.coordinator() {
-            assert_eq!(Some(epoch), self.known, "the highest known epoch is another one");
+            assert_eq!(Some(epoch), self.known, "the coordinator's epoch is not the highest known epoch");
         }
     }
 }

@@ -1,5 +1,4 @@
-//! What a node knows of a peer: when it last heard from it, whether the peer hears the node, and the content of its
-//! messages.
+//! Per-peer election state: the time of its last message, connectivity in both directions, and its last reported view.
 
 use std::collections::BTreeSet;
 

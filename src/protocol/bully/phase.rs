@@ -1,4 +1,4 @@
-//! The phases of a node in the election, and its status for observers.
+//! A node's election phases, and its externally visible status.
 
 use std::collections::BTreeSet;
 

@@ -12,14 +12,14 @@ impl Message {
             Self::Election(election) => Description {
                 counter: Some(election.rank.counter),
                 accepted: election.rank.epoch,
-                note: election.forced.then_some(Cow::Borrowed("by hand")),
+                note: election.forced.then_some(Cow::Borrowed("forced")),
                 ..Description::new(name, None)
             },
             Self::Answer(answer) => {
                 let note = match (answer.coordinator, answer.ok) {
-                    (Some(_), _) => Cow::Borrowed("there is a coordinator"),
+                    (Some(_), _) => Cow::Borrowed("a coordinator exists"),
                     (None, Some(node)) => format!("ok, {node} takes over").into(),
-                    (None, None) => Cow::Borrowed("stands back"),
+                    (None, None) => Cow::Borrowed("yields"),
                 };
                 Description::new(name, answer.coordinator).with_note(note)
             }
@@ -28,7 +28,7 @@ impl Message {
             }
             Self::Heartbeat(beat) => {
                 let hears: Vec<String> = beat.hears.iter().map(ToString::to_string).collect();
-                Description::new(name, beat.coordinator).with_note(format!("hears {}", hears.join(", ")))
+                Description::new(name, beat.coordinator).with_note(format!("receives from {}", hears.join(", ")))
             }
         }
     }
@@ -36,23 +36,23 @@ impl Message {
     pub(crate) fn in_full(&self) -> String {
         match self {
             Self::Election(election) => {
-                let forced = if election.forced { ", by hand" } else { "" };
+                let forced = if election.forced { ", forced" } else { "" };
                 format!("Election({}{forced})", election.number)
             }
             Self::Answer(Answer { number, ok, coordinator }) => {
                 let what = match (ok, coordinator) {
-                    (Some(node), _) => format!("ok, {node} stands"),
+                    (Some(node), _) => format!("ok, {node} takes over"),
                     (None, Some(epoch)) => format!("{epoch} coordinates"),
-                    (None, None) => "stands back".to_owned(),
+                    (None, None) => "yields".to_owned(),
                 };
                 format!("Answer({number}, {what})")
             }
             Self::Coordinator(said) => format!("Coordinator({})", said.epoch),
             Self::Heartbeat(Heartbeat { rank, coordinator, hears, asks, .. }) => {
                 let hears: Vec<String> = hears.iter().map(ToString::to_string).collect();
-                let asks = if *asks { ", asks" } else { "" };
+                let asks = if *asks { ", reply requested" } else { "" };
                 let (counter, known) = (rank.counter, shown(*coordinator));
-                format!("Heartbeat(length {counter}, coordinator {known}, hears {}{asks})", hears.join(" "))
+                format!("Heartbeat(length {counter}, coordinator {known}, receives from {}{asks})", hears.join(" "))
             }
             Self::Resign(said) => format!("Resign({})", said.epoch),
         }

@@ -1,4 +1,4 @@
-//! Anti-entropy: a node asks another one for the operations that it lacks, and answers such questions.
+//! Anti-entropy: requests missing operations from a peer, and serves such requests.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +55,7 @@ impl Eventual {
         if self.is_astray_for(from) && !is_theirs_older && !ask.whole {
             // If both nodes need everything from each other, both send it, and neither removes an entry that it should
             // keep.
-            out.ignore(from, "this node was away for too long, and must be told everything first");
+            out.ignore(from, "this node is too far behind and needs a full state transfer first");
         } else {
             let whole = (ask.whole || is_theirs_older) && !mutant!(NeverAstray);
             let tell = self.page(&ask, whole);
@@ -89,12 +89,12 @@ impl Eventual {
     pub(super) fn on_tell(&mut self, from: NodeId, tell: Tell, out: &mut Out) {
         let clock = self.clock;
         let Some(repair) = self.repairs.get_mut(&from).filter(|repair| repair.number == tell.repair) else {
-            return out.ignore(from, "no repair waits for this answer");
+            return out.ignore(from, "no pending repair matches this response");
         };
         let ids: Vec<Stamp> = tell.operations.iter().map(|operation| operation.id).collect();
         let follows = ids.first().is_none_or(|first| repair.after < Some(*first)) && ids.is_sorted();
         if tell.after != repair.after || !follows {
-            return out.ignore(from, "this part was told before");
+            return out.ignore(from, "duplicate or out-of-order page");
         }
         let is_continued = repair.takes(&tell, clock);
         if let Some(reason) = tell.operations.iter().find_map(|operation| self.is_credible(operation).err()) {

@@ -1,6 +1,6 @@
-//! The board on one node: its state, the indexes into it, and the changes for clients that watch.
+//! One replica of the board: its state, its indexes, and the change journal for watchers.
 //!
-//! Every change goes through `Board::put` and `Board::drop_entry`, and so into the record of the step.
+//! Every change goes through `Board::put` or `Board::drop_entry`, which add it to the step's record.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -257,8 +257,11 @@ impl Board {
     /// Asserts the invariants that hold after every step.
     pub fn check_invariants(&self, clock: u64) {
         let DurableState { versions, forgotten, .. } = &self.durable;
-        assert!(versions.covers_all(forgotten), "deletes up to {forgotten} are forgotten, and {versions} is covered");
-        assert!(self.durable.clock() <= clock, "something is known from beyond the clock {clock}");
+        assert!(
+            versions.covers_all(forgotten),
+            "tombstones are collected up to {forgotten}, beyond the version vector {versions}"
+        );
+        assert!(self.durable.clock() <= clock, "a stamp is ahead of the clock {clock}");
         for (id, entry) in &self.durable.entries {
             assert!(*id <= entry.stamp, "{id} was changed by {} before it was posted", entry.stamp);
             assert_eq!(self.tombstones.contains(&Tombstone { stamp: entry.stamp, id: *id }), entry.text.is_none());

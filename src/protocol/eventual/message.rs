@@ -8,7 +8,7 @@ use crate::wire::alone;
 
 /// The messages of the eventual board; the table in [`super`] lists their senders, receivers and occasions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the module's table says who sends what")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     #[serde(rename = "eventual.spread", with = "alone::spread")]
     Spread(Spread),

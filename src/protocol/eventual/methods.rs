@@ -54,8 +54,8 @@ impl EntryRow {
 }
 
 method! {
-    /// Posts to the eventual board of this node, at once, also if no other node can be reached; the others come to show it
-    /// when they can. Returns id (string, 'clock.server'), text, author, clock and server.
+    /// Posts to this node's eventual board without waiting for other nodes, even during a partition; the post
+    /// propagates once they are reachable. Returns id (string, 'clock.server'), text, author, clock and server.
     writes(Board "eventual") "board.eventual.post" as Post(text: String) -> EntryRow
 }
 
@@ -72,8 +72,8 @@ impl Method for Post {
 }
 
 method! {
-    /// Gives an entry another text, at once. Of modifications made without knowing of each other the one with the higher
-    /// (clock, server) stands in the end, on all nodes. Returns id, text, author, clock and server.
+    /// Replaces the text of an entry without waiting for other nodes. Of concurrent modifications, the one with the
+    /// higher (clock, server) eventually wins on all nodes. Returns id, text, author, clock and server.
     writes(Board "eventual") "board.eventual.modify" as Modify(id: String, text: String) -> EntryRow
 }
 
@@ -90,8 +90,8 @@ impl Method for Modify {
 }
 
 method! {
-    /// Takes an entry from the eventual board, for good: no modification made elsewhere brings it back. Answered at once,
-    /// also by a node that is cut off. Returns id, author, clock and server (node) of the delete.
+    /// Deletes an entry from the eventual board permanently: no concurrent modification restores it. Does not wait for
+    /// other nodes, even during a partition. Returns id, author, clock and server (node) of the delete.
     writes(Board "eventual") "board.eventual.delete" as Delete(id: String) -> EntryRow
 }
 
@@ -108,9 +108,9 @@ impl Method for Delete {
 }
 
 method! {
-    /// The entries as this node has them, ordered by id: an array of structs of id (string, 'clock.server'), text, author
-    /// (node), clock and server (of the last change); of 2 MiB at most, so go on after the last. Options: limit (int), after
-    /// (string, an id), newest (boolean: the last entries instead of the first).
+    /// Returns this node's entries, ordered by id: an array of structs of id (string, 'clock.server'), text, author
+    /// (node), clock and server (of the last change). A page has at most 2 MiB; continue after its last id. Options:
+    /// limit (int), after (string, an id), newest (boolean: the last entries instead of the first).
     reads(Board "eventual") "board.eventual.list" as List(; options: ListOptions) -> [EntryRow]
 }
 
@@ -144,7 +144,7 @@ impl Method for List {
         let limit = limit.map_or(usize::MAX, |limit| limit as usize);
         let newest = newest == Some(true);
         if newest && after.is_some() {
-            return Err(BAD_OPTION.fault("the options after and newest exclude each other"));
+            return Err(BAD_OPTION.fault("the options 'after' and 'newest' are mutually exclusive"));
         }
         let me = node_info.id;
         Ok(Plan::Look(Box::new(move |host| Ok(rows(known(me, host)?.board(), after, limit, newest)))))
@@ -169,10 +169,11 @@ fn rows(board: &Board, after: Option<Stamp>, limit: usize, newest: bool) -> Vec<
 }
 
 method! {
-    /// Waits for changes of this node's eventual board after its change number since (status tells the last). Returns
-    /// events, in the order in which they came to be known here, each a struct of what ('posted', 'modified', 'deleted'),
-    /// id, author, clock, server, counter and perhaps text; and next, to go on from on this node; and position, if since is a
-    /// text, a number or '': given as since it is refused with fault 132 by another node, or once this one was started anew.
+    /// Waits for changes to this node's eventual board after change number since (board.eventual.status returns the
+    /// latest). Returns events, in the order in which this node applied them, each a struct of what ('posted',
+    /// 'modified', 'deleted'), id, author, clock, server, `counter` (the change number) and optionally text; next, to
+    /// resume from on this node; and position, if since is a string (a position, a number or ''). Another node, or this
+    /// one after a restart, rejects that position with fault 132.
     reads(Board "eventual") "board.eventual.watch" as Watch(since: WatchCursor, timeout_ms: u32) -> Changes
 }
 
@@ -219,15 +220,15 @@ impl Method for Watch {
 fn changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Option<Result<Changes, Fault>> {
     if !since.is_of(nonce) {
         return Some(Err(OTHER_HISTORY.fault(format!(
-            "the position {since} was told by another node, or before this one was started; nothing is known of what happened \
-             since; list anew, and go on from change {}",
+            "position {since} was issued by another node, or before this node started; the changes since then are \
+             unknown; list again, and resume from change {}",
             board.memory().changes
         ))));
     }
     let Some(changes) = board.changes_since(since.counter) else {
         let text = format!(
-            "not all changes after {} are kept here, as after a restart, or there were none yet; this node is at {}: \
-             list, and go on from there",
+            "the changes after {} are not all retained (as after a restart), or that change does not exist yet; this \
+             node is at {}: list again, and resume from there",
             since.counter,
             board.memory().changes
         );
@@ -255,9 +256,9 @@ fn changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Option<
 }
 
 method! {
-    /// How this node's eventual board is: clock, versions (of each server, the clock up to which all is known here), digest
-    /// (equal on nodes that show the same), posts, tombstones, pending (operations not yet known to be everywhere), changes,
-    /// astray (boolean).
+    /// Returns the status of this node's eventual board: clock, versions (the version vector: per server, the clock up
+    /// to which all its operations are known), digest (equal on nodes with equal boards), posts, tombstones, pending
+    /// (operations not yet known to be on every member), changes, astray (boolean: needs a full state transfer).
     reads(Board "eventual") "board.eventual.status" as Status() -> BoardStatus
 }
 
@@ -330,7 +331,8 @@ fn refused(me: NodeId, refusal: &Refusal) -> Fault {
         Refusal::Forgetful | Refusal::Newcomer | Refusal::Blank | Refusal::Alone => UNAVAILABLE,
         Refusal::NoMember => {
             return NO_MEMBER.fault(format!(
-                "{me}: {refusal}; nothing was changed; call a member, or have one add it: cluster.add({me}, address)"
+                "{me}: {refusal}; nothing was changed; call a member, or add this node through one: \
+                 cluster.add({me}, address)"
             ));
         }
     };

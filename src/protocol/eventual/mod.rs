@@ -1,93 +1,94 @@
-//! The eventually consistent board: every node answers at once from its own state, and all boards become equal.
+//! The eventual board: an eventually consistent message board. Every node serves requests from local state, and all
+//! replicas converge.
 //!
-//! # How it works
+//! # Protocol
 //!
-//! A client may post, modify or delete at any node. That node accepts the operation for good, saves it, answers, and
-//! sends it to the others. It asks no other node first, so a single node serves as well as five; the price is that
-//! boards may differ for a while.
+//! A client may post, modify or delete at any node. That node, the operation's *server*, persists the operation,
+//! responds, and propagates it. It does not coordinate with other nodes, so the board stays available on a single node,
+//! but replicas may diverge temporarily.
 //!
-//! Each operation has a [`Stamp`], (logical clock, server). The clock is one above the highest that the server has seen
-//! from any node, so an operation always has a higher stamp than those its client saw before. A post's stamp is the
-//! permanent id of its entry. For each entry one operation *wins*, whatever the order of arrival
-//! ([`Operation::beats`]): a delete wins against every text, and of two texts the one with the higher stamp wins. So
-//! merging is commutative, associative and idempotent, and nodes that know the same operations show the same board.
+//! Each operation has a [`Stamp`]: (Lamport clock, server). The clock is one above the highest that the server has
+//! seen, so an operation is ordered after all that its server knew. A post's stamp is the permanent ID of its entry.
+//! For each entry one operation *wins*, regardless of arrival order ([`Operation::beats`]): a delete beats every write,
+//! and between writes the higher stamp wins (last writer wins). Merging is thus commutative, associative and
+//! idempotent, and nodes with the same operations have the same board.
 //!
-//! Operations reach all nodes in three ways:
+//! Three mechanisms make the replicas converge:
 //!
-//! 1. *Propagation*. A node sends an operation to all others in the step that accepts it. The message names the
-//!    server's previous operation; a node that lacks that one asks for it.
-//! 2. *Anti-entropy*. Each node asks the others in turn for operations that it lacks. Its *version vector* tells for
-//!    each server the clock up to which it covers all operations. The other node returns the winning operations beyond
-//!    that, ordered by entry, one page at a time. After the last page the asking node covers everything that the other
-//!    one covered at the first page. It must not do so earlier, because the pages between are incomplete. (They are
-//!    ordered by entry because an entry keeps its position. If they were ordered by stamp, a delete with a lower stamp
-//!    than the text it replaces would move its entry from the part still to be sent into the part already sent, and the
-//!    receiver would miss it.)
-//! 3. *Deletes* leave a tombstone, which is sent like any operation. A node removes it when every member is known to
-//!    cover the delete and the deleted post. Any later operation on that entry is then recognized as old, because an
-//!    entry whose post is covered, but which does not exist, was deleted. If there are too many tombstones
-//!    ([`Options::tombstones`]), the node removes the oldest before every member has seen them. One vector,
-//!    `forgotten`, covers all deletes whose tombstones were removed.
+//! 1. *Propagation*. A node broadcasts an operation in the step that accepts it. The message identifies the server's
+//!    previous operation, so a receiver can detect a gap and request a repair.
+//! 2. *Anti-entropy*. Each node polls its peers in turn for missing operations. Its *version vector* holds, per server,
+//!    the clock up to which it *covers* all operations. The peer returns the winning operations beyond that vector in
+//!    pages, ordered by entry. Only after the last page does the requester advance its vector, to the peer's vector as
+//!    of the first page; before that its state is incomplete. (Pages are ordered by entry because an entry's position
+//!    is stable. In stamp order, a delete with a lower stamp than the write that it beats could move its entry into the
+//!    range already sent, and the receiver would miss it.)
+//! 3. *Tombstones*. A delete leaves a tombstone, which is replicated like any operation. A node garbage-collects it
+//!    once every member is known to cover both the delete and the post. A late operation on that entry is still
+//!    recognised as obsolete, because an absent entry whose post is covered must have been deleted. Above
+//!    [`Options::tombstones`], the oldest tombstones are collected early. A second vector, `forgotten`, covers all
+//!    deletes whose tombstones were collected.
 //!
-//! A node that does not cover what another one has forgotten *was away longer than tombstones are kept*, and can no
-//! longer tell what it lacks. It asks that node for all winning operations ([`message::Ask::whole`]), removes the
-//! entries that the other one covers but no longer has, and sends it nothing before that. If tombstones were removed
-//! early between two pages, it starts again from the beginning ([`message::Tell::era`]). Otherwise it could miss a
-//! delete: if the other node did not cover the entry's post at the first page, and had removed its tombstone at the
-//! last one, the asking node would cover the delete but keep the entry forever. A node that hears of operations of its
-//! own which it does not remember asks every node for everything; until it covers them it also accepts none from
-//! clients, because it would seem to cover the forgotten ones.
+//! # Full state transfer
 //!
-//! The log determines the members ([`Eventual::meet`]), and each node uses its own log. A removed member no longer
-//! delays the removal of tombstones, and no messages are exchanged with it. A new member is treated like a node that
-//! was away longer than tombstones are kept. It also accepts no operations from clients before another node has sent it
-//! the board, because it may have the id of a member that lost its disk. It does no harm that nodes learn of a
-//! membership change at different times: a node that removes a tombstone unseen by some member reports this in
-//! `forgotten`, as always.
+//! A node that does not cover a peer's `forgotten` vector *has been away longer than tombstones are retained*, and
+//! cannot determine what it lacks. It requests all winning operations from that peer ([`message::Ask::whole`]), removes
+//! the entries that the peer covers but does not have, and sends the peer nothing until then. If tombstones are
+//! collected early between two pages, the transfer restarts ([`message::Tell::era`]). Otherwise it could miss a delete:
+//! if the peer did not cover the entry's post at the first page, and had collected its tombstone by the last, the
+//! requester would cover the delete but keep the entry forever.
+//!
+//! A node that learns of operations of its own that it has lost requests the full state from every peer. Until it
+//! covers those operations it rejects client writes, because a new operation would make it appear to cover the lost
+//! ones.
+//!
+//! # Membership
+//!
+//! Each node takes the membership from its own replicated log ([`Eventual::meet`]). A removed member no longer delays
+//! tombstone collection, and no messages are exchanged with it. A new member needs a full state transfer, and rejects
+//! client writes until it has received the board, because it may have the ID of a member that lost its disk. Nodes may
+//! safely learn of a membership change at different times: a node that collects a tombstone that some member has not
+//! seen reports this in `forgotten`, as usual.
 //!
 //! # Messages
 //!
-//! | message | sender | when or what |
+//! | message | sender | purpose |
 //! |---|---|---|
-//! | `Spread` | the server of an operation, to all others | a client's operation |
-//! | `Have` | the receiver of a `Spread` | covers the operation now, so tombstones can be removed sooner |
-//! | `Ask` | every node, to each other one in turn | asks for missing operations; also when a message shows a gap |
-//! | `Tell` | the receiver of an `Ask` | a page of winning operations |
+//! | `Spread` | an operation's server, to all peers | propagates a client operation |
+//! | `Have` | the receiver of a `Spread` | acknowledges it, so that tombstones can be collected sooner |
+//! | `Ask` | every node, to each peer in turn | requests missing operations; also sent on detecting a gap |
+//! | `Tell` | the receiver of an `Ask` | returns a page of winning operations |
 //!
-//! Every message also contains its sender's progress ([`message::Have`]). Any message may be lost, duplicated or
+//! Every message also carries its sender's progress ([`message::Have`]). Any message may be lost, duplicated or
 //! delayed.
 //!
 //! # Invariants
 //!
-//! - Nodes that can communicate for long enough show the same board. A node sends all entries that it shows, covered or
-//!   not.
-//! - A node knows everything that it covers: the operation won, another one on its entry won, or the entry was deleted.
-//! - A node saves an operation before it sends it or answers the client; it also saves its version vector before it
-//!   reports it.
-//! - The stamps of a server increase, and none is used twice, even after a crash.
-//! - A deleted entry never returns: no operation wins against a delete, and a tombstone is removed only when it is no
-//!   longer needed. (A node that finds out that it has lost its memory may show the entry until the others have sent it
-//!   their state.)
-//! - No stamp wins forever: a message raises a node's clock by at most [`MAX_LEAP`], and an operation beyond that is
-//!   not accepted. This limits stamps far in the future; the clocks of correct nodes never differ by so much, and if
-//!   they did, each message would bring them closer. So clocks are never exhausted, and every text can be modified
-//!   again.
+//! - Nodes that can communicate for long enough converge. A node replicates all its visible entries, covered or not.
+//! - A node's state reflects every operation that it covers: the operation won, another operation on its entry won, or
+//!   the entry was deleted.
+//! - An operation is durable before it is sent or acknowledged, and so is a version vector before it is reported.
+//! - A server's stamps increase and are never reused, even after a crash.
+//! - A deleted entry never reappears: no write beats a delete, and a tombstone is collected only when it is no longer
+//!   needed. (A node that detects state loss may show the entry until it has received its peers' state.)
+//! - No stamp wins forever: one message raises a node's clock by at most [`MAX_LEAP`], and an operation beyond that is
+//!   ignored. Correct nodes' clocks never differ by that much, and if they did, each message would narrow the
+//!   difference. Clocks are therefore never exhausted, and every entry can be modified again.
 //!
 //! # Caveats
 //!
-//! - Two partitions show different boards, and of two concurrent modifications of an entry one is lost when they
-//!   reconnect. The strong board avoids this, at the price of a majority for every write.
-//! - A delete wins even against a concurrent modification with a higher stamp. If the highest stamp won instead, an
-//!   entry could return that a client saw deleted.
-//! - A node whose directory was wiped or rolled back notices this when it meets another one that knows later operations
-//!   of it. Operations that it accepted before, with stamps from its forgotten life, are lost. If it accepted more than
-//!   it had forgotten, it cannot notice. Then nodes have the same version vectors but different boards: they send each
-//!   other all entries, and an entry that one of them covers but does not have is deleted on the others too.
-//! - If a node is removed before it has sent an operation to any other one, the operation exists only on its disk. The
-//!   node sends it if it joins again.
-//! - The limits apply at the node that accepts an operation. Together the nodes can exceed them, up to
-//!   [`Options::merged`] times; a node accepts no more than that, and then ends a repair without covering the
-//!   operations that it could not take.
+//! - The sides of a partition show different boards, and of two concurrent modifications of an entry, one is lost when
+//!   the partition heals. The replicated board avoids this, at the cost of a majority for every write.
+//! - A delete beats even a concurrent modification with a higher stamp. If the highest stamp won instead, an entry
+//!   could reappear after a client saw it deleted.
+//! - A node whose data directory was wiped or rolled back detects this when a peer knows later operations from it.
+//!   Operations that it accepted in between, with reused stamps, are lost. If it accepted more than it had lost, it
+//!   cannot detect the loss. Nodes then have equal version vectors but different boards: they exchange all entries, and
+//!   an entry that one of them covers but does not have is deleted on the others too.
+//! - If a node is removed before it has propagated an operation, the operation exists only on its disk. It is
+//!   propagated if the node rejoins.
+//! - Limits are enforced by the node that accepts an operation, so the merged board can exceed them, by up to a factor
+//!   of [`Options::merged`]. Beyond that a node ignores operations, and ends a repair without covering them.
 
 mod anti_entropy;
 pub mod board;
@@ -317,7 +318,7 @@ impl Protocol for Eventual {
 
     fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         if from == self.id || !self.members.contains(from) {
-            return out.ignore(from, "the eventual board is told by other members only");
+            return out.ignore(from, "eventual board messages are accepted only from other members");
         }
         self.hear(
             from,
@@ -529,7 +530,7 @@ impl Eventual {
     fn on_spread(&mut self, from: NodeId, spread: Spread, out: &mut Out) {
         let Spread { previous, operation, .. } = spread;
         if operation.stamp.server != from {
-            return out.ignore(from, "the operation is another server's");
+            return out.ignore(from, "the operation did not originate at the sender");
         }
         if let Err(reason) = self.is_credible(&operation) {
             return out.ignore(from, reason);
@@ -560,7 +561,7 @@ impl Eventual {
         }
         let most = self.options.merged;
         if self.board.len() >= self.options.entries * most || self.board.bytes() >= self.options.bytes * most {
-            return Err("the board is full, however many nodes took what is on it");
+            return Err("the board exceeds the limit for merged operations");
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Why a node takes no operation of a client.
+//! Reasons for rejecting a client operation.
 
 use super::state::Stamp;
 
@@ -6,13 +6,13 @@ use super::state::Stamp;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The entry does not exist on this node, or was deleted.
-    #[error("there is no entry {id} on the eventual board of this node")]
+    #[error("no entry {id} on this node's eventual board")]
     Unknown {
         /// The id.
         id: Stamp,
     },
     /// The text is too long.
-    #[error("the text has {bytes} bytes, and may have {most}")]
+    #[error("the text has {bytes} bytes; the limit is {most}")]
     TooLarge {
         /// Its length.
         bytes: usize,
@@ -20,7 +20,7 @@ pub enum Refusal {
         most: usize,
     },
     /// The board is full.
-    #[error("the eventual board of this node is full: it holds {entries} entries with {bytes} bytes")]
+    #[error("this node's eventual board is full: {entries} entries, {bytes} bytes")]
     Full {
         /// The number of entries, including deleted ones that some member does not know to be deleted.
         entries: usize,
@@ -28,26 +28,24 @@ pub enum Refusal {
         bytes: usize,
     },
     /// This node has heard of operations of its own that it does not remember.
-    #[error("this node has lost some of its memory of the eventual board, and must be told it by another node first")]
+    #[error("this node has lost eventual board state and must first recover it from another node")]
     Forgetful,
     /// This node has joined, and no other node has sent it the board yet.
-    #[error("this node has just joined the cluster, and must be told the eventual board by another member first")]
+    #[error("this node has just joined the cluster and must first receive the eventual board from another member")]
     Newcomer,
     /// This node has no memory of the board: it is new or has lost its memory, and cannot tell which.
-    #[error(
-        "the memory of this node is new or was lost, and other members must tell it first what is on the eventual board"
-    )]
+    #[error("this node is new or has lost state, and must first receive the eventual board from other members")]
     Blank,
     /// The same, and there is no other member to ask.
     #[error(
-        "the memory of this node is new or was damaged, and there is no other member to tell it what was on the eventual \
-         board; if this stays so, 'synod recover' gives that up"
+        "this node's state is new or corrupt, and there is no other member to recover the eventual board from; if \
+         this persists, force recovery with 'synod recover', which gives up the lost entries"
     )]
     Alone,
     /// This node is no member of the cluster.
-    #[error("this node is no member of the cluster, so it has no part in the eventual board")]
+    #[error("this node is not a cluster member, so it does not replicate the eventual board")]
     NoMember,
     /// The clocks are exhausted.
-    #[error("the logical clock of this node has been driven to its end")]
+    #[error("this node's logical clock is exhausted")]
     Spent,
 }

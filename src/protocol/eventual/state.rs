@@ -23,7 +23,7 @@ pub struct Stamp {
     pub server: NodeId,
 }
 
-as_numbered!(Stamp { clock, server }, "the id of an entry: write clock.server, as in 7.8000");
+as_numbered!(Stamp { clock, server }, "an entry ID: expected clock.server, such as 7.8000");
 
 /// A client's operation on an entry. A modification contains the whole text, so it does not depend on others.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

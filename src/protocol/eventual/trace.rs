@@ -13,16 +13,16 @@ impl Message {
             Self::Spread(spread) => operation(name, &spread.operation),
             Self::Have(have) => Description::named(name, format!("covers {}", have.versions)),
             Self::Ask(ask) => {
-                let what = if ask.whole { "everything" } else { "what is not covered" };
-                Description::named(name, format!("asks for {what}, covers {}", ask.have.versions))
+                let what = if ask.whole { "the full state" } else { "missing operations" };
+                Description::named(name, format!("requests {what}, covers {}", ask.have.versions))
             }
             Self::Tell(tell) => {
                 let operations = Some(tell.operations.len() as u64);
                 let (whole, more) = (
-                    if tell.whole { "of everything" } else { "of what lacked" },
-                    if tell.more { ", with more" } else { "" },
+                    if tell.whole { "the full state" } else { "missing operations" },
+                    if tell.more { ", more follow" } else { "" },
                 );
-                Description { entries: operations, ..Description::named(name, format!("tells {whole}{more}")) }
+                Description { entries: operations, ..Description::named(name, format!("sends {whole}{more}")) }
             }
         }
     }
@@ -34,7 +34,10 @@ impl Record {
             [only] => operation("eventual.stands", only),
             put => Description {
                 entries: Some(put.len() as u64),
-                ..Description::named("eventual.stands", format!("{} gone, covers {}", self.gone.len(), self.versions))
+                ..Description::named(
+                    "eventual.stands",
+                    format!("{} removed, covers {}", self.gone.len(), self.versions),
+                )
             },
         }
     }

@@ -1,5 +1,5 @@
-//! Keeps a node's [`Cluster`] up to date from messages and from the log, and passes it on to the protocols. The design is in
-//! `synod::guide::membership`; the leader's part is in `strong::membership`.
+//! Updates a node's [`Cluster`] from messages and from the log, and passes it to the protocols. The design is in
+//! `synod::guide::membership`; the leader's side is in `strong::membership`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -122,7 +122,7 @@ impl Host {
         };
         if is_for_acceptors && theirs.view_number() < self.cluster().view_number() {
             out.send(from, Message::Elsewhere);
-            out.ignore(from, "the acceptors have changed since");
+            out.ignore(from, "the sender's set of acceptors is out of date");
             return false;
         }
         true
@@ -146,7 +146,7 @@ impl Host {
         if *known.claimed_ticks.get_or_insert(now) + patience < known.heard_ticks {
             self.foreign = Some((from, theirs.cluster.clone()));
         }
-        out.ignore(from, "a running member has the sender's id");
+        out.ignore(from, "a running member has the sender's ID");
         true
     }
 

@@ -1,5 +1,5 @@
-//! Connects a node's protocols with the recovery: what they send to a node that has forgotten something, and how they
-//! use the answers. [`crate::recovery`] explains the whole.
+//! Connects a node's protocols to recovery: the state that they send to a recovering node, and how they apply the
+//! responses. [`crate::recovery`] describes the protocol.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -26,12 +26,12 @@ impl Host {
         match hearing {
             Disposition::Counts => true,
             Disposition::Forgotten => {
-                out.ignore(from, "the sender has forgotten a later life of its own, or this is from an earlier one");
+                out.ignore(from, "the sender was rolled back, or the message is from an earlier boot");
                 false
             }
             Disposition::Reminded => {
                 self.forgets(out);
-                out.ignore(from, "this node has forgotten a later life of its own");
+                out.ignore(from, "this node was rolled back or wiped");
                 false
             }
         }
@@ -161,7 +161,7 @@ impl Host {
         let Inquiry { part, incarnation, after } = inquiry;
         let known = self.recovery.memory().heard.get(&from).map(|heard| heard.life.incarnation);
         if known != Some(*incarnation) {
-            return out.ignore(from, "a question of another incarnation than the sender's");
+            return out.ignore(from, "the request is not from the sender's current incarnation");
         }
         // The board has no votes, and its own protocol counts who has sent its state.
         let page = (*part == Part::Board || !self.recovery.is_forgotten(*part) || mutant!(ForgetfulTells))

@@ -1,4 +1,4 @@
-//! Phase 1: a candidate asks for an epoch of its own, and chooses the log with which the epoch begins.
+//! Phase 1: a candidate collects promises for a new epoch, and adopts the log with which the epoch begins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -97,11 +97,11 @@ impl Log {
         match &mut self.role {
             Role::Candidate(campaign) if campaign.epoch == epoch || mutant!(LatePromiseOfEpochCounts) => {
                 if !campaign.asked.contains(&from) {
-                    return out.ignore(from, "a promise of a node that is no member");
+                    return out.ignore(from, "Promise from a non-member");
                 }
                 // The node had sent this one before it had recovered: its log then lacked what its vote stands for.
                 if !votes && campaign.promised.contains(from) && !mutant!(LatePromiseReplacesVote) {
-                    return out.ignore(from, "a promise without a vote, after one with a vote");
+                    return out.ignore(from, "non-voting Promise after a voting one");
                 }
                 campaign.holdings.insert(from, log);
                 if votes || mutant!(CountsNonVoters) {
@@ -113,7 +113,7 @@ impl Log {
                 let newcomer = leading.newcomer.as_ref().is_some_and(|newcomer| newcomer.node == from);
                 let belongs = self.membership.members().contains(from) || self.learners.contains_key(&from);
                 if !newcomer && !leading.removes(from) && !belongs {
-                    return out.ignore(from, "a promise of a node that is no member");
+                    return out.ignore(from, "Promise from a non-member");
                 }
                 leading.followers.entry(from).or_insert_with(|| Follower::new(log.holds));
             }
@@ -226,7 +226,7 @@ impl Log {
             || promised <= epoch
             || promised.round > known.saturating_add(super::MAX_ROUND_LEAP)
         {
-            return out.ignore(from, "a rejection that cannot be meant");
+            return out.ignore(from, "invalid Reject");
         }
         self.highest_round = known.max(promised.round);
         let running = match &self.role {

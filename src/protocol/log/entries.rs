@@ -1,4 +1,4 @@
-//! The entries of a log: numbered without gaps, each with the hash of the chain up to it.
+//! Log entries: consecutively numbered, and linked by a hash chain.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

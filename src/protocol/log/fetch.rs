@@ -1,9 +1,10 @@
-//! Fetches missing entries or a snapshot piece by piece, and applies them only when all are there.
+//! State transfer: fetches missing entries or a snapshot in chunks, and applies them only once all have arrived.
 //!
-//! The pieces of a snapshot are cut from the copy of the state that it is, so none of them, and no step, takes longer
-//! if the state is larger. A lost piece is asked for again. While a snapshot is fetched, its node takes no new one and
-//! keeps the entries after it ([`Log::is_sending_snapshot`]): otherwise a fetch that takes long would never end under load. The disk
-//! gets the rows while others arrive ([`Log::take_arrived`]), so taking the snapshot over is quick, too.
+//! Snapshot chunks are read directly from the snapshot's copy of the state, so the cost of a chunk or a step does not
+//! grow with the state. A lost chunk is requested again. While a node serves a snapshot, it takes no new one and
+//! retains the entries after it ([`Log::is_sending_snapshot`]); otherwise a slow transfer would never finish under
+//! load. The receiver writes rows to disk while more arrive ([`Log::take_arrived`]), so installing the snapshot is also
+//! fast.
 
 use std::sync::Arc;
 
@@ -100,7 +101,7 @@ pub(super) struct SnapshotSender {
 }
 
 /// The reason to give up on a source that has no further entries.
-const LACKS_ENTRIES: &str = "the source lacks the entries that were asked for";
+const LACKS_ENTRIES: &str = "the source lacks the requested entries";
 /// A repair asks a silent node once more for so many bytes that have come of its snapshot: another node begins anew.
 const BYTES_FOR_A_RESEND: u64 = 1 << 20;
 /// After how many pieces of full size the disk gets what has arrived.
@@ -255,7 +256,7 @@ impl Fetching {
             return Err(LACKS_ENTRIES);
         }
         if !continues(self.hash, &entries) {
-            return Err("what was fetched does not continue what was there");
+            return Err("the fetched entries do not continue the hash chain");
         }
         self.hash = entries.last().map_or(self.hash, |last| last.hash);
         self.entries.extend(entries);
@@ -283,7 +284,7 @@ impl Fetching {
         }
         let end = offset.saturating_add(bytes as u64);
         if slot <= self.agreed || is_late {
-            return Err("the snapshot stands for less than was there");
+            return Err("the snapshot is outside the requested range");
         }
         let part = self.part.take().filter(|part| part.slot == slot);
         let state = PartialState::Rows(Box::default());
@@ -295,7 +296,7 @@ impl Fetching {
         }
         (part.length, part.resends) = (end, 0);
         if add(part)? {
-            let state = part.state.finish().ok_or("the snapshot that was fetched is not whole")?;
+            let state = part.state.finish().ok_or("the fetched snapshot is incomplete or corrupt")?;
             (self.hash, self.part) = (hash, None);
             self.entries.clear();
             self.snapshot = Some(Snapshot { slot, hash, state, members });
@@ -306,8 +307,8 @@ impl Fetching {
 
 impl Part {
     fn add_rows(&mut self, rows: &[u8], next: Option<Vec<u8>>) -> Result<bool, &'static str> {
-        let PartialState::Rows(builder) = &mut self.state else { return Err("rows follow a part of a text") };
-        builder.add(rows).map_err(|_| "these are no rows of a snapshot")?;
+        let PartialState::Rows(builder) = &mut self.state else { return Err("row chunk in a legacy-format snapshot") };
+        builder.add(rows).map_err(|_| "malformed snapshot rows")?;
         let is_last = next.is_none();
         self.next = next.unwrap_or_default();
         Ok(is_last)
@@ -317,7 +318,9 @@ impl Part {
         if self.length == bytes.len() as u64 {
             self.state = PartialState::Text(Vec::new());
         }
-        let PartialState::Text(text) = &mut self.state else { return Err("a part of a text follows rows") };
+        let PartialState::Text(text) = &mut self.state else {
+            return Err("legacy-format chunk in a row-format snapshot");
+        };
         text.extend(bytes);
         Ok(self.length >= total)
     }
@@ -417,7 +420,7 @@ impl Log {
             (Some(epoch), Some(promised)) if promised > epoch => {
                 return out.send(from, Message::Reject { epoch, promised });
             }
-            _ => return out.ignore(from, "the epoch was not promised here"),
+            _ => return out.ignore(from, "this node has not promised the epoch"),
         }
         let piece = if after >= self.durable.entries.base() {
             if self.is_sending_snapshot() {
@@ -439,7 +442,7 @@ impl Log {
                 Some(rows) => self.rows(offset, &rows),
                 None => self.text(offset),
             };
-            let Some(piece) = piece else { return out.ignore(from, "there is no such part of a snapshot") };
+            let Some(piece) = piece else { return out.ignore(from, "no such snapshot chunk") };
             piece
         };
         out.send(from, Message::Fetched { epoch, piece });
@@ -519,7 +522,7 @@ impl Log {
                 fetching.trim();
                 if fetching.hash != hash && !mutant!(RepairUnproven) {
                     self.give_up_fetching();
-                    return out.ignore(from, "what was fetched is another log than the one that is missing");
+                    return out.ignore(from, "the fetched entries do not match the expected hash");
                 }
             }
             self.finish_fetching(out);

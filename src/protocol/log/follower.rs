@@ -1,4 +1,4 @@
-//! The acceptor's part: it answers Prepare, Accept and Confirm.
+//! The acceptor role: handles Prepare, Accept and Confirm.
 
 use super::campaign::Promised;
 use super::entries::{Entry, continues};
@@ -41,9 +41,9 @@ impl Log {
     fn is_believable(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) -> bool {
         let known = self.durable.promised.map_or(0, |promised| promised.round).max(self.highest_round);
         if from != epoch.node {
-            out.ignore(from, "the epoch is another node's");
+            out.ignore(from, "the sender does not own the epoch");
         } else if epoch.round > known.saturating_add(MAX_ROUND_LEAP) {
-            out.ignore(from, "the epoch leaps too far above what was promised here");
+            out.ignore(from, "the epoch is too far above this node's promise");
         } else {
             self.highest_round = known.max(epoch.round);
             return true;
@@ -100,13 +100,13 @@ impl Log {
         }
         self.followed_ticks = Some(self.now_ticks);
         if !continues(hash, &entries) {
-            return out.ignore(from, "the entries are no chain");
+            return out.ignore(from, "the entries do not form a hash chain");
         }
         if entries.iter().any(|entry| entry.epoch > epoch) {
-            return out.ignore(from, "the entries are of a later epoch than their leader's");
+            return out.ignore(from, "an entry has a later epoch than its leader");
         }
         if self.repair.recovering && !mutant!(ForgottenVotes) {
-            return out.ignore(from, "this node may have forgotten what it accepted, and asks the others first");
+            return out.ignore(from, "this node is recovering and may have lost accepted entries");
         }
         if self.fills_gaps() {
             // This node asks only for the missing entries; it has those after them.
@@ -154,14 +154,14 @@ impl Log {
         }
         let other = self.durable.entries.hash_at(after).is_some_and(|ours| ours != hash);
         if other && !mutant!(ChainUnchecked) {
-            out.ignore(from, "the chain before these entries is another than ours");
+            out.ignore(from, "the hash before these entries does not match this node's log");
             return None;
         }
         let known = usize::try_from(length - after).unwrap_or(usize::MAX);
         let news: Vec<Entry> = entries.into_iter().skip(known).collect();
         if !news.is_empty() {
             if !news[0].follows(self.durable.entries.last_hash()) {
-                out.ignore(from, "the chain of these entries does not continue ours");
+                out.ignore(from, "the entries do not continue this node's hash chain");
                 return None;
             }
             // The running fetch would end before these entries and remove them.
@@ -199,7 +199,7 @@ impl Log {
         };
         if agreed < self.durable.committed {
             self.alarm(from, epoch);
-            out.ignore(from, "the epoch begins with less than was committed here");
+            out.ignore(from, "the epoch's initial log lacks entries committed on this node");
             return None;
         }
         // A node that lost its memory, or some entries, may have accepted more entries in this epoch than its initial log has.
@@ -210,7 +210,7 @@ impl Log {
             let rest: Vec<Entry> = entries.into_iter().skip(known).collect();
             let ours = self.durable.entries.hash_at(agreed)?;
             if rest.first().is_some_and(|first| !first.follows(ours)) {
-                out.ignore(from, "the chain of these entries does not continue ours");
+                out.ignore(from, "the entries do not continue this node's hash chain");
                 return None;
             }
             (self.fetching, self.suspended) = (None, None);
@@ -241,7 +241,7 @@ impl Log {
                 }
             }
             Some(promised) if promised > epoch => out.send(from, Message::Reject { epoch, promised }),
-            _ => out.ignore(from, "the epoch was not promised here"),
+            _ => out.ignore(from, "this node has not promised the epoch"),
         }
     }
 }

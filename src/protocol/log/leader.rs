@@ -1,20 +1,19 @@
-//! The leader of an epoch: it replicates entries (phase 2), confirms reads, changes the members and transfers its
-//! leadership. [`super::campaign`] shows how the epoch begins.
+//! The leader of an epoch: replication (phase 2), read confirmation, membership changes and leadership transfer.
+//! [`super::campaign`] describes how an epoch begins.
 //!
 //! # Leadership transfer
 //!
-//! A leader hands its place over to another member (Ongaro, "Consensus: Bridging Theory and Practice", 2014, section
-//! 3.10).
+//! Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 3.10.
 //!
-//! 1. The leader goes on until the successor has nearly all of its log. Then it holds new entries back: it neither saves
-//!    nor sends them.
-//! 2. When all entries that were sent are committed, and the successor has them, the leader sends it Lead. All calls for
-//!    these entries are answered by then.
-//! 3. The successor campaigns at once, without an election. The leader steps down when it is asked for its promise, and
-//!    discards the entries that it held back. Their calls wait for the new leader.
+//! 1. The leader continues until the successor has nearly caught up. It then holds back new entries, neither persisting
+//!    nor sending them.
+//! 2. When all sent entries are committed and the successor has them, the leader sends it Lead. All requests for these
+//!    entries have completed by then.
+//! 3. The successor campaigns immediately, without an election. On receiving its Prepare, the leader steps down and
+//!    discards the held-back entries. Their requests wait for the new leader.
 //!
-//! Nothing rests on this for safety: it is a campaign like any other. If the successor does not react, the leader goes on
-//! after a moment.
+//! Safety does not depend on these steps: the successor runs an ordinary campaign. If it does not, the leader resumes
+//! after a short timeout.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -359,7 +358,7 @@ impl Log {
         }
         // No follower can have an entry that was never sent.
         if length.is_some_and(|length| length > leading.flushed) {
-            return out.ignore(from, "it accepted more than it was sent");
+            return out.ignore(from, "Accepted covers entries that were never sent");
         }
         if own {
             leading.durable = leading.durable.max(length.unwrap_or(0));
@@ -780,7 +779,7 @@ impl Log {
     pub(super) fn on_lead(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) {
         let is_led = self.durable.promised == Some(epoch) && epoch.node == from && matches!(self.role, Role::Follower);
         if !is_led && !mutant!(AnyoneHandsOver) {
-            return out.ignore(from, "it does not lead this node");
+            return out.ignore(from, "the sender is not this node's leader");
         }
         self.notices.push(Notice::Succeeds);
     }

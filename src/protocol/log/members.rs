@@ -1,61 +1,65 @@
-//! The members of the cluster: a membership is an entry of the log, and each change adds or removes one node.
+//! Cluster membership: each membership is a log entry, and each change adds or removes one node.
 //!
 //! # The rule
 //!
-//! The membership *in force* on a node is the last one in its log, committed or not; without one, the initial members. If the
-//! node removes an entry with a membership, the previous one is in force again; a snapshot contains the membership at its slot.
-//! This is the single-server change of Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 4.1, with the joint
-//! phase of section 4.3: until the change is repeated in the log or known to be chosen, elections and commits also need a
-//! majority of the previous members. The leader appends the repetition when the change is chosen, and commits both together.
+//! A node's *effective* membership is the last one in its log, committed or not, or the initial members if there is
+//! none. Truncating a membership entry restores the previous membership. A snapshot contains the membership at its log
+//! index.
 //!
-//! # Why it is safe
+//! This is the single-server change of Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 4.1, with the
+//! joint phase of section 4.3: until the change is repeated in the log or known to be chosen, elections and commits
+//! also need a majority of the previous members. The leader appends the repetition once the change is chosen, and
+//! commits both together.
 //!
-//! 1. If two memberships differ by one node, any two of their majorities share a node. So the old and the new one may
-//!    be in force on different nodes at the same time.
-//! 2. A leader begins a change only when the previous one is committed. So the memberships of any two logs that can win
+//! # Safety
+//!
+//! 1. If two memberships differ by one node, any two of their majorities intersect. The old and the new membership may
+//!    therefore be effective on different nodes at the same time.
+//! 2. A leader starts a change only after the previous one is committed, so the memberships of any two electable logs
 //!    are equal or one change apart.
-//! 3. It begins one only when it has committed an entry of its own epoch. Otherwise two leaders, each with a change
-//!    unknown to the other, could be two changes apart (the flaw found in 2015 in the first form of this rule).
-//! 4. A candidate counts promises in the configuration *of the log that it adopts*, not that of its own: every promise
-//!    describes the configuration of its sender's log. It also asks nodes that it did not know before. So it leads
-//!    only with a quorum of its adopted log, none of which has a better log. This is equivalent to Raft's rule for votes.
-//! 5. The joint phase is for nodes that lose state ([`crate::recovery`]). The new members decide nothing alone
-//!    before a majority of the old ones has the change. So answers that intersect every majority of some membership
-//!    reveal its successor, and the recovering node then needs answers from that one too.
+//! 3. It starts one only after committing an entry in its own epoch. Otherwise two leaders, each with a change unknown
+//!    to the other, could be two changes apart (the bug reported in 2015 in the original algorithm).
+//! 4. A candidate counts promises in the configuration *of the log that it adopts*, not of its own log. Every promise
+//!    carries its sender's configuration, and the candidate also sends Prepare to members that it discovers this way.
+//!    It therefore leads only with a quorum of the adopted log, in which no node has a more up-to-date log. This is
+//!    equivalent to Raft's election restriction.
+//! 5. The joint phase protects nodes that lose state ([`crate::recovery`]). The new members cannot commit on their own
+//!    until a majority of the old ones has the change. Responses that intersect every majority of a membership
+//!    therefore reveal its successor, from which the recovering node then needs responses too.
 //!
-//! So a node answers messages from every sender: a leader may be a member that the node does not know yet.
+//! Consequently, a node responds to any sender: the leader may be a member that it does not know yet.
 //!
-//! # How a node is added
+//! # Adding a member
 //!
-//! The leader first sends the new node the log, without counting its acceptances. So a wrong address, or a node that is
-//! not running, only leads to an error ([`ChangeRefusal::Silent`]). Then the leader appends the entry. The new node was
-//! started as a non-member, so it does not try to lead before its log contains its membership.
+//! The leader first catches the joining node up, without counting its acceptances, so a wrong address or a stopped node
+//! only causes an error ([`ChangeRefusal::Silent`]). It then appends the membership entry. The joining node starts as a
+//! non-member, and does not campaign until its log contains its membership.
 //!
-//! It can vote even before that: it answers every Prepare, Accept and Election (see [`crate::bully`]), and
-//! the asking node counts the answer if its own log contains the new member. So the leader may crash at any moment. If
-//! the new node's log lacks the address of another node, it reaches that node only by answering its messages.
+//! It can vote before that: it responds to every Prepare, Accept and Election (see [`crate::bully`]), and the requester
+//! counts the response if its own log contains the new member. The leader may therefore crash at any point. If the
+//! joining node's log lacks a peer's address, it reaches that peer only through responses.
 //!
 //! # Learners
 //!
-//! A *learner* gets the log like a member, but is none: it has no vote, and no majority counts it. So a change of the
-//! learners needs no rule of its own. The services keep them (see [`crate::service::learners`]), and the
-//! leader brings a new one up to date in the same way as a new member. To promote a learner is to add it as a member.
+//! A *learner* is a non-voting member: it receives the log, but counts towards no majority, so changing the learners
+//! needs no safety rule. The state machine stores them (see [`crate::service::learners`]), and the leader catches up a
+//! new learner like a new member. A learner is promoted by adding it as a member.
 //!
-//! # How a node is removed
+//! # Removing a member
 //!
-//! The leader appends the entry at once. It continues to send to the removed node until that node knows that its
-//! removal is committed. A leader that removes itself goes on, counting its own vote only among the old members, until the entry is
-//! committed, and then steps down. Until then the election treats the node as *leaving*: it has no vote in Bully, but may
-//! still coordinate.
+//! The leader appends the entry immediately, and keeps replicating to the removed node until that node knows that its
+//! removal is committed. A leader that removes itself continues until the entry is committed, counting its own vote
+//! only among the old members, and then steps down. Until then the election treats it as *leaving*: it has no vote in
+//! Bully, but may remain coordinator.
 //!
 //! # Caveats
 //!
-//! - An uncommitted change binds the nodes whose logs contain it: they need a majority of the old and of the new members,
-//!   and so does a leader that adopts their log. If too many of either are down, the cluster waits for them.
-//! - If the leader crashes after it has committed a removal but before it has informed the removed node, and the next
-//!   leader knows that the removal is committed, no node informs the removed one. The others ignore its messages, so
-//!   they cannot elect it.
-//! - A majority of two is both, so in a cluster of two a member that is down cannot be removed.
+//! - An uncommitted change binds every node whose log contains it, and any leader that adopts such a log: they need a
+//!   majority of both the old and the new members. Without both, the cluster is unavailable.
+//! - If the leader crashes after committing a removal but before notifying the removed node, and the next leader knows
+//!   that the removal is committed, the removed node is never notified. The others ignore its messages, so it cannot be
+//!   elected.
+//! - In a cluster of two, a majority is both nodes, so a member that is down cannot be removed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

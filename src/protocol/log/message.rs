@@ -13,7 +13,7 @@ use crate::wire::{Encoded, encoded, signed};
 
 /// The messages of the log; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the module's table says who sends what; the fields are described in the types")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     #[serde(rename = "log.prepare")]
     Prepare { epoch: Ballot },
@@ -22,7 +22,7 @@ pub enum Message {
         epoch: Ballot,
         #[serde(flatten)]
         holds: Holding,
-        /// Whether the promise counts; see "A node that has forgotten something" in [`super`].
+        /// Whether the promise counts; see "State loss" in [`super`].
         #[serde(rename = "flag")]
         votes: bool,
         /// The last membership in the sender's log; `None` for the founding members.
@@ -202,7 +202,7 @@ mod accept {
         entries: Vec<u8>,
     }
 
-    #[allow(clippy::trivially_copy_pass_by_ref, clippy::ref_option, reason = "serde hands over the fields")]
+    #[allow(clippy::trivially_copy_pass_by_ref, clippy::ref_option, reason = "serde dictates the signature")]
     pub(super) fn serialize<S: Serializer>(
         epoch: &Ballot,
         began: &Option<Beginning>,
@@ -265,7 +265,7 @@ mod fetched {
         members: Option<Arc<Membership>>,
     }
 
-    #[allow(clippy::ref_option, reason = "serde hands over the fields")]
+    #[allow(clippy::ref_option, reason = "serde dictates the signature")]
     pub(super) fn serialize<S: Serializer>(
         epoch: &Option<Ballot>,
         piece: &Piece,
@@ -321,10 +321,10 @@ mod fetched {
             }),
             _ => None,
         };
-        Ok((epoch, piece.ok_or_else(|| D::Error::custom("a member is missing"))?))
+        Ok((epoch, piece.ok_or_else(|| D::Error::custom("a struct member is missing"))?))
     }
 }
 
 fn decode<E: Error>(bytes: &[u8]) -> Result<Vec<Entry>, E> {
-    entries::decode(bytes).ok_or_else(|| E::custom("these are no entries"))
+    entries::decode(bytes).ok_or_else(|| E::custom("malformed log entries"))
 }

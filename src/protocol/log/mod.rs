@@ -1,31 +1,34 @@
 //! The replicated log: leader-based Multi-Paxos over a log without holes. Sources: Lamport, "Paxos Made Simple" (2001),
-//! section 3; Haridi, Kroll and Carbone, "Lecture Notes on Leader-based Sequence Paxos" (2020); the names of a
+//! section 3; Haridi, Kroll and Carbone, "Lecture Notes on Leader-based Sequence Paxos" (2020). The names of a
 //! transaction's four messages come from ZooKeeper (Junqueira, Reed and Serafini, "Zab", 2011).
 //!
-//! # What it guarantees
+//! # Guarantees
 //!
-//! Once an entry is committed, all nodes have the same entry in its slot. This holds whichever nodes consider
-//! themselves leader, and however messages are lost, duplicated or delayed and nodes crash. With 2f + 1 nodes the log
-//! makes progress while at most f are down.
+//! Once an entry is committed, no node commits a different entry at its log index. Safety holds even if several nodes
+//! consider themselves leader, and under lost, duplicated or delayed messages and node crashes. With 2f + 1 members,
+//! the log makes progress while at most f are down.
 //!
-//! # How it works
+//! The log has no holes, and every entry extends a hash chain. There is no partial synchronisation and no leader lease,
+//! and safety does not depend on any timeout.
 //!
-//! 1. An election (see [`super::bully`]) selects a leader. It chooses an *epoch* above all that it has seen, which is a
-//!    ballot for all slots at once, and sends Prepare to all nodes.
-//! 2. An acceptor promises to accept nothing of a lower epoch, and reports its log: the epoch that it accepted last,
-//!    and the length.
-//! 3. With promises from a majority the leader knows which log contains every entry that may be chosen: the longest one
-//!    of the highest epoch (P2c, for all slots at once). If that is not its own, it fetches the missing entries. Then
-//!    it appends an empty entry of its own epoch.
-//! 4. It synchronises every follower that promised, from the last slot on which both logs agree, in a single step: a
-//!    follower with only part of the leader's log, but already in the new epoch, could be mistaken for one that has all
-//!    of it ("the epoch durable before the history is").
-//! 5. The leader appends clients' commands as entries, and sends them in order with Accept. A batch grows until the
-//!    previous one is committed. Each Accept also carries the commit index.
-//! 6. An entry is chosen when a majority has accepted it *in the leader's epoch*; the followers learn this from the
-//!    next Accept.
+//! # Protocol
 //!
-//! | Message | From | To | ZooKeeper's word |
+//! 1. **Prepare.** An election (see [`super::bully`]) selects a leader. It picks an *epoch* higher than any it has
+//!    seen, which is a ballot for all log indexes at once, and sends Prepare to all nodes.
+//! 2. **Promise.** An acceptor promises to accept nothing from a lower epoch, and reports its last accepted epoch and
+//!    its log length.
+//! 3. **Adoption.** Among the promises of a majority, the longest log of the highest epoch contains every entry that
+//!    may have been chosen (P2c, for all indexes at once). The leader adopts that log, fetching any entries that it
+//!    lacks, and appends a no-op entry in its own epoch.
+//! 4. **Synchronisation.** The leader synchronises each follower that promised, from the last index at which their logs
+//!    agree. The follower applies this atomically: with the new epoch but only part of the leader's log, it could be
+//!    mistaken for a follower that has all of it ("the epoch durable before the history is").
+//! 5. **Replication.** The leader appends client commands as entries and sends them in order with Accept. A batch grows
+//!    until the previous batch is committed. Each Accept also carries the commit index.
+//! 6. **Commit.** An entry is committed once a majority has accepted it *in the leader's epoch*. Followers learn this
+//!    from the next Accept.
+//!
+//! | Message | From | To | ZooKeeper's term |
 //! |---|---|---|---|
 //! | Prepare | leader | all | |
 //! | Promise, Reject | follower | leader | |
@@ -33,33 +36,28 @@
 //! | Accepted | follower | leader | transaction acknowledge |
 //! | Fetch, Fetched | a node that lacks entries | a node that has them | |
 //! | Confirm, Confirmed | leader | followers | |
-//! | Lead | leader | the member that is to lead next | |
+//! | Lead | leader | its successor | |
 //!
-//! A transaction id is (epoch, counter): the epoch's round and the slot.
+//! A transaction ID is (`epoch`, `counter`): the epoch's round and the log index, which the code calls a *slot*.
 //!
-//! # Reads
+//! # Linearizable reads
 //!
-//! A read needs no entry. The leader notes the commit index, asks a majority to confirm that it still leads (Confirm;
-//! many reads share one round), and answers from the state at that index. This does not depend on clocks.
+//! A read appends no entry. The leader records its commit index, confirms its leadership with a majority (Confirm;
+//! concurrent reads share one round), and serves the read once that index is applied. This does not depend on clocks.
 //!
-//! # Handing over
+//! # Leadership transfer
 //!
-//! A leader can hand its place over to another member, with nearly no time between the two: see `log::leader`.
+//! A leader can transfer leadership to another member with almost no interruption: see `log::leader`.
 //!
-//! # Members
+//! # Membership changes
 //!
-//! Members are added and removed one at a time, by entries: see [`members`]. Every quorum is one of the
-//! configuration in force.
+//! Members are added and removed one at a time, through log entries: see [`members`]. Every quorum is counted in the
+//! effective configuration.
 //!
-//! # A node that has forgotten something
+//! # State loss
 //!
-//! A node that starts with a damaged or empty disk may have forgotten promises and acceptances. It does not vote until
-//! its log is complete again: see `log::repair`, and [`super::recovery`] for what it asks the others.
-//!
-//! # Absences
-//!
-//! A log has no holes, and every entry continues the hash chain. There is no partial synchronisation and no lease, and
-//! safety depends on no timeout.
+//! A node that starts with a corrupt or empty disk may have lost promises and acceptances. It does not vote until its
+//! log is complete again: see `log::repair`, and [`super::recovery`] for the state that it requests from its peers.
 
 mod campaign;
 pub mod entries;
@@ -580,22 +578,29 @@ impl Log {
         assert!(accepted <= promised, "accepted {accepted:?} above promised {promised:?}");
         assert!(*committed <= entries.length(), "committed {committed}, but the log ends at {}", entries.length());
         let last = entries.get(entries.length()).map(|entry| entry.epoch);
-        assert!(!self.votes() || last <= *accepted, "votes with entries of {last:?}, and has accepted {accepted:?}");
+        assert!(
+            !self.votes() || last <= *accepted,
+            "votes with entries of epoch {last:?} above its accepted epoch {accepted:?}"
+        );
         let covered = snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
-        assert!(entries.base() <= covered, "entries up to {} are gone, a snapshot is of {covered}", entries.base());
+        assert!(
+            entries.base() <= covered,
+            "entries up to {} are compacted, but the snapshot covers only {covered}",
+            entries.base()
+        );
         if let Role::Leader(leading) = &self.role {
-            assert_eq!(Some(leading.epoch), *promised, "leads an epoch that it does not promise");
-            assert_eq!(leading.epoch.node, self.id, "leads an epoch that is not its own");
+            assert_eq!(Some(leading.epoch), *promised, "leads an epoch other than the promised one");
+            assert_eq!(leading.epoch.node, self.id, "leads an epoch that it does not own");
         }
         let in_force = self.durable.members_at(entries.length()).map_or(&self.initial_members, |members| &**members);
-        assert_eq!(self.membership, *in_force, "the members are not those of the log");
+        assert_eq!(self.membership, *in_force, "the membership does not match the log");
         // The committed membership, and at most one change after it, as far as the leader can know.
         if matches!(&self.role, Role::Leader(leading) if *committed >= leading.start()) {
             let settled =
                 self.durable.members_at(*committed).map_or(&self.initial_members, |members| &**members).members();
             let both = settled.len() + self.members().iter().filter(|member| !settled.contains(*member)).count();
             let meet = settled.majority() + self.members().majority() > both;
-            assert!(meet, "{settled:?} and {:?} have majorities apart", self.members());
+            assert!(meet, "{settled:?} and {:?} have disjoint majorities", self.members());
         }
     }
 }

@@ -1,17 +1,16 @@
-//! Repairs a log with damaged entries, and the log of a node that has forgotten what it accepted.
+//! Log repair, after entries are corrupted or a node loses its record of what it accepted.
 //!
 //! The store distinguishes two cases (Alagappan et al., FAST 2018):
 //!
-//! - *Gaps*: some entries are damaged, but the hash of the chain after them is known. Entries from any node can be
-//!   verified: they are the right ones if they lead from the hash before the gap to the hash after it. So nodes fill
-//!   each other's gaps without a leader, and each asks only for the missing entries. Entries that no node has any more
-//!   were never chosen, or are covered by a snapshot; then the leader's log, or another node's whole log, replaces this
-//!   one.
-//! - *Forgotten*: the node does not know what it promised and accepted. It has asked the others (see
-//!   [`crate::recovery`]), and promises the highest epoch that they promised. It takes over the log of
-//!   highest rank among theirs, or the log of a leader whose epoch is not below that promise, with at least as many
-//!   entries as the others had accepted in that epoch. Either one contains everything that this node may have accepted
-//!   for a quorum, because the nodes that answered intersect each such quorum.
+//! - *Gaps*: some entries are corrupt, but the chain's hash after them is known. Replacements from any node can be
+//!   verified: they must lead from the hash before the gap to the hash after it. Nodes therefore fill each other's gaps
+//!   without a leader, and request only the missing entries. Entries that no node still has were either never chosen or
+//!   are covered by a snapshot; in that case the leader's log, or a peer's entire log, replaces the local one.
+//! - *State loss*: the node does not know what it promised and accepted. After querying its peers (see
+//!   [`crate::recovery`]), it promises the highest epoch that they promised. It then adopts either their highest-ranked
+//!   log, or the log of a leader whose epoch is not below that promise, with at least as many entries as the peers had
+//!   accepted in that epoch. Both contain every entry that this node may have accepted as part of a quorum, because the
+//!   responding nodes intersect every such quorum.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -224,8 +223,8 @@ impl Log {
             None => {
                 if self.repair.logged_unrepairable.replace(goal) != Some(goal) {
                     warn!(
-                        "no node that is up has the entries {} to {goal}, which are damaged here: they are asked for again \
-                         and again, and the leader's log is waited for",
+                        "log entries {} to {goal} are corrupt and no reachable node has them; retrying, and waiting \
+                         for the leader's log",
                         agreed + 1
                     );
                 }
@@ -285,7 +284,7 @@ impl Log {
         match fetched.purpose {
             Purpose::Fill { .. } => {
                 let (after, entries) = fetched.into_entries();
-                info!("the entries {} to {} are repaired", after + 1, after + entries.len() as u64);
+                info!("repaired log entries {} to {}", after + 1, after + entries.len() as u64);
                 // Newer than what this node had accepted: `accept_own` had no entry to see that by.
                 let newer = entries.last().map(|last| last.epoch).filter(|epoch| Some(*epoch) > self.durable.accepted);
                 let record = match newer {
@@ -302,7 +301,7 @@ impl Log {
                 else {
                     return;
                 };
-                info!("a snapshot takes the place of the entries that are damaged");
+                info!("replaced corrupt log entries with a snapshot");
                 self.save(record, out);
                 self.repair.without.clear();
                 self.repair.silent.clear();
@@ -320,8 +319,8 @@ impl Log {
         if self.repair.alarmed != Some(epoch) {
             self.repair.alarmed = Some(epoch);
             error!(
-                "{from} leads epoch {epoch} with less than the {} entries that are committed here: one of the two nodes has \
-                 lost acknowledged writes; 'synod verify' on both directories tells more",
+                "{from} leads epoch {epoch} but lacks some of the {} entries committed on this node: one of the two \
+                 nodes has lost acknowledged writes; run 'synod verify' on both data directories",
                 self.durable.committed
             );
         }

@@ -1,4 +1,4 @@
-//! A node's durable state of the log, and how each record changes it.
+//! The persistent state of a node's log, and the effect of each record on it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -207,7 +207,7 @@ impl DurableState {
     fn replace(&mut self, after: u64, entries: &[Entry]) {
         self.entries.truncate(after);
         for entry in entries {
-            assert!(self.entries.extend(entry.clone()), "an entry that was checked does not fit the chain");
+            assert!(self.entries.extend(entry.clone()), "a verified entry does not continue the hash chain");
         }
     }
 

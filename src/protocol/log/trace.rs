@@ -78,7 +78,7 @@ impl Message {
                 ..Description::new(name, *epoch)
             },
             Self::Fetched { epoch, piece: Piece::Snapshot { slot, .. } | Piece::Rows { slot, .. } } => {
-                Description { counter: Some(*slot), ..Description::new(name, *epoch) }.with_note("a part of a snapshot")
+                Description { counter: Some(*slot), ..Description::new(name, *epoch) }.with_note("snapshot chunk")
             }
         }
     }
@@ -111,7 +111,7 @@ impl Message {
                 ("Fetched", *epoch, format!(", after {after}: {}", listed(entries)))
             }
             Self::Fetched { epoch, piece: Piece::Rows { slot, offset, rows, next, .. } } => {
-                let last = if next.is_none() { ", the last" } else { "" };
+                let last = if next.is_none() { ", last chunk" } else { "" };
                 let what = format!(", snapshot of {slot}: {} bytes of rows from {offset}{last}", rows.len());
                 ("Fetched", *epoch, what)
             }
@@ -162,15 +162,15 @@ impl Record {
             }
             Self::Install { epoch, snapshot, entries } => {
                 let (slot, entries) = (snapshot.slot, listed(entries));
-                format!("synchronised with epoch {epoch} by the snapshot of {slot}, and {entries}")
+                format!("synchronised with epoch {epoch} from snapshot {slot}, then {entries}")
             }
             Self::Compact { snapshot, through } => {
-                format!("snapshot of {}; gone are all up to {through}", snapshot.slot)
+                format!("snapshot of {}; compacted up to {through}", snapshot.slot)
             }
             Self::Commit { slot } => format!("committed up to {slot}"),
             Self::Fill { after, entries } => format!("repaired after {after}: {}", listed(entries)),
             Self::Restore { accepted, after, entries, .. } => {
-                format!("took over the log of epoch {accepted}, after {after}: {}", listed(entries))
+                format!("adopted the log of epoch {accepted}, after {after}: {}", listed(entries))
             }
             Self::Prove => "may vote".to_owned(),
         }

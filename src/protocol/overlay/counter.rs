@@ -1,4 +1,4 @@
-//! Numbers that a node never uses twice.
+//! Durable sequence numbers that a node never reuses.
 
 use super::{Namespace, Record, Stamp};
 use crate::Out;

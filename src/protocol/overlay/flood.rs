@@ -1,38 +1,38 @@
-//! Flooding, as in Gnutella: a key stays on the node where it was set. To find it, a node asks its neighbours, which
-//! ask theirs.
+//! Query flooding, as in Gnutella: a key stays on the node where it was set, and a lookup spreads from neighbour to
+//! neighbour.
 //!
-//! # How it works
+//! # Protocol
 //!
-//! - *Neighbours*: each node selects a few others at random, and these add it too. Neighbours greet each other; a
-//!   silent one is replaced.
-//! - *Get*: the query goes to all neighbours with a *time to live*. Each node forwards it to its own neighbours with
-//!   the value reduced by one, unless it has seen the query before. A node that holds the key answers the asking node
-//!   directly, with the query's route. Shortly after the first answer the asking node takes the newest version; without
-//!   an answer the key counts as not found once the query must have ended.
-//! - *Set*: a query comes first, so that the new version is newer than all reachable ones. Then the node saves the
-//!   value, and tells the holders of older versions to delete them.
+//! - *Neighbours*: each node selects a few peers at random, and the links are symmetric. Neighbours exchange
+//!   keepalives, and an unresponsive one is replaced.
+//! - *Get*: the origin sends a query with a *time to live* (TTL) to all its neighbours. Each node decrements the TTL
+//!   and forwards the query, unless it has seen it before. A holder of the key responds directly to the origin, with
+//!   the query's route. Shortly after the first hit, the origin returns the newest version. Without a hit, the key is
+//!   reported as not found once the query must have ended.
+//! - *Set*: a query runs first, so that the new version is newer than all reachable ones. The node then persists the
+//!   value, and instructs the holders of older versions to delete them.
 //! - *Remove*: after a query, all reachable holders delete the key.
 //!
 //! # Messages
 //!
-//! | message | sender | when | answer |
+//! | message | sender | when | response |
 //! |---|---|---|---|
 //! | `Hello` | every node | periodically to each neighbour | `Welcome` |
-//! | `Query` | the asking node, then each one once | to all neighbours except the sender | `Hit`, to the asking node |
-//! | `Forget` | a node that sets or removes a key | to each holder that was found | `Forgot` |
+//! | `Query` | the origin, then each node once | to all neighbours except the sender | `Hit`, to the origin |
+//! | `Forget` | a node that sets or removes a key | to each holder found | `Forgot` |
 //!
 //! # Invariants
 //!
-//! - A node forwards a query at most once, so the number of links limits the cost of a query.
-//! - A route contains no node twice, and at most as many nodes as the time to live, plus the asking one.
-//! - A node saves a copy before it acknowledges a set, and deletes it on disk before it confirms that.
+//! - A node forwards a query at most once, so the number of links bounds the cost of a query.
+//! - A route contains no node twice, and at most TTL nodes after the origin.
+//! - A set is durable before it is acknowledged, and so is a deletion.
 //!
 //! # Caveats
 //!
-//! - "Not found" means: not within so many hops. An unreachable holder keeps its version, and shows it when it is
+//! - "Not found" means not found within the TTL. An unreachable holder keeps its version and serves it once it is
 //!   reachable again, even if the key was removed.
-//! - There is only one copy: while its node is down the key is not found, or an older version appears that the set
-//!   could not reach.
+//! - There is only one copy. While its node is down, the key is not found, or a get returns an older version that the
+//!   set could not reach.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -81,7 +81,7 @@ impl Default for Options {
 /// The messages of flooding; see the table above.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-#[allow(missing_docs, reason = "the table says what they are for")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     Hello {},
     Welcome {
@@ -267,7 +267,7 @@ impl Flood {
                     self.gathered(id, running.request, running.call, running.deadline, hits, out);
                 }
                 State::Forgetting { .. } => {
-                    let why = "a holder has not confirmed that it forgot the key";
+                    let why = "a holder has not confirmed the deletion";
                     done(running.request, Err(Failure::Unknown(why)), out);
                 }
             }
@@ -339,9 +339,9 @@ impl Flood {
     }
 
     fn on_query(&mut self, from: NodeId, id: u64, key: Key, ttl: u32, mut route: Vec<NodeId>, out: &mut Out) {
-        let Some(&origin) = route.first() else { return out.ignore(from, "the query does not say who asks") };
+        let Some(&origin) = route.first() else { return out.ignore(from, "the query has no origin") };
         if route.len() >= MAX_HOPS || route.last() != Some(&from) {
-            return out.ignore(from, "the query's route cannot be");
+            return out.ignore(from, "the query's route is invalid");
         }
         if route.contains(&self.me) && !mutant!(FloodPassesOnAgain) || !self.note(origin, id) {
             return;

@@ -1,27 +1,27 @@
-//! A central index, as in Napster: one node knows the holder of each key, and the key stays on the node where it was
-//! set.
+//! A central index, as in Napster: a key stays on the node where it was set, and one node records the holder of each
+//! key.
 //!
-//! # How it works
+//! # Protocol
 //!
-//! - *Set*: the node asks the index, which gives it a *serial number* for the new copy. The node saves the value with
-//!   this number, and asks the index to enter it as the holder. The index saves the entry before it confirms it, and
-//!   tells the previous holder to delete its copy.
-//! - *Get*: the index names the holder, which returns the value: two hops, whatever the number of nodes.
-//! - *Remove*: the index deletes the entry that it has named, and tells the holder.
-//! - *Claim*: periodically each node names some of its copies to the index. The index tells it to delete those that
-//!   another holder has superseded, because the first message about that may have been lost.
+//! - *Set*: the node obtains a *serial number* for the new copy from the index, persists the value with that number,
+//!   and registers as the holder. The index persists the entry before confirming it, and instructs the previous holder
+//!   to delete its copy.
+//! - *Get*: the index returns the holder, which returns the value: two hops, regardless of cluster size.
+//! - *Remove*: the index deletes the entry that it returned, and notifies the holder.
+//! - *Claim*: each node periodically reports some of its copies to the index. The index instructs it to delete those
+//!   that another holder has superseded, in case the first notification was lost.
 //!
-//! A serial number is valid for one entry. If a duplicated message arrives long after the key has had another holder,
-//! its number is already used; the same holds for a message that deletes an entry which no longer exists. A node whose
-//! message is refused asks again. So does a call whose number is lower than that with which another call of the same
-//! node has saved the key meanwhile.
+//! A serial number is valid for one entry. A duplicated message that arrives after the key has changed holder is
+//! rejected because its number is already used, and so is a deletion of an entry that has been replaced. A node whose
+//! message is rejected retries. So does a request whose number is lower than one with which a concurrent request on the
+//! same node has stored the key.
 //!
 //! # Messages
 //!
-//! | message | sender | when | answer |
+//! | message | sender | when | response |
 //! |---|---|---|---|
-//! | `Ask` | a node with a client's call | first, and after a failure | `Holder` |
-//! | `Enter` | a node that has saved a value | to the index | `Entered` |
+//! | `Ask` | a node with a client request | first, and after a failure | `Holder` |
+//! | `Enter` | a node that has persisted a value | to the index | `Entered` |
 //! | `Strike` | a node that removes a key | to the index | `Entered` |
 //! | `Fetch` | a node that knows the holder | | `Held` |
 //! | `Claim` | a node with copies | to the index, periodically | `Drop`, if a copy is superseded |
@@ -29,17 +29,17 @@
 //!
 //! # Invariants
 //!
-//! - The index names one holder for each key, and that holder has saved the acknowledged value, or a newer one.
-//! - The index saves an entry before it confirms it. It issues each serial number once, even after a crash, and enters
-//!   it once. A node deletes a copy only by the serial number that the index knows to be superseded.
+//! - The index names one holder for each key, and that holder has persisted the acknowledged value or a newer one.
+//! - The index persists an entry before confirming it. It issues each serial number once, even across crashes, and
+//!   registers it once. A node deletes a copy only if the index reports its serial number as superseded.
 //!
 //! # Caveats
 //!
-//! - The index is always on the initial member with the lowest id. While it is down no call works; while a holder is
-//!   down its keys are not found. The other two overlays avoid this.
-//! - A copy may have no entry, because none was confirmed, or because the key was removed while its node was down. It
-//!   stays on its node until the next set of that key, but no get is directed there. An index without entries may have
-//!   lost its disk, so it never has such copies deleted.
+//! - The index is always on the initial member with the lowest ID, a single point of failure: while it is down, every
+//!   request fails. While a holder is down, its keys are unavailable. The other two overlays have no central node.
+//! - A copy may be orphaned, because its entry was never confirmed or the key was removed while its node was down. It
+//!   stays on its node until the next set of that key, but no get is routed to it. The index never has such copies
+//!   deleted, because a missing entry may mean that the index lost its disk.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +68,7 @@ const MAX_TICKETS: usize = 4096;
 /// The messages of the index; see the table above.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-#[allow(missing_docs, reason = "the table says what they are for")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     Ask {
         id: u64,
@@ -239,7 +239,7 @@ impl Index {
     pub fn call(&mut self, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out) {
         self.next_id += 1;
         let deadline = self.now.saturating_add(deadline_ticks);
-        let (holder, empty, trouble) = (None, None, "the index does not answer");
+        let (holder, empty, trouble) = (None, None, "the index is not responding");
         let state = State::Asking;
         let (until, written, saved) = (0, false, 0);
         let running = Running { request, call, deadline, state, until, holder, written, empty, saved, trouble };
@@ -360,7 +360,7 @@ impl Index {
 
     fn on_claim(&mut self, from: NodeId, copies: Vec<(Key, u64)>, out: &mut Out) {
         if copies.len() > MAX_CLAIMS {
-            return out.ignore(from, "it claims more than it may");
+            return out.ignore(from, "too many copies in one claim");
         }
         for (key, serial) in copies {
             let Some(entry) = self.directory.version(&key).map(|version| version.stamp) else { continue };
@@ -383,12 +383,11 @@ impl Index {
         match (&running.call, entry) {
             (Call::Get { .. }, None) => return self.finish(id, Ok(None), out),
             (Call::Get { .. }, Some(entry)) if running.empty == Some(entry) => {
-                let why = "the node that holds the key has lost its copy";
+                let why = "the key's holder has lost its copy";
                 return self.finish(id, Err(Failure::Unavailable(why)), out);
             }
             (Call::Get { .. }, Some(entry)) => {
-                (running.state, running.trouble) =
-                    (State::Fetching(entry), "the node that holds the key does not answer");
+                (running.state, running.trouble) = (State::Fetching(entry), "the key's holder is not responding");
             }
             // The entry is gone, perhaps because of this call itself.
             (Call::Remove { .. }, None) if running.written => return self.finish(id, Ok(None), out),

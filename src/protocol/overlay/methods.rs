@@ -43,7 +43,7 @@ impl Options for OverlayOptions {
 
 /// The result of a call about a key, and of `dht.join` and `dht.leave`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the members are the interface's, and described with the methods")]
+#[allow(missing_docs, reason = "wire members, documented in the method help")]
 pub struct KeyAnswer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found: Option<bool>,
@@ -67,12 +67,12 @@ fn with_key(
 ) -> Started {
     let Some(key) = Key::new(text) else {
         let (most, got) = (Key::MAX_BYTES, text.len());
-        return Err(KEY_TOO_LONG.fault(format!("a key has at most {most} bytes, and this one {got}; nothing was done")));
+        return Err(KEY_TOO_LONG.fault(format!("a key has at most {most} bytes, got {got}; nothing was done")));
     };
     let shown: String = text.chars().take(40).flat_map(char::escape_debug).collect();
     let call = call(key);
     let gets = matches!(call, Call::Get { .. });
-    ask(node_info, Ask::Key(which, call), options, format!("the key '{shown}'"), move |answer| KeyAnswer {
+    ask(node_info, Ask::Key(which, call), options, format!("key '{shown}'"), move |answer| KeyAnswer {
         found: gets.then_some(answer.value.is_some()),
         value: answer.value,
         hops: answer.hops,
@@ -134,61 +134,62 @@ keys! {
 }
 
 method! {
-    /// Sets a key (any text of up to 512 bytes) in the distributed hash table to a value of any type but nil. All of its
-    /// three owners have saved it when this returns. Returns hops, copies (int) and messages.
+    /// Sets a key (any string of up to 512 bytes) in the distributed hash table to a value of any type but nil. The
+    /// value is durable on all three owners when the call returns. Returns hops, copies (int) and messages.
     writes(Dht key) "dht.set" as DhtSet(key: String, value: Value; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
     /// Looks up a key in the distributed hash table. Returns found (boolean), value if found, hops (array of nodes: the
-    /// route of the lookup, from this node to the key's owner), copies (int: how many owners had this version) and messages
-    /// (int). Options of all calls about overlays: deadline_ms (int, default 5000), i8 (boolean: false for an answer without
-    /// i8).
+    /// route of the lookup, from this node to the key's owner), copies (int: how many owners had this version) and
+    /// messages (int). Options of all overlay calls: deadline_ms (int, default 5000), i8 (boolean: false for a response
+    /// without i8).
     reads(Dht key) "dht.get" as DhtGet(key: String; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
-    /// Removes a key from the hash table, on all its owners. Returns hops, copies and messages. Fault 140 if there is no
-    /// such key.
+    /// Removes a key from all its owners in the distributed hash table. Returns hops, copies and messages. Fault 140 if
+    /// the key is not found.
     writes(Dht key) "dht.remove" as DhtRemove(key: String; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
-    /// Sets a key on this node, to be found by flooding; holders of older versions within reach forget theirs. Returns hops
-    /// (this node) and copies (1).
+    /// Sets a key on this node, to be found by flooding; reachable holders of older versions delete theirs. Returns
+    /// hops (this node) and copies (1).
     writes(Flood key) "flood.set" as FloodSet(key: String, value: Value; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
-    /// Asks the neighbours for a key, and they theirs, up to seven hops. Returns found, value if found, hops (the route of
-    /// the query to the holder) and copies. Not found means: not within reach.
+    /// Looks up a key by flooding a query through the neighbours, up to seven hops. Returns found, value if found, hops
+    /// (the route of the query to the holder) and copies. A key beyond the query's reach is reported as not found.
     reads(Flood key) "flood.get" as FloodGet(key: String; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
-    /// Has all holders of a key within reach forget it. Returns hops and copies (int: how many had it).
+    /// Removes a key from all holders within the query's reach. Returns hops and copies (int: how many had it).
     writes(Flood key) "flood.remove" as FloodRemove(key: String; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
-    /// Sets a key on this node, and has the index enter this node as its holder. Returns hops and copies (1).
+    /// Sets a key on this node, and registers this node as its holder in the central index. Returns hops and copies
+    /// (1).
     writes(Index key) "index.set" as IndexSet(key: String, value: Value; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
-    /// Asks the index (the node with the lowest id) who holds a key, and then that node. Returns found, value if found, hops
-    /// (this node, the index, the holder) and copies.
+    /// Looks up a key's holder in the central index (on the initial member with the lowest ID), then reads the key from
+    /// the holder. Returns found, value if found, hops (this node, the index, the holder) and copies.
     reads(Index key) "index.get" as IndexGet(key: String; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
-    /// Takes a key out of the index; its holder drops it. Returns hops and copies.
+    /// Removes a key from the central index; its holder deletes its copy. Returns hops and copies.
     writes(Index key) "index.remove" as IndexRemove(key: String; options: OverlayOptions) -> KeyAnswer
 }
 
 method! {
-    /// Makes this node part of the ring again, and waits until it is. Returns hops and copies (0). Nodes join by themselves
-    /// when they start, unless they were told to leave.
+    /// Rejoins the ring, and waits until the join completes. Returns hops and copies (0). A node joins automatically at
+    /// startup, unless it left with dht.leave.
     admin "dht.join" as Join(; options: OverlayOptions) -> KeyAnswer
 }
 
@@ -201,8 +202,8 @@ impl Method for Join {
 }
 
 method! {
-    /// Hands over all keys that this node holds to their next owners, and leaves the ring; also after a restart it stays
-    /// away, until dht.join. Returns hops and copies (int: the keys handed over).
+    /// Hands off this node's keys to their next owners, and leaves the ring until dht.join, even across restarts.
+    /// Returns hops and copies (int: the keys handed off).
     admin "dht.leave" as Leave(; options: OverlayOptions) -> KeyAnswer
 }
 
@@ -226,31 +227,34 @@ fn membership(node_info: &NodeInfo, joins: bool, options: OverlayOptions) -> Sta
 
 fn failed(me: NodeId, failure: &Failure, about: &str) -> Fault {
     match failure {
-        Failure::NotFound => NO_KEY.fault(format!("{me} found no trace of {about}; nothing was changed")),
-        Failure::Unavailable(why) => {
-            NOT_REACHED.fault(format!("{me} did not get through about {about}: {why}; nothing was changed; try again"))
+        Failure::NotFound => NO_KEY.fault(format!("{about} not found by {me}; nothing was changed")),
+        Failure::Unavailable(why) => NOT_REACHED
+            .fault(format!("{me} could not complete the request for {about}: {why}; nothing was changed; try again")),
+        Failure::Unknown(why) => NOT_CONFIRMED.fault(format!(
+            "outcome unknown: {me} started the request for {about}, but {why}; check the result, or retry"
+        )),
+        Failure::Full => {
+            OVERLAY_FULL.fault(format!("a node that would store {about} is full; nothing was changed; remove keys"))
         }
-        Failure::Unknown(why) => NOT_CONFIRMED
-            .fault(format!("outcome unknown: {me} sent out its part about {about}, but {why}; look, or do it again")),
-        Failure::Full => OVERLAY_FULL
-            .fault(format!("a node that would hold {about} holds as much as it may; nothing was changed; remove keys")),
-        Failure::Refused(why) => NOT_NOW.fault(format!("{me} refuses about {about}: {why}; nothing was changed")),
+        Failure::Refused(why) => {
+            NOT_NOW.fault(format!("{me} refused the request for {about}: {why}; nothing was changed"))
+        }
         Failure::Restarted => {
-            RESTARTED.fault(format!("{me} was restarted during the call about {about}, and has forgotten it"))
+            RESTARTED.fault(format!("{me} was restarted during the request for {about}; outcome unknown"))
         }
     }
 }
 
 method! {
-    /// The ring as this node knows it. Returns state ('joining', 'joined', 'leaving' or 'left'), keys (int: copies held
-    /// here), points (array of structs of position and node, in the order of the ring: all that this node knows) and own
-    /// (array of structs of position, predecessor if known, and successors, the next nodes).
+    /// Returns this node's view of the ring: state ('joining', 'joined', 'leaving' or 'left'), keys (int: copies stored
+    /// here), points (all known virtual nodes in ring order: array of structs of position and node) and own (array of
+    /// structs of position, predecessor if known, and successors, the next nodes).
     reads "dht.ring" as Ring() -> RingAnswer
 }
 
 /// The result of `dht.ring`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
+#[allow(missing_docs, reason = "wire members, documented in the method help")]
 pub struct RingAnswer {
     pub state: String,
     pub keys: u64,
@@ -260,7 +264,7 @@ pub struct RingAnswer {
 
 /// A place on the ring, and who stands there.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
+#[allow(missing_docs, reason = "wire members, documented in the method help")]
 pub struct PointRow {
     pub position: Position,
     pub node: NodeId,
@@ -268,7 +272,7 @@ pub struct PointRow {
 
 /// One of the node's own places.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
+#[allow(missing_docs, reason = "wire members, documented in the method help")]
 pub struct OwnRow {
     pub position: Position,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -312,15 +316,15 @@ fn ring(chord: &Chord) -> RingAnswer {
 }
 
 method! {
-    /// The finger tables of this node: an array of structs of position (one of its places on the ring, 16 hexadecimal
-    /// digits), exponent (int), start (position + 2^exponent), node (the first one known at or behind start) and at (where
-    /// that node stands).
+    /// Returns this node's finger tables: an array of structs of position (of one of its virtual nodes, 16 hexadecimal
+    /// digits), exponent (int), start (position + 2^exponent), node (the first known node at or after start) and at
+    /// (that node's position).
     reads "dht.fingers" as Fingers() -> [FingerRow]
 }
 
 /// A finger.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
+#[allow(missing_docs, reason = "wire members, documented in the method help")]
 pub struct FingerRow {
     pub position: Position,
     pub exponent: u32,

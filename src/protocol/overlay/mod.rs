@@ -1,27 +1,27 @@
-//! Three ways to find the holder of a key: a structured overlay, an unstructured one, and a directory.
+//! Three ways to locate a key: a structured overlay, an unstructured overlay, and a central index.
 //!
-//! | overlay | a key is | cost of a lookup | disadvantage |
+//! | overlay | a key is stored | cost of a lookup | disadvantage |
 //! |---|---|---|---|
-//! | [`chord`] | on the three nodes behind its position on a ring | about ½·log₂ n hops | joins move keys |
+//! | [`chord`] | on the three nodes after its position on a ring | about ½·log₂ n hops | joins move keys |
 //! | [`flood`] | on the node where it was set | a message per link in reach | distant keys are not found |
-//! | [`index`] | on the node where it was set, which the index knows | two hops | without the index nothing is found |
+//! | [`index`] | on the node where it was set, as recorded in the index | two hops | single point of failure |
 //!
-//! All three have `set`, `get` and `remove`. Every answer contains the *route*: the nodes that handled the call,
-//! beginning with the one that took it. [`ring`] provides the hashing for [`chord`], and [`items`] stores a node's
-//! keys.
+//! All three support `set`, `get` and `remove`. Every response contains the *route*: the nodes that handled the
+//! request, starting with the one that the client called. [`ring`] provides consistent hashing for [`chord`], and
+//! [`items`] stores a node's keys.
 //!
-//! # What is durable
+//! # Durability
 //!
-//! In each of the three a node saves a copy before it acknowledges it. The directory's entries are durable too, and so
-//! is whether the node left the ring, and the limit of the numbers that it may have used; so two versions of a key
-//! never have the same stamp, even after a crash. Tables of neighbours, fingers and queries are not saved: a starting
-//! node finds its place again.
+//! In all three, a copy is durable before it is acknowledged. Also durable are the index's entries, whether the node
+//! has left the ring, and the upper bound of the sequence numbers that it may have used, so two versions of a key never
+//! share a stamp, even after a crash. Neighbour tables, finger tables and queries are volatile; a node rebuilds its
+//! routing state at startup.
 //!
 //! # Caveats
 //!
-//! None of the three is linearizable, and none asks a majority. Of the versions that a call finds, the newest one (with
-//! the highest [`Stamp`]) wins. Both sides of a partition continue, and afterwards the higher stamp remains. The
-//! overlays exist for comparison with the log.
+//! None of the three is linearizable or uses quorums. Of the versions that a request finds, the one with the highest
+//! [`Stamp`] wins. Both sides of a partition stay available, and the higher stamp wins after it heals. The overlays
+//! exist for comparison with the replicated log.
 
 pub mod chord;
 pub(crate) mod counter;
@@ -153,7 +153,7 @@ pub struct Version {
 mod as_bytes {
     use super::{Deserializer, Serializer, Value, fmt};
 
-    #[allow(clippy::ref_option, reason = "serde hands over the field")]
+    #[allow(clippy::ref_option, reason = "serde dictates the signature")]
     pub(super) fn serialize<S: Serializer>(value: &Option<Value>, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(value.as_ref().map_or("", Value::as_str).as_bytes())
     }
@@ -164,7 +164,7 @@ mod as_bytes {
             type Value = Value;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("the bytes of a value's text")
+                f.write_str("a value as UTF-8 bytes")
             }
 
             fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<Value, E> {
@@ -262,7 +262,7 @@ impl Message {
 
 /// The three overlays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs, reason = "the modules say what they are")]
+#[allow(missing_docs, reason = "documented in their modules")]
 pub enum OverlayKind {
     Dht,
     Flood,
@@ -464,10 +464,7 @@ impl Protocol for Overlay {
             Message::Dht(message) => self.chord.on_message(from, message, out),
             Message::Flood(message) => self.flood.on_message(from, message, out),
             Message::Index(index::Message::Ask { sets: true, .. }) if self.recovering => {
-                out.ignore(
-                    from,
-                    "this node may have forgotten which serial numbers it gave, and asks the others first",
-                );
+                out.ignore(from, "this node is recovering and cannot issue serial numbers yet");
             }
             Message::Index(message) => self.index.on_message(from, message, out),
         }
@@ -525,7 +522,7 @@ impl Overlay {
     /// Handles a client's call.
     fn call(&mut self, which: OverlayKind, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out) {
         if self.recovering && !matches!(call, Call::Get { .. }) {
-            let why = "this node may have forgotten which versions it made, and asks the others first";
+            let why = "this node is recovering and cannot create versions yet";
             return done(request, Err(Failure::Refused(why)), out);
         }
         match which {

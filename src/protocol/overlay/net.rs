@@ -1,5 +1,5 @@
-//! A network of thousands of nodes: it runs the protocol structs of real nodes with virtual time, and delivers every
-//! message after a tick or two.
+//! A simulated network for thousands of nodes: it runs the real protocol structs in virtual time, and delivers every
+//! message after one or two ticks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -239,7 +239,7 @@ impl<P: Member> Net<P> {
             }
             self.tick();
         }
-        self.take(request).unwrap_or(Err(Failure::Unavailable("no answer")))
+        self.take(request).unwrap_or(Err(Failure::Unavailable("no response")))
     }
 
     /// Advances time by one tick.

@@ -1,4 +1,4 @@
-//! The steps in which a node saves its overlays.
+//! The records in which a node persists its overlay state.
 
 use super::{Item, Key, Overlay};
 use crate::registry::Registered;

@@ -77,7 +77,7 @@ impl FromStr for Position {
             .then(|| u64::from_str_radix(text, 16).ok())
             .flatten()
             .map(Self)
-            .ok_or_else(|| "a position is 16 hexadecimal digits".to_owned())
+            .ok_or_else(|| "expected a position of 16 hexadecimal digits".to_owned())
     }
 }
 

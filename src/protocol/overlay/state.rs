@@ -1,7 +1,8 @@
-//! What a node saves about overlays: its copies of keys, whether it left the ring, and the numbers that it may have used.
+//! The persistent state of the overlays: a node's copies of keys, whether it has left the ring, and its reserved
+//! sequence numbers.
 //!
-//! `sqlite3 data/8000/node.db 'select * from overlay'` shows the keys. The store drops a damaged copy: the hash table's other
-//! replicas send theirs again, and the node never serves a wrong value.
+//! `sqlite3 data/8000/node.db 'select * from overlay'` shows the keys. The store drops a corrupt copy, so the node
+//! never serves a wrong value; in the hash table, the other replicas restore it.
 
 use std::collections::BTreeMap;
 

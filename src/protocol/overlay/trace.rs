@@ -18,15 +18,15 @@ impl Record {
         match self {
             Self::Hold { shelf, item } => {
                 let note = about_key(&item.key, Some(item.version.stamp));
-                let about = Description::named("overlay.hold", format!("{} of {}", note, shelf.name()));
+                let about = Description::named("overlay.hold", format!("{} in {}", note, shelf.name()));
                 Description { value: item.version.value.as_ref().map(shortened), ..about }
             }
             Self::Release { shelf, key } => {
-                Description::named("overlay.release", format!("{} of {}", about_key(key, None), shelf.name()))
+                Description::named("overlay.release", format!("{} in {}", about_key(key, None), shelf.name()))
             }
-            Self::Membership { joined: true } => Description::named("overlay.join", "wants to be part of the ring"),
+            Self::Membership { joined: true } => Description::named("overlay.join", "joins the ring"),
             Self::Reserve { shelf, upto } => {
-                Description::named("overlay.reserve", format!("numbers up to {upto} of {}", shelf.name()))
+                Description::named("overlay.reserve", format!("numbers up to {upto} in {}", shelf.name()))
             }
             Self::Membership { joined: false } => Description::named("overlay.leave", "leaves the ring"),
         }

@@ -1,7 +1,7 @@
 //! The acceptor: phases 1b and 2b of "Paxos Made Simple", section 2.2.
 //!
-//! Its state is the highest ballot that it has promised, and the highest ballot that it has accepted, with the value.
-//! It saves every change before it responds.
+//! Its state is the highest promised ballot, and the highest accepted ballot with its value. Every change is durable
+//! before the acceptor responds.
 
 use super::state::InstanceState;
 use super::{MAX_ROUND_LEAP, Message, Paxos};
@@ -54,13 +54,13 @@ impl Paxos {
         out: &mut Out,
     ) -> Option<&mut InstanceState> {
         let reason = if self.recovering {
-            "this node may have forgotten what it promised, and asks the others first"
+            "this node is recovering and may have lost promises"
         } else if !may_use(from, ballot) {
-            "the ballot is another node's"
+            "the sender does not own the ballot"
         } else if !is_plausible(ballot, self.promised_round(instance)) {
-            "the ballot leaps too far above what was promised here"
+            "the ballot is too far above this acceptor's promise"
         } else if !self.has_capacity_for(instance) {
-            "this node holds as many instances as it may"
+            "instance limit reached"
         } else {
             return Some(self.instances.entry(instance.clone()).or_default());
         };
@@ -134,10 +134,11 @@ impl InstanceState {
     fn conflict(&self, ballot: Ballot, value: &Value) -> Option<&'static str> {
         let differs = |(_, known): &(Ballot, Value)| known != value;
         if self.decided.as_ref().is_some_and(differs) {
-            return Some("the instance is decided, and not with this value");
+            return Some("a different value was already chosen in this instance");
         }
         let is_second_value = self.accepted_ballot() == Some(ballot) && self.accepted.as_ref().is_some_and(differs);
-        (is_second_value && !mutant!(AcceptsTwoValues)).then_some("another value was accepted in this very ballot")
+        (is_second_value && !mutant!(AcceptsTwoValues))
+            .then_some("a different value was already accepted in this ballot")
     }
 
     /// Accepts a proposal. This also promises its ballot, whose Prepare may not have arrived.

@@ -1,20 +1,20 @@
 //! The learner: "Paxos Made Simple", section 2.3.
 //!
-//! The proposer is the distinguished learner: it counts the acceptances, and sends Commit to the other nodes.
+//! The proposer is the distinguished learner: it counts the acceptances and sends Commit to the other nodes.
 //!
-//! # Missed decisions
+//! # Catch-up
 //!
-//! At its start, and then every second, a node asks a peer. Each node numbers its decisions in the order in which it
-//! learned them. The asking node sends the number up to which it has read *this* peer's decisions, and gets the later
-//! ones in pages. If both nodes know the same number of decisions, with the same digest, the page is empty.
+//! A node polls all peers at startup, and then one peer per second. Each node numbers the chosen values in the order in
+//! which it learned them. A request carries the requester's offset into *that* peer's sequence, and the response is a
+//! page of later values. If both nodes have the same count and digest, the page is empty.
 //!
-//! The asking node also names its *open* instances: those in which it accepted a value a while ago without learning a
-//! decision. From the answers it counts which nodes accepted which ballot. So it learns a chosen value whose proposer
-//! has crashed, without a ballot of its own; asking never changes what is chosen.
+//! The request also lists the *open* instances: those in which the requester accepted a value some time ago but has
+//! learned none. From the responses it counts the acceptances per ballot. It can thus learn a chosen value whose
+//! proposer crashed without running a ballot; polling never changes what is chosen.
 //!
-//! *Caveat*: after a value was chosen in one ballot, different acceptors may accept it in later ballots, none of which
-//! reaches a majority. If no record of the decision is left, asking cannot find it, but a ballot can; a node in service
-//! starts one by itself ([`super::Options::finish_ticks`]).
+//! *Caveat*: after a value is chosen in one ballot, different acceptors may accept it again in later ballots, none of
+//! which reaches a majority. If no node still has the value recorded as chosen, polling cannot discover it, but a new
+//! ballot can. A production node starts one automatically ([`super::Options::finish_ticks`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,14 +63,14 @@ impl Paxos {
     /// The proposer reports that the value is chosen.
     pub(super) fn on_commit(&mut self, from: NodeId, instance: Instance, ballot: Ballot, value: Value, out: &mut Out) {
         if !self.has_capacity_for(&instance) {
-            out.ignore(from, "this node holds as many instances as it may");
+            out.ignore(from, "instance limit reached");
             return;
         }
         if let Some((_, decided)) = self.instances.get(&instance).and_then(|state| state.decided.as_ref())
             && *decided != value
         {
-            error!("instance '{instance}' is decided as {decided}, but {from} commits {value} in ballot {ballot}");
-            out.ignore(from, "the instance is decided, and not with this value");
+            error!("instance '{instance}': {decided} was chosen, but {from} commits {value} in ballot {ballot}");
+            out.ignore(from, "a different value was already chosen in this instance");
             return;
         }
         self.decide(&instance, ballot, &value, out);
@@ -201,7 +201,7 @@ impl Paxos {
 
     pub(super) fn on_learned(&mut self, from: NodeId, answer: Answer, out: &mut Out) {
         if !self.may_learn_from(from) {
-            return out.ignore(from, "lessons of a node that is no member");
+            return out.ignore(from, "Learned from a non-member");
         }
         let before = self.learner.order.len();
         self.learner.read.insert(from, (answer.life, answer.upto));

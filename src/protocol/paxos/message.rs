@@ -6,7 +6,7 @@ use crate::types::{Ballot, Instance, Value};
 
 /// The messages of single-decree Paxos; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-#[allow(missing_docs, reason = "the module's table says who sends what; the fields are the papers'")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     Prepare { instance: Instance, ballot: Ballot },
     Promise { instance: Instance, ballot: Ballot, accepted: Option<(Ballot, Value)> },

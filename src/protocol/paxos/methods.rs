@@ -1,4 +1,4 @@
-//! The methods of single decisions.
+//! Client methods for Paxos instances.
 
 use std::time::Duration;
 
@@ -23,10 +23,10 @@ methods! {
 }
 
 method! {
-    /// Proposes a value of any type but nil, and waits until one is chosen. Returns instance, value (the chosen one), outcome
-    /// ('yours' or 'another's'), ballot, attempts (int) and message. Options: deadline_ms (int, default 5000, at most
-    /// 60000), i8 (boolean: false for an answer without i8). Faults: 100 and 101 (not written), 102 (unknown), see
-    /// synod.faults().
+    /// Proposes a value of any type but nil, and waits until a value is chosen. Returns instance, value (the chosen
+    /// one), outcome ('yours' or 'another's'), ballot, attempts (int) and message. Options: deadline_ms (int, default
+    /// 5000, at most 60000), i8 (boolean: false for a response without i8). Faults: 100 and 101 (not written), 102
+    /// (outcome unknown), see synod.faults().
     writes(Instance instance) "propose" as Propose(value: Value, instance: Option<Instance>; options: ProposeOptions) -> Proposed
 }
 
@@ -91,7 +91,7 @@ impl Method for Propose {
         check_size(&value, "it was not written")?;
         let deadline_ticks = deadline(deadline_ms)?;
         if impatient > MAX_IMPATIENT {
-            return Err(BAD_OPTION.fault(format!("impatient is above {MAX_IMPATIENT}; the value was not written")));
+            return Err(BAD_OPTION.fault(format!("impatient exceeds {MAX_IMPATIENT}; the value was not written")));
         }
         if (impatient > 0 || ballot_ms.is_some()) && !node_info.lab {
             return Err(NOT_A_LAB.fault("impatient and ballot_ms are for lab nodes; the value was not written"));
@@ -112,8 +112,8 @@ pub fn committed(value: &str) -> String {
 /// The fault of a node that holds no single values and registers.
 pub(crate) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     NO_MEMBER.fault(format!(
-        "{me} is no member, or it joined and the upgrade of the members and of the initial members is not complete; {outcome}; \
-         call a node that status() lists under founders, or see 'synod help upgrading'"
+        "{me} is not a member, or it joined later and not all members and initial members are upgraded yet; \
+         {outcome}; call a node that status() lists under 'founders', or see 'synod help upgrading'"
     ))
 }
 
@@ -122,9 +122,9 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
     let silent = |nodes: &[NodeId]| {
         let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
         if names.is_empty() {
-            "too few nodes answered".to_owned()
+            "too few nodes responded".to_owned()
         } else {
-            format!("no answer from {}", names.join(", "))
+            format!("no response from {}", names.join(", "))
         }
     };
     match outcome {
@@ -134,33 +134,33 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
             Ok(Proposed { instance, value, outcome, ballot, attempts, message })
         }
         Outcome::Preempted { ballot, attempts } => Err(PREEMPTED.fault(format!(
-            "not chosen: in {attempts} attempts {me} met higher ballots, the last {ballot}; your value '{wanted}' was not \
-             written; try again"
+            "not chosen: {me} was pre-empted by higher ballots in {attempts} attempts, last by {ballot}; your value \
+             '{wanted}' was not written; try again"
         ))),
         Outcome::Unavailable { silent: nodes, attempts } => Err(UNAVAILABLE.fault(format!(
-            "unavailable: {me} heard no majority in {attempts} attempts, {}; your value '{wanted}' was not written; start \
-             the nodes that are down, or try again",
+            "unavailable: {me} reached no majority in {attempts} attempts, {}; your value '{wanted}' was not \
+             written; start the nodes that are down, or try again",
             silent(&nodes)
         ))),
         Outcome::Unknown { ballot, silent: nodes, attempts } => Err(UNKNOWN.fault(format!(
-            "outcome unknown: {me} sent your value '{wanted}' in ballot {ballot}, but heard no majority in {attempts} \
-             attempts, {}; it may yet be chosen; ask decided('{instance}'), or propose again",
+            "outcome unknown: {me} sent your value '{wanted}' in ballot {ballot}, but reached no majority in \
+             {attempts} attempts, {}; it may still be chosen; call decided('{instance}'), or propose again",
             silent(&nodes)
         ))),
         Outcome::Restarted => Err(RESTARTED
-            .fault(format!("{me} was restarted while it proposed '{wanted}', and has forgotten it; propose again"))),
+            .fault(format!("{me} was restarted while proposing '{wanted}'; the outcome is unknown; propose again"))),
         Outcome::NoRoom => Err(disk_full(me, &format!("your value '{wanted}' was not written"))),
         Outcome::NoMember => Err(no_acceptor(me, &format!("your value '{wanted}' was not written"))),
         Outcome::Full => Err(FULL.fault(format!(
-            "{me} holds as many instances as it may; your value '{wanted}' was not written; use an instance that exists, or \
-             restart the lab"
+            "{me} has reached its instance limit; your value '{wanted}' was not written; use an existing instance, \
+             or restart the lab"
         ))),
     }
 }
 
 method! {
-    /// What this node knows to be chosen. Returns decided (boolean) and, when decided, value and ballot. Options: i8
-    /// (boolean: false for an answer without i8).
+    /// Returns the chosen value, if this node has learned it: decided (boolean) and, when true, value and ballot.
+    /// Options: i8 (boolean: false for a response without i8).
     reads(Instance instance) "decided" as AskDecided(instance: Option<Instance>; options: AnswerOptions) -> Decided
 }
 

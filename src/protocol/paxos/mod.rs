@@ -1,30 +1,31 @@
-//! Single-decree Paxos, once per named instance. Source: Lamport, "Paxos Made Simple" (2001), section 2.
+//! Single-decree Paxos, run once per named instance. Source: Lamport, "Paxos Made Simple" (2001), section 2.
 //!
-//! # What it guarantees
+//! # Guarantees
 //!
-//! Only a proposed value is chosen, at most one per instance, and a node learns only chosen values. This holds however
-//! messages are lost, duplicated or delayed and nodes crash. With 2f + 1 members Paxos makes progress while at most f
-//! are down.
+//! Only a proposed value is chosen, at most one value is chosen per instance, and a node learns only chosen values.
+//! Safety holds under lost, duplicated or delayed messages and node crashes. With 2f + 1 members, Paxos makes progress
+//! while at most f are down.
 //!
-//! # How it works
+//! # Protocol
 //!
-//! - **Phase 1a** (`proposer`). A proposer picks a ballot above all that it has seen, and sends Prepare to all
-//!   acceptors. Its own acceptor first promises the ballot, durably, so no ballot is used twice, even after a crash.
-//! - **Phase 1b** (`acceptor`). An acceptor promises to accept no lower ballot, and returns the highest ballot that it
-//!   has accepted, with its value (2.2, P2c).
-//! - **Phase 2a** (`proposer`). With promises from a majority, the proposer sends Accept to all acceptors, its own
-//!   included. It must adopt the value of the highest accepted ballot among the promises; only if there is none may it
-//!   use its client's.
-//! - **Phase 2b** (`acceptor`). An acceptor accepts unless it has promised a higher ballot (P1a); accepting raises the
+//! - **Phase 1a** (`proposer`). The proposer selects a ballot higher than any it has seen and sends Prepare to the
+//!   acceptors. Its own acceptor first promises the ballot durably, so no ballot is reused, even after a crash.
+//! - **Phase 1b** (`acceptor`). An acceptor promises to accept no lower ballot, and returns its highest accepted ballot
+//!   and value (2.2, P2c).
+//! - **Phase 2a** (`proposer`). With promises from a majority, the proposer sends Accept to the acceptors, including
+//!   its own. It must adopt the value of the highest accepted ballot among the promises; it may use its client's value
+//!   only if there is none.
+//! - **Phase 2b** (`acceptor`). An acceptor accepts unless it has promised a higher ballot (P1a). Accepting raises its
 //!   promise.
-//! - **Learning** ([`learner`], 2.3). With acceptances from a majority the value is chosen, and the proposer sends
-//!   Commit to all nodes.
+//! - **Learning** ([`learner`], 2.3). Once a majority has accepted, the value is chosen, and the proposer sends Commit
+//!   to all nodes.
 //!
-//! If a ballot is rejected or times out, the proposer starts a higher round after a random pause. The pauses grow,
-//! until the client's deadline.
+//! If a ballot is rejected or times out, the proposer retries in a higher round after a randomised exponential backoff,
+//! until the client's deadline. Lab nodes contact all acceptors; a production node's first ballot starts with a bare
+//! majority ([`Options::thrifty`]).
 //!
-//! The acceptors follow the cluster's members; during a handoff each phase needs a majority of the old and of the new ones.
-//! See `synod::guide::membership`.
+//! The acceptor set follows the cluster membership. During a handoff, each phase needs a majority of both the old and
+//! the new acceptors. See `synod::guide::membership`.
 //!
 //! # Messages
 //!
@@ -41,20 +42,24 @@
 //!
 //! # Invariants
 //!
-//! An acceptor's promise never decreases, and its accepted ballot is never above its promise. A ballot has one owner
-//! and one value. Before Accept(b, v) leaves, a majority of distinct members have promised exactly b, and v is the
-//! value of the highest ballot accepted among them, if there is one. `synod::sim` asserts these after every step.
+//! - An acceptor's promise never decreases, and its accepted ballot never exceeds its promise.
+//! - A ballot has one owner and one value.
+//! - Before Accept(b, v) is sent, a majority of distinct members have promised exactly b, and v is the value of the
+//!   highest ballot accepted among them, if there is one.
+//!
+//! `synod::sim` asserts these after every step.
 //!
 //! # Caveats
 //!
-//! - There is no leader: two proposers can pre-empt each other forever; the random pauses only make that improbable.
-//! - The first rejection ends a ballot, although a majority might still accept it. This rule is simple, and costs a
+//! - There is no leader, so duelling proposers can pre-empt each other forever. Randomised backoff only makes this
+//!   livelock improbable.
+//! - The first rejection ends a ballot, although a majority might still accept it. The rule is simple, and costs a
 //!   round.
-//! - Every instance ever touched stays in memory; [`Options::max_instances`] bounds them.
-//! - In the lab a guest may send Prepare and Accept by hand, and the acceptors trust it, as Paxos trusts every
-//!   proposer. A guest that sends Accept without a Prepare, or with a ballot that a node owns, can cause two values to
-//!   be chosen. Nodes in service accept no guests.
-//! - `yours` compares values, not calls: two clients that propose the same value are both told `yours`.
+//! - Instances are never evicted and stay in memory; [`Options::max_instances`] bounds their number.
+//! - A lab node accepts Prepare and Accept sent manually by a guest, and trusts the guest as Paxos trusts every
+//!   proposer. A guest that skips Prepare, or uses a node's ballot, can cause two values to be chosen. Production nodes
+//!   reject guests.
+//! - `yours` compares values, not requests: two clients that propose the same value both get `yours`.
 
 mod acceptor;
 pub mod learner;
@@ -310,10 +315,10 @@ impl Paxos {
                 state.promised
             );
         }
-        assert_eq!(decided, self.learner.decided_count(), "the learner's list misses or doubles an instance");
+        assert_eq!(decided, self.learner.decided_count(), "the learner's list has a missing or duplicate instance");
         for (instance, proposer) in &self.proposers {
             let is_decided = self.instances.get(instance).is_some_and(|state| state.decided.is_some());
-            assert!(!is_decided, "{instance}: a proposer runs on after the decision");
+            assert!(!is_decided, "{instance}: a proposer is still running after the value was learned");
             proposer.check_invariants(self.id);
         }
     }

@@ -1,7 +1,7 @@
 //! The proposer: phases 1a and 2a of "Paxos Made Simple", section 2.2.
 //!
-//! It runs ballots for its clients' values until one is chosen or the last deadline passes. The paper's algorithm comes
-//! first, then the rules that it applies, then clients and timeouts.
+//! It runs ballots for its clients' values until a value is chosen or the last deadline passes. The file has the
+//! paper's algorithm first, then its rules, then client handling and timeouts.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -115,10 +115,10 @@ impl Paxos {
         out: &mut Out,
     ) {
         if !may_vote(from, &self.members) {
-            return out.ignore(from, "a promise of a node that is no member");
+            return out.ignore(from, "Promise from a non-member");
         }
         if accepted.as_ref().is_some_and(|(accepted, _)| *accepted >= ballot) {
-            return out.ignore(from, "a promise that has accepted the ballot it promises, or a higher one");
+            return out.ignore(from, "Promise reports an accepted ballot at or above the promised one");
         }
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let Phase::Preparing { ballot: running, promised, adopted } = &mut proposer.phase else { return };
@@ -155,7 +155,7 @@ impl Paxos {
     /// learners.
     pub(super) fn on_accepted(&mut self, from: NodeId, instance: &Instance, ballot: Ballot, out: &mut Out) {
         if !may_vote(from, &self.members) {
-            return out.ignore(from, "an acceptance of a node that is no member");
+            return out.ignore(from, "Accepted from a non-member");
         }
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let Phase::Accepting { ballot: running, value, accepted } = &mut proposer.phase else { return };
@@ -184,7 +184,7 @@ impl Paxos {
     ) {
         let max_round = self.promised_round(instance).saturating_add(MAX_ROUND_LEAP);
         if !self.members.contains(from) || higher <= ballot || higher.round > max_round {
-            return out.ignore(from, "a rejection that cannot be meant");
+            return out.ignore(from, "invalid Reject");
         }
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         if !rejection_counts(ballot, proposer.running()) {
@@ -520,7 +520,7 @@ impl Proposer {
     pub(super) fn check_invariants(&self, id: NodeId) {
         assert!(!self.waiters.is_empty(), "a proposer without a client");
         if let Some(ballot) = self.running() {
-            assert_eq!(ballot.node, id, "a proposer runs a ballot that is not its own");
+            assert_eq!(ballot.node, id, "a proposer runs a ballot that it does not own");
         }
     }
 }

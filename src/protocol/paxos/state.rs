@@ -1,4 +1,4 @@
-//! A node's durable state of one instance.
+//! A node's persistent state for one Paxos instance.
 
 use crate::types::{Ballot, Value};
 

@@ -28,7 +28,7 @@ impl Message {
             Self::Learn(ask) => Description::named("Learn", format!("after {}, {} open", ask.after, ask.open.len())),
             Self::Learned(answer) => {
                 let (decided, accepted) = (answer.decided.len(), answer.accepted.len());
-                Description::named("Learned", format!("{decided} decided, {accepted} accepted"))
+                Description::named("Learned", format!("{decided} chosen, {accepted} accepted"))
             }
         }
     }

@@ -1,7 +1,8 @@
-//! The messages of single-decree Paxos as XML-RPC calls with parameters, as a student's server speaks them.
+//! The messages of single-decree Paxos as XML-RPC calls with positional parameters, as a student's server implements
+//! them.
 //!
-//! A message that asks is a call, such as `prepare(ballot, instance, envelope)`; a message that answers is its result. The
-//! envelope belongs to the transport; guests leave it out.
+//! A request is a call, such as `prepare(ballot, instance, envelope)`, and its response is the call's result. The
+//! envelope belongs to the transport; guests omit it.
 
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
@@ -16,29 +17,30 @@ use crate::types::{Ballot, Instance, Value};
 pub const CALLS: [Entry; 4] = [
     Entry {
         name: "accept",
-        help: "Phase 2 of Paxos, asked of this acceptor. Accepts the value unless a higher ballot was promised. Returns \
-               accepted (boolean) and promised_ballot. The ballot is a string such as '3.8000'; a lab also takes an int. The \
-               value may have any type but nil.",
+        help: "Runs phase 2 of Paxos on this acceptor: accepts the value unless a higher ballot was promised. \
+               Returns accepted (boolean) and promised_ballot. The ballot is a string such as '3.8000'; a lab node \
+               also takes an int. The value may have any type but nil.",
         parameters: &[parameter("ballot", &[BALLOT]), parameter("value", &[ANY]), INSTANCE],
         ..CALL
     },
     Entry {
         name: "commit",
-        help: "Tells this node that the value was chosen. Returns committed (boolean).",
+        help: "Notifies this node that the value was chosen. Returns committed (boolean).",
         parameters: &[parameter("ballot", &[BALLOT]), parameter("value", &[ANY]), INSTANCE],
         ..CALL
     },
     Entry {
         name: "learn",
-        help: "For nodes among themselves: what was decided while the asking node was away.",
+        help: "For nodes among themselves: returns the chosen values that the calling node has missed.",
         parameters: &[parameter("ask", &["struct"]), parameter("envelope", &["struct"])],
         ..CALL
     },
     Entry {
         name: "prepare",
-        help: "Phase 1 of Paxos, asked of this acceptor. Promises to accept nothing below the ballot, unless a higher one was \
-               promised. Returns promised (boolean), promised_ballot and, if something was accepted, accepted_ballot and \
-               accepted_value. The ballot is a string such as '3.8000'; a lab also takes an int.",
+        help: "Runs phase 1 of Paxos on this acceptor: promises to accept no lower ballot, unless a higher one was \
+               already promised. Returns promised (boolean), promised_ballot and, if a value was accepted, \
+               accepted_ballot and accepted_value. The ballot is a string such as '3.8000'; a lab node also takes an \
+               int.",
         parameters: &[parameter("ballot", &[BALLOT]), INSTANCE],
         ..CALL
     },

@@ -1,4 +1,4 @@
-//! The last resort: a person gives up data that cannot be recovered. No node ever does this by itself.
+//! Forced recovery: an administrator accepts the loss of unrecoverable state. A node never does this automatically.
 
 use super::state::{BootId, Part, Record};
 use crate::Record as AnyRecord;
@@ -26,13 +26,13 @@ impl Durable {
         let mut losses: Vec<String> = parts.map(|part| part.lost().to_owned()).collect();
         let (length, end) = (self.log.length(), self.log.end().0);
         if !self.log.gaps.is_empty() {
-            losses.push(format!("the entries {} to {end} of the log, as far as no other node has them", length + 1));
+            losses.push(format!("log entries {} to {end}, unless another node has them", length + 1));
         }
         if !self.recovery.is_founded {
-            losses.push("whatever this node ever remembered: its directory is empty".to_owned());
+            losses.push("all of this node's previous state: its data directory is empty".to_owned());
         }
         if !self.log.proven && !self.recovery.forgotten.contains(&Part::Log) && self.recovery.is_founded {
-            losses.push("the log's snapshot, and the entries before it, as far as no other node has them".to_owned());
+            losses.push("the log's snapshot and the entries before it, unless another node has them".to_owned());
         }
         if losses.is_empty() {
             return ForcedRecovery::default();

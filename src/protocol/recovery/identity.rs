@@ -1,4 +1,4 @@
-//! What every message says of its sender's memory.
+//! The sender identity that accompanies every message: its boot ID, and the incarnations that it knows.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -38,7 +38,7 @@ impl FromStr for Identity {
     /// Parses `0.3.4711.120 8001:8589934599 restarts:2`.
     fn from_str(text: &str) -> Result<Self, Malformed> {
         let (text, restarts) = text.split_once(" restarts:").unwrap_or((text, "0"));
-        let restarts = digits(restarts).ok_or_else(|| Malformed::new(restarts, "a number of restarts"))?;
+        let restarts = digits(restarts).ok_or_else(|| Malformed::new(restarts, "a restart count"))?;
         let mut words = text.split(' ');
         let life = words.next().unwrap_or_default().parse()?;
         let known = |word: &str| {
@@ -46,7 +46,7 @@ impl FromStr for Identity {
             Some((node.parse().ok()?, digits(incarnation)?))
         };
         let incarnations: Option<_> = words.map(known).collect();
-        let incarnations = incarnations.ok_or_else(|| Malformed::new(text, "a life, with incarnations behind it"))?;
+        let incarnations = incarnations.ok_or_else(|| Malformed::new(text, "a boot ID followed by incarnations"))?;
         Ok(Self { life, incarnations, restarts, ..Self::default() })
     }
 }

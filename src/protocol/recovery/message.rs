@@ -1,4 +1,4 @@
-//! The messages of the recovery.
+//! The messages of the recovery protocol.
 
 use std::sync::Arc;
 
@@ -277,7 +277,7 @@ impl TryFrom<Members> for InquiryResponse {
     type Error = &'static str;
 
     fn try_from(members: Members) -> Result<Self, &'static str> {
-        let missing = "a member is missing";
+        let missing = "a struct member is missing";
         let (part, incarnation) = members.part.zip(members.incarnation).ok_or(missing)?;
         let after = members.name.clone();
         let referral = members.unused.map(|is_unused| {

@@ -1,85 +1,86 @@
-//! Recovers what a node has forgotten from the other nodes, before it votes again.
+//! Recovery from state loss: a node restores its state from its peers before it votes again.
 //!
-//! Quorum protocols depend on the acceptors' memory. A node whose disk was damaged, wiped or rolled back may have
-//! forgotten promises and acceptances; if it went on as if it had never made them, two values could be chosen. Sources:
-//! Michael, Ports, Sharma and Szekeres, "Recovering Shared Objects Without Stable Storage" (DISC 2017), for
+//! Quorum protocols depend on the acceptors' persistent state. A node whose disk was corrupted, wiped or rolled back
+//! may have lost promises and acceptances; if it continued as if it had never made them, two values could be chosen.
+//! Sources: Michael, Ports, Sharma and Szekeres, "Recovering Shared Objects Without Stable Storage" (DISC 2017), for
 //! incarnations and crash-consistent quorums; Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage"
-//! (FAST 2018), for the difference between a damaged entry and a missing one, which [`super::log`] handles.
+//! (FAST 2018), for distinguishing corrupt from missing entries, which [`super::log`] handles.
 //!
-//! # How it works
+//! # Protocol
 //!
-//! 1. Every message carries its sender's [`BootId`]: the identity of its memory (the *incarnation*), the number of the
-//!    process's start, and how many batches it had synced at that start. Every node durably stores the newest life of
-//!    each other node.
-//! 2. A node that has **forgotten** a part of its memory takes a new incarnation, above all that any node knows. The
-//!    store reports damage at the start. Or another node does: it knows a newer life of the node, or one that the
-//!    node's disk does not continue (the disk was rolled back or wiped). A life contains random bits of the last few
-//!    starts to prove this.
-//! 3. The node asks the *other* members for their state of that part ([`Message::Inquire`]). In a cluster of N with
-//!    majorities of m it needs N − m + 1 answers. Every quorum that it belonged to has m − 1 other members, and (m − 1)
-//!    + (N − m + 1) = N is one more than there are other members. So at least one answer comes from each such quorum.
-//! 4. It takes over the highest promises, accepted values and timestamps from the answers. Then it votes again. Until
-//!    then it refuses, and names the nodes whose answers are missing.
-//! 5. Before a node answers, it saves the new incarnation, and it includes that incarnation in every later message. A
-//!    node that learns of a new incarnation no longer counts votes of an earlier one ([`super::host::Host`] informs all
-//!    protocols). So a quorum cannot combine votes collected before and after the loss. The answers of step 3 are such a
-//!    quorum, too: a node that has lost its memory since it answered must answer again.
+//! 1. **Boot IDs.** Every message carries its sender's [`BootId`]: the *incarnation* of its persistent state, its start
+//!    count, and the number of batches synced at that start. Every node durably stores the newest boot ID of each peer.
+//! 2. **Detection.** A node that has lost a part of its state takes a new incarnation, higher than any known. Either
+//!    the store reports corruption at startup, or a peer knows a boot ID of the node that is newer, or that the node's
+//!    disk does not descend from (the disk was rolled back or wiped). A boot ID contains random bits from the last few
+//!    starts to prove descent.
+//! 3. **Inquiry.** The node requests that part of the state from the *other* members ([`Message::Inquire`]). In a
+//!    cluster of N with majorities of m, it needs N − m + 1 responses. Every quorum that it belonged to has m − 1 other
+//!    members, and `(m − 1) + (N − m + 1) = N` exceeds the N − 1 other members, so at least one response comes from
+//!    each such quorum.
+//! 4. **Readmission.** The node adopts the highest promises, accepted values and timestamps in the responses, and then
+//!    votes again. Until then it refuses to vote, and reports which responses are missing.
+//! 5. **Crash-consistent quorums.** Before responding, a peer persists the new incarnation, and includes it in every
+//!    later message. A node that learns of a new incarnation discards the votes of earlier ones ([`super::host::Host`]
+//!    notifies all protocols), so no quorum combines votes from before and after the loss. The responses of step 3 are
+//!    such a quorum too: a peer that loses state after responding must respond again.
 //!
-//! The proof: let Q be a quorum that counted a vote of the earlier incarnation, and S the nodes that answered the later
-//! one. Q and S share a node. When it voted in Q it did not know of the later incarnation, or the earlier vote would
-//! not have been counted. So it voted first and answered afterwards, and its answer contains what it had voted for. By
-//! induction over recoveries, the recovered memory is not below what any counted quorum depends on. The proofs of
-//! Paxos, of its log and of the registers require no more from an acceptor.
+//! # Proof sketch
 //!
-//! The shared node may itself have lost its memory between its answer and its vote, and with it the later incarnation. But
-//! then it has asked N − m + 1 others, and one of them is in S. That one has told it of the later incarnation, or has told
-//! the asking node of the loss, and the answer did not count.
+//! Let Q be a quorum that counted a vote of the earlier incarnation, and S the nodes that responded to the later one. Q
+//! and S share a node. When that node voted in Q it did not know of the later incarnation, or the earlier vote would
+//! have been discarded. So it voted before it responded, and its response contains its vote. By induction over
+//! recoveries, the recovered state includes everything that any counted quorum depends on. The proofs of Paxos,
+//! Multi-Paxos and the quorum registers require nothing more of an acceptor.
 //!
-//! # Whom it asks
+//! The shared node may itself have lost state, including the later incarnation, between its response and its vote. But
+//! then it has queried N − m + 1 others, one of which is in S. That node has either reported the later incarnation to
+//! it, or reported its loss to the recovering node, which discarded the response.
 //!
-//! `synod::guide::membership` has the design, and [`super::host::Host`] applies it: the member sets come from the answers, never
-//! from the node's own state. A new acceptor copies the state of the old ones with the same messages ([`Recovery::copy`]).
+//! # Membership
+//!
+//! The member sets come from the responses, never from the node's own state. `synod::guide::membership` has the design,
+//! and [`super::host::Host`] implements it. A new acceptor copies the old acceptors' state with the same messages
+//! ([`Recovery::copy`]).
 //!
 //! # Bootstrap
 //!
-//! An empty disk is correct at bootstrap, and a loss at any other time. A node trusts `--new`. Otherwise it bootstraps if all
-//! its contacts report, to this start of it, that they are empty too and have the same list. If one holds state, or has heard
-//! this node before, the node recovers.
+//! An empty disk is correct at bootstrap, and means state loss at any other time. A node trusts `--new`. Otherwise it
+//! bootstraps only if all its contacts report, in response to its current boot ID, that they are empty too and have the
+//! same member list. If any contact has state, or has seen this node before, the node recovers.
 //!
 //! # Messages
 //!
-//! | message | sender | receiver | when or what |
+//! | message | sender | receiver | purpose |
 //! |---|---|---|---|
-//! | `Blank` | a node with an empty memory | all others | until it knows whether the cluster is new |
-//! | `DurableState` | the receiver of a `Blank` | its sender | whether it has no memory either |
-//! | `Inquire` | a node that has forgotten a part | all others | until enough have answered completely |
-//! | `InquiryResponse` | the receiver of an `Inquire` | its sender | a page of its state, unless it has forgotten that itself |
-//! | `Remember` | a node that hears an earlier life | its sender | the newer life |
-//! | `Progress` | every node | one other, in turn | periodically: its number of synced batches |
+//! | `Blank` | a node with an empty disk | all peers | repeated until it knows whether the cluster is new |
+//! | `Memory` | the receiver of a `Blank` | its sender | reports whether it is empty too |
+//! | `Inquire` | a recovering node | all peers | repeated until enough responses are complete |
+//! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has lost that part too |
+//! | `Remember` | the receiver of a stale boot ID | its sender | the newer boot ID |
+//! | `Progress` | every node | one peer, in turn | periodically reports its number of synced batches |
 //!
 //! # Invariants
 //!
-//! - A node saves its life before it sends a message in it, and saves another node's life before it handles that node's
+//! - A node persists its own boot ID before sending a message with it, and a peer's boot ID before handling that peer's
 //!   message.
-//! - The stored incarnation of a node never decreases; messages from earlier ones are ignored.
-//! - A part is recovered only with answers to the present incarnation, from nodes that have not forgotten the part
-//!   themselves, and are not known to have lost their memory since.
+//! - A node's stored incarnation never decreases, and messages from earlier incarnations are ignored.
+//! - A part is recovered only from responses to the current incarnation, sent by nodes that have that part intact and
+//!   are not known to have lost state since.
 //!
 //! # Caveats
 //!
-//! - If a whole disk was rolled back, the node learns of it only from another one that remembers a later state. If no
-//!   such node is up, the node votes with the old state. With `--seal` on another disk it notices the rollback at its
-//!   start.
-//! - If a disk was rolled back and the node then started at least five times more often than it had in the lost
-//!   history, without contact to another node, it seems to have continued normally: the nonce covers only the last four
-//!   starts.
-//! - If fewer than N − m + 1 other members remember a part, it cannot be recovered: in a cluster of three both other
-//!   nodes must be up, in a cluster of two the other node. `synod recover` is the last resort, at a person's command.
-//! - A node that loses its memory twice in a row may recover while a message from between the losses is still under way,
-//!   with a higher incarnation. When it arrives, it looks like a rollback, and the node recovers once more. If another one
-//!   of three is recovering just then, both wait for `synod recover`. Nothing is lost.
-//! - A single node has no other node to ask.
-//! - A node of an earlier version sends no life, and the others trust it.
+//! - A node detects the rollback of its whole disk only through a peer that has seen a later state. If no such peer is
+//!   up, it votes with the stale state. With `--seal` on another disk, it detects the rollback at startup.
+//! - A rollback goes undetected if the node then starts at least five more times than it had in the lost history,
+//!   without contacting a peer: the nonce covers only the last four starts.
+//! - A part cannot be recovered unless N − m + 1 other members have it: both peers in a cluster of three, the one peer
+//!   in a cluster of two. The only alternative is a forced recovery, which an administrator runs with `synod recover`.
+//! - A node that loses state twice in a row may recover while a message from between the losses, with a higher
+//!   incarnation, is still in flight. Its arrival looks like a rollback, and the node recovers again. If another node
+//!   of three is recovering at that moment, both wait for `synod recover`. No data is lost.
+//! - A single-node cluster has no peer to recover from.
+//! - Nodes of earlier versions send no boot ID, and their peers trust them.
 
 pub mod forced;
 mod identity;
@@ -351,7 +352,7 @@ impl Recovery {
             if life.incarnation == newest.incarnation && life.start >= newest.start {
                 // Logged once per life, because the node may send many messages before it learns of its newer life.
                 if self.gone_back.insert(from, life) != Some(life) {
-                    warn!("{from} has gone back: it says that it is in life {life}, and was heard in {newest}");
+                    warn!("{from} was rolled back: it reports boot ID {life}, but was last seen with {newest}");
                 }
             }
             out.send(from, Message::Remember { life: newest, progress });
@@ -385,7 +386,8 @@ impl Recovery {
     /// Another node remembers a later state of this node than it does itself.
     fn forget_all(&mut self, highest: u64, from: NodeId, out: &mut Out) {
         error!(
-            "{from} remembers more of this node than it does itself: its disk was set back or wiped; it asks the others"
+            "{from} has seen a later state of this node: this node's disk was rolled back or wiped; recovering from \
+             peers"
         );
         self.renew(Part::ALL.into(), highest, out);
     }
@@ -441,7 +443,7 @@ impl Recovery {
             self.note_blank(from, blank);
             return false;
         }
-        info!("{from} belongs to an existing cluster, and this node is empty: it recovers from the members");
+        info!("{from} belongs to an existing cluster and this node has no state; recovering from the members");
         self.renew(Part::ALL.into(), 0, out);
         true
     }
@@ -624,7 +626,7 @@ impl Recovery {
 
     /// Marks a part as recovered.
     pub fn recovered(&mut self, part: Part, out: &mut Out) {
-        info!("the memory of {part} is recovered");
+        info!("recovered state '{part}'");
         self.asking.remove(&part);
         self.copying.remove(&part);
         self.save(Record::Recover { part }, out);

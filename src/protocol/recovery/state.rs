@@ -1,4 +1,5 @@
-//! What a node stores about its own memory and those of the other nodes: lives, incarnations, and forgotten parts.
+//! The persistent state of the recovery protocol: boot IDs and incarnations of the node and its peers, and the lost
+//! parts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -114,8 +115,9 @@ impl FromStr for BootId {
             let life = Self { incarnation: next()?, start: next()?, nonce: next()?, progress: next()? };
             numbers.next().is_none().then_some(life)
         };
-        parse()
-            .ok_or_else(|| Malformed::new(text, "a life: write incarnation.start.nonce.progress, as in 0.3.4711.120"))
+        parse().ok_or_else(|| {
+            Malformed::new(text, "a boot ID: expected incarnation.start.nonce.progress, such as 0.3.4711.120")
+        })
     }
 }
 
@@ -162,16 +164,16 @@ impl Part {
     pub(super) const fn lost(self) -> &'static str {
         match self {
             Self::Single => {
-                "single decisions: promises and acceptances may be missing, so that in an instance in which this node took part \
-                 a second value may be chosen beside the first"
+                "Paxos instances: promises and acceptances may be missing, so a second value may be chosen in an \
+                 instance in which this node voted"
             }
             Self::Log => {
-                "the log: entries that this node acknowledged may be missing, and what was committed with its vote may be \
-                 replaced by other entries"
+                "the replicated log: entries that this node acknowledged may be missing, and entries committed with \
+                 its vote may be overwritten"
             }
-            Self::Register => "registers: values that were written with this node's vote may be read no more",
-            Self::Board => "the eventual board: posts of this node are gone, and their ids may be given again",
-            Self::Overlay => "overlays: versions of keys may be made twice under one stamp",
+            Self::Register => "quorum registers: writes that this node acknowledged may be lost",
+            Self::Board => "the eventual board: this node's posts are lost, and their IDs may be reused",
+            Self::Overlay => "overlays: two versions of a key may get the same stamp",
         }
     }
 }
@@ -187,7 +189,7 @@ impl FromStr for Part {
 
     fn from_str(text: &str) -> Result<Self, Malformed> {
         let found = Self::ALL.into_iter().find(|part| part.name() == text);
-        found.ok_or_else(|| Malformed::new(text, "a part of a node's memory"))
+        found.ok_or_else(|| Malformed::new(text, "a part of a node's persistent state"))
     }
 }
 

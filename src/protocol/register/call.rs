@@ -1,4 +1,4 @@
-//! A client's call, from the question to its end.
+//! A client request: its phases and its outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What nodes say to each other about registers.
+//! The messages of the quorum registers.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::wire::alone;
 /// The messages of the register; the table in [`super`] lists their senders and occasions. `call` is the asking node's
 /// number for its client's call; an answer counts only for that call.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the table in the module above says who sends what")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     #[serde(rename = "register.query", with = "alone::query")]
     Query(Query),

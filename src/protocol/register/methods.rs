@@ -44,8 +44,8 @@ impl Options for RegisterOptions {
 
 method! {
     /// Reads a quorum register. Returns found (boolean) and, if it was written, value and timestamp ('counter.node').
-    /// Options: deadline_ms (int, default 5000), i8 (boolean: false for an answer without i8). Fault 100: no read quorum
-    /// answered.
+    /// Options: deadline_ms (int, default 5000), i8 (boolean: false for a response without i8). Fault 100: no quorum
+    /// responded.
     reads(Register name) "register.read" as Read(name: String; options: RegisterOptions) -> ReadAnswer
 }
 
@@ -75,8 +75,9 @@ impl Method for Read {
 }
 
 method! {
-    /// Writes a quorum register: any value but nil, under any name of at most 512 bytes. Returns timestamp ('counter.node').
-    /// Options: deadline_ms (int, default 5000). Faults: 100 (not written), 130 (it may be read).
+    /// Writes a quorum register: any value but nil, under any name of at most 512 bytes. Returns timestamp
+    /// ('counter.node'). Options: deadline_ms (int, default 5000). Faults: 100 (not written), 130 (outcome unknown:
+    /// reads may return the value).
     writes(Register name) "register.write" as Write(name: String, value: Value; options: RegisterOptions) -> Written
 }
 
@@ -108,7 +109,7 @@ fn ask<A: 'static>(
 ) -> Result<Plan<A>, Fault> {
     let (me, deadline_ticks) = (node_info.id, deadline(options.deadline_ms)?);
     if name.len() > MAX_NAME_BYTES {
-        let text = format!("the name has {} bytes, and may have {MAX_NAME_BYTES}; nothing was done", name.len());
+        let text = format!("the name has {} bytes; the limit is {MAX_NAME_BYTES}; nothing was done", name.len());
         return Err(TOO_LARGE.fault(text));
     }
     let ask = Ask { name: name.clone(), value }.into();
@@ -132,10 +133,10 @@ pub struct SetQuorum {
 /// By hand, since both parameters may be missing, but not one of them.
 impl Definition for SetQuorum {
     const NAME: &'static str = "register.quorum";
-    const HELP: &'static str = "How many nodes the reads and the writes of this node ask; with two numbers, sets that until \
-                                the node restarts or the members change. In production both are at least a majority; a \
-                                lab's node takes any. Returns read, write, nodes and intersect (boolean: no read misses a \
-                                write, if all nodes have these sizes).";
+    const HELP: &'static str = "Returns this node's read and write quorum sizes; given two numbers, sets them until \
+                                the node restarts or the membership changes. On a production node both must be at \
+                                least a majority; a lab node accepts any size. Returns read, write, nodes and \
+                                intersect (boolean: no read misses a write, if all nodes use these sizes).";
     const ROLE: Role = Role::Admin;
     const LAB: bool = false;
     const IS_AUDITED: bool = true;
@@ -147,7 +148,7 @@ impl Definition for SetQuorum {
     fn read<'de, D: Deserializer<'de>>(parameters: D) -> Result<Self, D::Error> {
         let (read, write): (Option<u32>, Option<u32>) = Deserialize::deserialize(parameters)?;
         if read.is_some() != write.is_some() {
-            return Err(serde::de::Error::custom("give both sizes, of reads and of writes, or none"));
+            return Err(serde::de::Error::custom("expected both quorum sizes (read and write) or neither"));
         }
         Ok(Self { sizes: read.zip(write) })
     }
@@ -199,21 +200,21 @@ fn failed(me: NodeId, name: &str, failure: &Failure) -> Fault {
     match failure {
         Failure::NoMember => no_acceptor(me, "nothing was done"),
         Failure::Unavailable { heard, needed } => UNAVAILABLE.fault(format!(
-            "unavailable: {me} heard {} about register '{name}', and needs {needed} nodes; nothing was written; start the \
-             nodes that are down, or try again",
+            "unavailable: {me} needs a quorum of {needed} for register '{name}', but only reached {}; nothing was \
+             written; start the nodes that are down, or try again",
             names(heard)
         )),
         Failure::Unknown { timestamp, stored, needed } => HALF_WRITTEN.fault(format!(
-            "outcome unknown: {me} sent the value of register '{name}' with timestamp {timestamp}, and only {} said to hold \
-             it, of {needed} that are needed; reads may find it or not; read, or write again",
+            "outcome unknown: {me} sent the value of register '{name}' with timestamp {timestamp}, but only {} \
+             acknowledged it, and the quorum is {needed}; reads may or may not return it; read, or write again",
             names(stored)
         )),
         Failure::Full => FULL.fault(format!(
-            "{me} holds as many registers as it may, or '{name}' was written as often as can be; nothing was written"
+            "{me} has reached its register limit, or the timestamps of '{name}' are exhausted; nothing was written"
         )),
         Failure::NoRoom => disk_full(me, "nothing was written"),
         Failure::Restarted => {
-            RESTARTED.fault(format!("{me} was restarted while it worked on register '{name}', and has forgotten the call"))
+            RESTARTED.fault(format!("{me} was restarted during the request for register '{name}'; outcome unknown"))
         }
     }
 }

@@ -1,61 +1,64 @@
-//! The quorum register: a named value, replicated without a leader and without a log.
+//! The quorum register: a named value, replicated without a leader or a log.
 //!
-//! # How it works
+//! # Protocol
 //!
-//! Attiya, Bar-Noy and Dolev ("Sharing Memory Robustly in Message-Passing Systems", 1995), extended to many writers
-//! (Lynch and Shvartsman, 1997). Every node keeps a copy: of the values that it was told to store, the one with the
-//! highest [`Timestamp`], (counter, node). The node that a client calls runs two rounds, each with all nodes, itself
+//! This is the ABD algorithm (Attiya, Bar-Noy and Dolev, Journal of the ACM, 1995), extended to multiple writers (Lynch
+//! and Shvartsman, 1997). Every node stores the value with the highest [`Timestamp`] that it has received, ordered by
+//! (`counter`, `node`). The node that a client calls, the *coordinator*, runs two phases with all nodes, itself
 //! included:
 //!
-//! 1. *Query* asks each node for its copy, and waits for answers from a *read quorum*.
-//! 2. *Store* tells each node to store a value unless it has a higher timestamp, and waits for answers from a *write
+//! 1. *Query*: it requests each node's copy, and waits for a *read quorum*.
+//! 2. *Store*: it sends a value, which each node stores unless it has a higher timestamp, and waits for a *write
 //!    quorum*.
 //!
-//! A write stores its value with a counter one above the highest that it found. A read stores the value with the
-//! highest timestamp that it found (*write-back*, or read repair), and then returns it, because a later read must not
-//! return an older one. If the answers show that a write quorum already has the value, the second round is unnecessary.
+//! A write stores its value with a `counter` one above the highest that the query returned. A read stores the value
+//! with the highest timestamp (*write-back*, or read repair) before returning it, so that no later read returns an
+//! older value. It skips the second phase if a write quorum already has the value.
 //!
-//! This is linearizable: when a write or a read ends, a write quorum has its value. Every later query includes at least
-//! one node of that quorum, and so finds this timestamp or a higher one. So the order of timestamps is consistent with
-//! real time. It requires that *any read quorum intersects any write quorum*: R + W > N.
+//! # Guarantees
 //!
-//! The nodes are the acceptors, which follow the cluster's members. During a handoff each round also needs a majority of the
-//! previous ones. See `synod::guide::membership`.
+//! The register is linearizable, provided that *every read quorum intersects every write quorum*: R + W > N. When a
+//! write or read completes, a write quorum has its value. Every later query reaches at least one node of that quorum,
+//! and so sees this timestamp or a higher one. Timestamp order is therefore consistent with real time.
+//!
+//! The replicas are the acceptors, which follow the cluster membership. During a handoff, each phase also needs a
+//! majority of the previous acceptors. See `synod::guide::membership`.
 //!
 //! # Messages
 //!
-//! | message | sender | receiver | when or what |
+//! | message | sender | receiver | purpose |
 //! |---|---|---|---|
-//! | `Query` | the node that a client called | all others | a call begins; repeated while answers are missing |
-//! | `Timestamped` | the receiver of a `Query` | its sender | its copy, which is saved |
-//! | `Store` | the node that a client called | all others | the read quorum has answered; repeated like `Query` |
-//! | `Stored` | the receiver of a `Store` | its sender | it has saved this value, or one with a higher timestamp |
+//! | `Query` | the coordinator | all peers | starts a request; resent while responses are missing |
+//! | `Held` | the receiver of a `Query` | its sender | returns its durable copy |
+//! | `Store` | the coordinator | all peers | sent once a read quorum has responded; resent like `Query` |
+//! | `Stored` | the receiver of a `Store` | its sender | this value, or one with a higher timestamp, is durable |
 //!
 //! # Invariants
 //!
-//! - A node's timestamps only grow, even after a crash; it sends `Timestamped` and `Stored` only after it has saved the value.
-//! - A timestamp belongs to one value: the writer saves it in its own copy before it sends it, and uses only counters
-//!   above that of its own copy.
-//! - A node accepts a timestamp at most [`MAX_LEAP`] above its own, so that no message can exhaust the counters. Only
-//!   a node that recovers takes any counter that it is told: it has lost its own.
+//! - A node's timestamps never decrease, even after a crash. It sends `Held` and `Stored` only once the value is
+//!   durable.
+//! - A timestamp identifies one value: the writer persists it locally before sending it, and uses only timestamps above
+//!   that of its own copy.
+//! - A node accepts a timestamp at most [`MAX_LEAP`] above its own, so that no single message can exhaust the
+//!   timestamps. A recovering node is exempt, because it has lost its own.
 //!
-//! # What a failure means
+//! # Failures
 //!
-//! If no read quorum answers in time, nothing was written ([`Failure::Unavailable`]). If the value was sent but no
-//! write quorum answers, some reads may return it and others not, until a read finds it and writes it back, or another
-//! write replaces it ([`Failure::Unknown`]). A failed read changes nothing that was written.
+//! If no read quorum responds in time, the failure is definite: nothing was written ([`Failure::Unavailable`]). If the
+//! value was sent but no write quorum responds, it is indefinite ([`Failure::Unknown`]): some reads may return the
+//! value and others not, until a read writes it back or another write replaces it. A failed read writes no new value.
 //!
 //! # Caveats
 //!
 //! - There is no compare-and-set: if two clients read, increment and write, one update may be lost. That needs
-//!   consensus: see the strong services.
-//! - Quorum sizes apply to the calls of one node. A read sees the writes of *other* nodes only if all nodes' sizes
-//!   intersect, and also those that were set earlier; so a node in service accepts no size below a majority. A node in
-//!   the lab accepts any size, and its reads can then be stale, which the lab is meant to show.
-//! - A node that has lost its memory and does not know it yet may violate all of this, like an acceptor of Paxos: see
-//!   [`super::recovery`]. It may have used counters that it cannot find again; a random gap makes it unlikely that it
-//!   reuses one: after n writes to a register the chance is about n in 16 million, if the lost value is on a node that was
-//!   in none of their quorums.
+//!   consensus: use the replicated state machine.
+//! - Quorum sizes apply to the requests that one node coordinates. A read sees *other* nodes' writes only if the
+//!   quorums of all nodes intersect, including sizes set earlier. A production node therefore rejects sizes below a
+//!   majority. A lab node accepts any size, to demonstrate stale reads.
+//! - A node with undetected state loss may violate all of this, like a Paxos acceptor: see [`super::recovery`]. After a
+//!   loss it cannot know all the timestamps that it used, so it skips a random gap to make reuse unlikely: after n
+//!   writes to a register the chance is about n in 16 million, if the lost value is on a node that was in none of their
+//!   quorums.
 
 mod call;
 mod message;
@@ -128,15 +131,15 @@ pub struct QuorumSizes {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidQuorumSizes {
     /// There are too few nodes.
-    #[error("a quorum has 1 to {nodes} nodes")]
+    #[error("a quorum size must be 1 to {nodes}")]
     Impossible {
         /// The number of nodes.
         nodes: usize,
     },
     /// On a node in service these sizes would let reads miss writes.
     #[error(
-        "a read of {read} of {nodes} nodes can miss a write to {write} of them, or what another node writes to a majority: \
-         in service both sizes are at least {majority}"
+        "a read from {read} of {nodes} nodes can miss a write to {write} of them, or another node's write to a \
+         majority: in production both sizes must be at least {majority}"
     )]
     Apart {
         /// The requested read quorum.
@@ -255,10 +258,10 @@ impl Register {
 
     fn on_held(&mut self, from: NodeId, number: u64, held: Option<Timestamped>, out: &mut Out) {
         let Some(name) = self.calls.get(&number).map(|call| call.name.clone()) else {
-            return out.ignore(from, "no call waits for this answer");
+            return out.ignore(from, "no pending request matches this response");
         };
         if held.as_ref().is_some_and(|held| !self.is_credible(&name, held.timestamp)) {
-            return out.ignore(from, "the timestamp is too far above what is held");
+            return out.ignore(from, "the timestamp is too far above the stored one");
         }
         if let Some(Call { phase: Phase::Querying(heard), .. }) = self.calls.get_mut(&number) {
             heard.entry(from).or_insert(held);
@@ -473,11 +476,11 @@ impl Steps for Register {
     }
 
     fn check_invariants(&self) {
-        assert!(self.durable.registers.len() <= self.options.registers * 2, "more registers than there may be");
+        assert!(self.durable.registers.len() <= self.options.registers * 2, "register limit exceeded");
         for call in self.calls.values() {
             if let Phase::Storing(held, _) = &call.phase {
                 let mine = self.durable.registers.get(&call.name).map(|mine| mine.timestamp);
-                assert!(mine >= Some(held.timestamp), "{} is told to others and not held here", held.timestamp);
+                assert!(mine >= Some(held.timestamp), "{} was sent to peers but is not stored locally", held.timestamp);
             }
         }
     }
@@ -577,10 +580,10 @@ impl Protocol for Register {
 
     fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         if from == self.id || !self.members.contains(from) {
-            return out.ignore(from, "registers are kept by the other members only");
+            return out.ignore(from, "register messages are accepted only from other members");
         }
         if self.recovering && matches!(message, Message::Query(_) | Message::Store(_)) {
-            return out.ignore(from, "this node may have forgotten what it held, and asks the others first");
+            return out.ignore(from, "this node is recovering and may have lost register values");
         }
         match message {
             Message::Query(Query { call, name }) => {
@@ -590,10 +593,10 @@ impl Protocol for Register {
             Message::Store(Store { call, name, held }) => {
                 let timestamp = held.timestamp;
                 if !self.is_credible(&name, timestamp) {
-                    return out.ignore(from, "the timestamp is too far above what is held");
+                    return out.ignore(from, "the timestamp is too far above the stored one");
                 }
                 if !self.has_room(&name, &held.value, 2) {
-                    return out.ignore(from, "this node holds as many registers as it may");
+                    return out.ignore(from, "register limit reached");
                 }
                 self.store(name, held, out);
                 out.send(from, Message::Stored(Stored { call, timestamp }));
@@ -726,7 +729,7 @@ mod recovery_tests {
         let mut register = first_of(3);
         let (mut kept, mut out) = (DurableState::default(), Out::default());
         register.write(RequestId(1), "r", Value::new("<int>1</int>"), 100, &mut out);
-        assert_eq!(known(&register, &kept), Failure::NoRoom, "no node has heard of the value");
+        assert_eq!(known(&register, &kept), Failure::NoRoom, "no node has received the value");
         let asked = out.drain().find_map(|effect| match effect {
             Effect::Send { message: AnyMessage::Registered(Registry::Register(Message::Query(query))), .. } => {
                 Some(query.call)
@@ -737,8 +740,8 @@ mod recovery_tests {
         register.on_message(id(2), held, &mut out);
         let effects: Vec<_> = out.drain().collect();
         let Some(Effect::Save(record)) = effects.first() else { panic!("{effects:?}") };
-        assert!(effects.len() > 1, "and then the others are told");
-        assert_eq!(known(&register, &kept), Failure::NoRoom, "they never were");
+        assert!(effects.len() > 1, "the value is sent after the save");
+        assert_eq!(known(&register, &kept), Failure::NoRoom, "an unsaved value is never sent");
         kept.apply(Register::saved(record).unwrap());
         let known = known(&register, &kept);
         assert!(matches!(&known, Failure::Unknown { stored, .. } if *stored == [id(1)]), "{known:?}");

@@ -20,7 +20,7 @@ pub struct Timestamp {
     pub node: NodeId,
 }
 
-as_numbered!(Timestamp { counter, node }, "a timestamp: write counter.node, as in 3.8000");
+as_numbered!(Timestamp { counter, node }, "a timestamp: expected counter.node, such as 3.8000");
 
 /// A value with its timestamp.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -29,18 +29,18 @@ impl Record {
 /// Describes the result of a call.
 pub(crate) fn ended(result: &Result<Done, Failure>) -> String {
     match result {
-        Ok(Done::Written(timestamp)) => format!("written in {timestamp}"),
-        Ok(Done::Read(Some(held))) => format!("read what was written in {}", held.timestamp),
-        Ok(Done::Read(None)) => "read that it was never written".to_owned(),
+        Ok(Done::Written(timestamp)) => format!("written at {timestamp}"),
+        Ok(Done::Read(Some(held))) => format!("read the value written at {}", held.timestamp),
+        Ok(Done::Read(None)) => "read: never written".to_owned(),
         Err(Failure::Unavailable { .. }) => "unavailable".to_owned(),
-        Err(Failure::Unknown { timestamp, .. }) => format!("not known to be written in {timestamp}"),
-        Err(Failure::NoMember) => "no member".to_owned(),
+        Err(Failure::Unknown { timestamp, .. }) => format!("outcome unknown at {timestamp}"),
+        Err(Failure::NoMember) => "not a member".to_owned(),
         Err(Failure::Full) => "full".to_owned(),
-        Err(Failure::NoRoom) => "no room on the disk".to_owned(),
+        Err(Failure::NoRoom) => "disk full".to_owned(),
         Err(Failure::Restarted) => "restarted".to_owned(),
     }
 }
 
 fn holds(name: &'static str, held: &Timestamped) -> Description {
-    Description::named(name, format!("in {}", held.timestamp)).with_value(&held.value)
+    Description::named(name, format!("at {}", held.timestamp)).with_value(&held.value)
 }

@@ -1,9 +1,10 @@
-//! The in-process cluster of the protocols' tests: nodes, their disks, and the network between them.
+//! An in-process cluster for protocol tests: nodes, their disks, and the network between them.
 //!
-//! A test drives it step by step. A step gives one input to one node and executes the effects in order, so a `Save` is on
-//! disk before the next effect, and a node can crash between any two. Nothing happens unless the test asks for it.
+//! A test drives it step by step, and nothing happens otherwise. A step gives one input to one node and executes the
+//! effects in order, so a `Save` is on disk before the next effect, and a node can crash between any two.
 //!
-//! An [`Adapter`] fits it to one protocol: it starts nodes, checks invariants, and prints what the scripts record.
+//! An [`Adapter`] specialises it for one protocol: it starts nodes, checks invariants, and prints the golden scripts'
+//! output.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;

@@ -1,35 +1,34 @@
-//! Explores every reachable state of a protocol in a small cluster, with stateright.
+//! Model checking with stateright: explores every reachable state of a protocol in a small cluster.
 //!
-//! The simulation samples long runs of large clusters; the explorer covers *all* runs of a small one. It runs the same
-//! protocol structs under the same contract: writing a record and completing the write are two actions, and messages
-//! after a `Save` leave only when it completes.
+//! The simulation samples long runs of large clusters; the model checker covers *all* runs of a small one. It runs the
+//! same protocol structs under the same contract: starting a write and completing it are separate actions, and messages
+//! after a `Save` are sent only when it completes.
 //!
-//! - **The network is the set of all messages ever sent.** Delivering a message does not remove it. So every message
-//!   may be lost, delayed, reordered, and duplicated any number of times, and no state is needed for its position.
-//! - **A crash** removes a node's memory and all unsynced records; the node restarts from its disk at once. A crash
-//!   that keeps all written records equals a completed `Save` whose messages are lost. A batch is one transaction, so
-//!   there is nothing in between.
-//! - **A loss** also removes the node's disk: it restarts with an empty one, like a process whose directory was wiped.
-//! - **Time** is an input like a client's call: the subject defines what happens when a timeout expires.
+//! - **The network is the set of all messages ever sent.** Delivery does not remove a message, so every message may be
+//!   lost, delayed, reordered and duplicated any number of times, without per-message state.
+//! - **A crash** discards a node's volatile state and unsynced records, and the node restarts from its disk
+//!   immediately. A crash that keeps all written records is equivalent to a completed `Save` whose messages are lost. A
+//!   batch is one transaction, so there are no partial writes.
+//! - **A loss** also wipes the node's disk, and the node restarts with an empty one.
+//! - **Time** is an input, like a client request: the subject defines what happens when a timeout expires.
 //!
-//! Two simplifications lose no outcome:
+//! Two reductions preserve all outcomes:
 //!
-//! - A node accepts no input until its `Save` is complete. On a real node a batch may contain several inputs, but all
-//!   their effects are held back until the write completes; so no observer can distinguish this from one input after
-//!   the other.
-//! - When no more crashes can happen, a `Save` completes at once, because only a crash could reveal the difference. A
-//!   loss could not: messages that wait for a `Save` may as well be lost in transit.
+//! - A node accepts no input until its `Save` completes. A real node may batch several inputs, but holds back all their
+//!   effects until the write completes, which is indistinguishable from handling them one at a time.
+//! - Once no more crashes can occur, a `Save` completes immediately, because only a crash could expose the difference.
+//!   A loss could not: messages waiting for a `Save` could equally be lost in transit.
 //!
-//! A message from a node to itself is its next input, as in the driver: it is never lost, delayed or duplicated.
+//! A node's message to itself is its next input, as in the driver: it is never lost, delayed or duplicated.
 //!
-//! A step depends only on the node and its input, and nodes have far fewer states than the cluster. So the explorer
-//! caches steps, and most states cost only a look-up. The same goes for the network: what properties have to know of
-//! all messages together ([`Subject::Shown`]) is worked out once for each set of messages.
+//! A step depends only on the node and its input, and a node has far fewer states than the cluster, so steps are cached
+//! and most states cost only a lookup. Likewise, the facts that properties derive from all messages
+//! ([`Subject::Shown`]) are computed once per message set.
 //!
-//! # To explore another protocol
+//! # Checking another protocol
 //!
-//! Implement [`Subject`] for it beside its tests, define the possible inputs and how often each may occur, and write
-//! its properties as functions of a [`State`].
+//! Implement [`Subject`] beside the protocol's tests, define the possible inputs and how often each may occur, and
+//! write the properties as functions of a [`State`].
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Debug;
@@ -544,7 +543,7 @@ impl<S: Subject> Model for World<S> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        assert!(self.sights.len() <= MOST_SIGHTS, "some sights would not be looked for");
+        assert!(self.sights.len() <= MOST_SIGHTS, "too many 'sometimes' properties to check");
         let properties = self.properties.iter().map(|(name, holds)| Property::always(name, *holds));
         let sights = self.sights.iter().zip(Self::SEES).map(|((name, _), sees)| Property::sometimes(name, sees));
         properties.chain(sights).collect()

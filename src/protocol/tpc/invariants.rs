@@ -18,11 +18,11 @@ pub fn check(nodes: &BTreeMap<NodeId, DurableState>, known: &mut BTreeMap<Transa
         });
         for (id, commits) in ended.chain(durable.committed.keys().map(|&id| (id, true))) {
             if *known.entry(id).or_insert(commits) != commits {
-                return Err(format!("{id} is committed at one node and aborted at another, one of them {node}"));
+                return Err(format!("{id} is committed on one node and aborted on another, one of them {node}"));
             }
         }
         if let Some((account, balance)) = durable.accounts.iter().find(|(_, balance)| **balance < 0) {
-            return Err(format!("account {account} of {node} holds {balance}"));
+            return Err(format!("account {account} on {node} has balance {balance}"));
         }
     }
     let opened: i64 = nodes.values().map(|durable| durable.opened).sum();

@@ -1,4 +1,4 @@
-//! What nodes say to each other about transactions.
+//! The messages of two-phase commit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,12 +17,12 @@ pub struct TransactionId {
     pub counter: u64,
 }
 
-as_numbered!(TransactionId { counter, coordinator }, "a transaction: write counter.node, as in 3.8000");
+as_numbered!(TransactionId { counter, coordinator }, "a transaction ID: expected counter.node, such as 3.8000");
 
 /// The table in [`super`] says who sends what, when, and to whom. `changes` has what is added to each account of the
 /// participant; what is taken is negative. A vote without a refusal is one for the transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the module's table says who sends what")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     #[serde(rename = "tpc.prepare")]
     Prepare { id: TransactionId, changes: BTreeMap<Arc<str>, i64> },
@@ -45,7 +45,7 @@ pub enum Message {
 /// Why a participant votes against a transaction: what is the matter with one of its accounts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[error("account {account} {reason}")]
-#[allow(missing_docs, reason = "they say it")]
+#[allow(missing_docs, reason = "the error messages document them")]
 pub struct Refusal {
     pub account: Arc<str>,
     pub reason: Reason,
@@ -54,7 +54,7 @@ pub struct Refusal {
 /// What is the matter with an account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "lowercase")]
-#[allow(missing_docs, reason = "their texts say it")]
+#[allow(missing_docs, reason = "the error messages document them")]
 pub enum Reason {
     #[error("is busy: another transaction has locked it")]
     Busy,
@@ -62,6 +62,6 @@ pub enum Reason {
     Missing,
     #[error("would fall below 0")]
     Short,
-    #[error("would hold more than an account may")]
+    #[error("would exceed the maximum balance")]
     Full,
 }

@@ -40,9 +40,9 @@ impl Method for Open {
 }
 
 method! {
-    /// Moves money from an account of one node to one of another, or of the same: all or nothing. The node that is
-    /// called coordinates it. Returns id, and silent: the nodes that have not acknowledged in time that it is
-    /// committed. Options: deadline_ms (int, default 5000). Fault 160: nothing was moved.
+    /// Moves money atomically between two accounts, on the same node or on different nodes. The called node is the
+    /// coordinator. Returns id, and silent: the nodes that did not acknowledge the commit in time. Options: deadline_ms
+    /// (int, default 5000). Fault 160: aborted, nothing was moved.
     writes "tpc.transfer" as Transfer(amount: u64, from: String, from_node: NodeId, to: String, to_node: NodeId;
         options: TransferOptions) -> Done
 }
@@ -80,23 +80,24 @@ impl Method for Transfer {
 }
 
 method! {
-    /// What an account of this node holds. While a transfer of it is not decided, that is what it held before.
+    /// Returns the balance of an account on this node. Transfers that are still in doubt are not included.
     reads "tpc.balance" as Balance(account: String) -> i64 as "int"
 }
 
 method! {
-    /// All accounts of this node: a struct that has their balances by their names.
+    /// Returns all accounts on this node: a struct of balances by account name.
     reads "tpc.accounts" as Accounts() -> BTreeMap<Arc<str>, i64>
 }
 
 method! {
-    /// How a transaction ended, as far as this node knows: 'committed', 'aborted', 'undecided' or 'unknown'. The node
-    /// that the id ends with knows best.
+    /// Returns a transaction's outcome as known to this node: 'committed', 'aborted', 'undecided' or 'unknown'. The
+    /// coordinator (the node at the end of the ID) is authoritative.
     reads "tpc.outcome" as Ended(id: String) -> Outcome as "string"
 }
 
 method! {
-    /// The transactions that wait for other nodes: structs of id, waits_for (a node), ms (for how long) and why.
+    /// Returns the transactions that are waiting for other nodes: structs of id, waits_for (a node), ms (time waited)
+    /// and why.
     reads "tpc.status" as Status() -> [Pending]
 }
 
@@ -117,7 +118,7 @@ macro_rules! looks {
 looks! {
     Balance -> i64: |of, tpc| {
         let balance = tpc.memory().accounts.get(of.account.as_str()).copied();
-        balance.ok_or_else(|| NOT_FOUND.fault(format!("this node has no account {}", of.account.escape_debug())))
+        balance.ok_or_else(|| NOT_FOUND.fault(format!("no account '{}' on this node", of.account.escape_debug())))
     };
     Accounts -> BTreeMap<Arc<str>, i64>: |_, tpc| Ok(tpc.memory().accounts.clone());
     Ended -> Outcome: |of, tpc| {

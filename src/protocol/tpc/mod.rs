@@ -1,52 +1,57 @@
-//! Two-phase commit: money moves between accounts on several nodes, on all of them or on none.
+//! Two-phase commit: atomic transfers of money between accounts on several nodes.
 //!
-//! # The story
+//! # Protocol
 //!
-//! Gray ("Notes on Data Base Operating Systems", 1978), with presumed abort (Mohan, Lindsay and Obermarck, "Transaction
-//! Management in the R* Distributed Database Management System", 1986). Every node is a *participant*, which holds
-//! accounts, and the *coordinator* of the transactions that its clients ask for.
+//! Sources: Gray, "Notes on Data Base Operating Systems" (1978), with presumed abort from Mohan, Lindsay and Obermarck,
+//! "Transaction Management in the R* Distributed Database Management System" (1986). Every initial member is a
+//! *participant*, which holds accounts, and the *coordinator* of its own clients' transactions.
 //!
-//! 1. The coordinator tells each participant what it is to change: Prepare.
-//! 2. A participant that can do it locks the accounts, saves that it is prepared, and votes for it. From then on it may
-//!    neither commit nor abort by itself. One that cannot votes against it.
-//! 3. When all have voted for it, the coordinator saves that the transaction commits: that is the decision. If one
-//!    votes against it, or has not voted at the client's deadline, the coordinator aborts, and saves nothing.
-//! 4. It tells the participants, which make the change or drop it, and unlock the accounts. Who has committed
-//!    acknowledges that. When all have, the client is answered, and the coordinator stops telling them.
+//! 1. **Prepare.** The coordinator sends each participant its changes.
+//! 2. **Vote.** A participant that can apply them locks the accounts, persists a prepare record, and votes yes. From
+//!    then on it may neither commit nor abort unilaterally. Otherwise it votes no.
+//! 3. **Decision.** If all vote yes, the coordinator persists a commit record: this is the commit point. If any
+//!    participant votes no, or has not voted by the client's deadline, the coordinator aborts and persists nothing.
+//! 4. **Completion.** The coordinator sends the decision to the participants, which apply or discard the changes and
+//!    unlock the accounts. Participants acknowledge a commit. Once all have, the coordinator responds to the client and
+//!    stops resending.
 //!
-//! *Presumed abort*: asked for a transaction that it knows nothing of, a coordinator answers Abort. So only a commit
-//! needs a record, and a coordinator that crashes before it has decided has nothing to do when it is back.
+//! *Presumed abort*: a coordinator responds Abort to an inquiry about an unknown transaction. Only a commit needs a
+//! record, so a coordinator that crashes before deciding has nothing to recover.
 //!
 //! # Blocking
 //!
-//! A participant that has voted for a transaction is *in doubt* until it hears the decision: another may have committed
-//! already, or the coordinator may have aborted. While that is down, the participant asks again and again, and its
-//! accounts stay locked; no time-out may end that. [`Tpc::pending`] tells who waits for whom, and why.
+//! A participant that has voted yes is *in doubt* until it receives the decision: another participant may already have
+//! committed, or the coordinator may have aborted. While the coordinator is down, the participant keeps inquiring and
+//! its accounts stay locked; no timeout may release them. [`Tpc::pending`] lists the blocked transactions, the nodes
+//! that they wait for, and why.
 //!
 //! # Messages
 //!
-//! | message | who sends it | to whom | when |
+//! | message | sender | receiver | when |
 //! |---|---|---|---|
-//! | `Prepare` | coordinator | participants | a client asks for a transaction; again while votes are missing |
-//! | `Vote` | participant | coordinator | it is prepared, saved; or it refuses |
-//! | `Commit` | coordinator | participants | it has decided, saved; again until all acknowledge; or it is asked |
-//! | `Abort` | coordinator | participants | it has aborted; or it is asked for what it does not know |
-//! | `Acknowledge` | participant | coordinator | it has committed, saved |
-//! | `Inquire` | participant in doubt | coordinator | it has waited for a while |
+//! | `Prepare` | coordinator | participants | a client requests a transaction; resent while votes are missing |
+//! | `Vote` | participant | coordinator | its prepare record is durable, or it votes no |
+//! | `Commit` | coordinator | participants | the commit record is durable; resent until acknowledged; on inquiry |
+//! | `Abort` | coordinator | participants | it has aborted; on inquiry about an unknown transaction |
+//! | `Acknowledge` | participant | coordinator | its commit is durable |
+//! | `Inquire` | participant in doubt | coordinator | periodically |
 //!
-//! All may be lost, doubled, late and reordered. A participant remembers what has ended, so that a late Prepare cannot
-//! lock or move anything a second time. What must hold is in [`invariants`].
+//! Any message may be lost, duplicated, delayed or reordered. A participant records ended transactions, so that a late
+//! Prepare cannot lock or move anything twice. See [`invariants`] for the safety properties.
 //!
 //! # Caveats
 //!
-//! - A deadline leaves nothing open: until the decision the coordinator can abort, and does; after it, the answer names
-//!   who has not acknowledged the commit. But a client whose coordinator crashes does not know what became of its call.
-//! - Locked accounts refuse instead of making others wait: there are no deadlocks, but much-used accounts refuse often.
-//! - Balances are read node by node: while a transaction commits, one may show it and the other not yet.
-//! - Participants in doubt could ask each other, and need not wait if one of them knows the decision. These do not.
-//! - A coordinator that has lost its memory does not know what it committed, and must not presume abort: it says nothing of
-//!   transactions of before, and who is in doubt about them stays so. A node whose rows are damaged takes no part until the
-//!   lab is restarted, since no other node has a copy of its accounts.
+//! - A deadline never leaves the outcome unknown: before the commit point the coordinator aborts, and after it the
+//!   response lists the participants that have not acknowledged. If the coordinator crashes, however, the client does
+//!   not learn the outcome.
+//! - Locks are no-wait: a transaction that meets a locked account aborts. There are no deadlocks, but contended
+//!   accounts cause frequent aborts.
+//! - Balances are read node by node, without isolation: during a commit, one node may show the transfer before another.
+//! - There is no cooperative termination protocol, in which participants in doubt would learn the decision from each
+//!   other.
+//! - A coordinator that has lost state does not know what it committed, and must not presume abort. It ignores
+//!   inquiries about earlier transactions, whose participants stay in doubt. A node with corrupt rows takes no part
+//!   until the lab is restarted, because accounts are not replicated.
 
 pub mod invariants;
 mod message;
@@ -91,7 +96,7 @@ const AHEAD: u64 = 1000;
 /// After this many ticks without an answer a message is sent again.
 const AGAIN_TICKS: u64 = 50;
 
-const DAMAGED: &str = "records of this node's accounts are damaged";
+const DAMAGED: &str = "this node's account records are corrupt";
 
 /// What a client asks for: by node and account, what is added; what is taken is negative. All of it, or nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -108,18 +113,18 @@ pub struct Done {
 
 /// Why a client is not told that its transaction is committed. All but the last are definite: nothing was moved.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
-#[allow(missing_docs, reason = "their texts say it")]
+#[allow(missing_docs, reason = "the error messages document them")]
 pub enum Failure {
-    #[error("transaction {0} was aborted, since {1} refuses: {2}; nothing was moved")]
+    #[error("transaction {0} was aborted because {1} voted no: {2}; nothing was moved")]
     Refused(TransactionId, NodeId, Refusal),
-    #[error("transaction {id} was aborted, since these did not vote in time: {silent}; nothing was moved", id = .0,
+    #[error("transaction {id} was aborted because {silent} did not vote in time; nothing was moved", id = .0,
         silent = trace::nodes(.1))]
     Unavailable(TransactionId, Vec<NodeId>),
     #[error("{0}; nothing was moved")]
     Invalid(&'static str),
     #[error("the coordinator's disk is full; nothing was moved")]
     NoRoom,
-    #[error("the coordinator was restarted, and does not know whether anything was moved; look at the accounts")]
+    #[error("outcome unknown: the coordinator was restarted; check the balances")]
     Unknown,
 }
 
@@ -184,13 +189,13 @@ impl Tpc {
             return Err(DAMAGED);
         }
         if account.is_empty() || account.len() > 255 || !(0..=MAX_BALANCE).contains(&balance) {
-            return Err("a name has 1 to 255 bytes, and a balance is between 0 and 1000000000000");
+            return Err("a name must have 1 to 255 bytes, and a balance must be between 0 and 1000000000000");
         }
         if self.durable.accounts.contains_key(account) {
-            return Err("there is an account of this name");
+            return Err("the account already exists");
         }
         if self.durable.accounts.len() >= MAX_ACCOUNTS {
-            return Err("this node holds as many accounts as it may");
+            return Err("account limit reached on this node");
         }
         self.save(&Record::Opened { account: account.into(), balance }, out);
         Ok(())
@@ -221,13 +226,13 @@ impl Tpc {
         if self.is_damaged {
             Some(DAMAGED)
         } else if self.voting.len() >= MAX_VOTING {
-            Some("too many transactions wait for votes here")
+            Some("too many transactions are waiting for votes on this node")
         } else if changes.keys().chain([&self.id]).any(|node| !self.members.contains(*node)) {
-            Some("only the nodes that founded the cluster hold accounts and coordinate transactions")
+            Some("only initial members hold accounts and coordinate transactions")
         } else if each.is_empty() || each.len() > MAX_CHANGES || each.contains(&0) {
-            Some("a transaction changes 1 to 64 accounts, and none of them by 0")
+            Some("a transaction must change 1 to 64 accounts, each by a non-zero amount")
         } else if each.iter().map(|&change| i128::from(change)).sum::<i128>() != 0 {
-            Some("what is taken from accounts must be added to others")
+            Some("debits and credits must sum to zero")
         } else {
             None
         }
@@ -238,10 +243,10 @@ impl Tpc {
     /// Handles one message of a member, which may be this node itself.
     fn handle(&mut self, from: NodeId, message: Message, out: &mut Out) {
         if !self.members.contains(from) {
-            return out.ignore(from, "only members move money");
+            return out.ignore(from, "the sender is not an initial member");
         }
         if self.is_damaged {
-            return out.ignore(from, "records of this node's accounts are damaged");
+            return out.ignore(from, "this node's account records are corrupt");
         }
         let me = self.id;
         match message {
@@ -258,10 +263,10 @@ impl Tpc {
     /// Participant: votes.
     fn on_prepare(&mut self, id: TransactionId, changes: BTreeMap<Arc<str>, i64>, out: &mut Out) {
         if !(1..=MAX_CHANGES).contains(&changes.len()) {
-            return out.ignore(id.coordinator, "a transaction changes 1 to 64 accounts of a node");
+            return out.ignore(id.coordinator, "a transaction must change 1 to 64 accounts on a node");
         }
         if self.durable.has_ended(id) && !mutant!(TpcVotesAgain) {
-            return out.ignore(id.coordinator, "this transaction has ended here: the message is late");
+            return out.ignore(id.coordinator, "late Prepare: the transaction has already ended on this node");
         }
         let is_new = !self.durable.prepared.contains_key(&id);
         let refusal = if is_new { self.refusal(&changes) } else { None };
@@ -327,9 +332,9 @@ impl Tpc {
     /// Coordinator: tells a participant what was decided; of what it does not know, that it aborts.
     fn tell(&self, to: NodeId, id: TransactionId, out: &mut Out) {
         if self.voting.contains_key(&id) {
-            out.ignore(to, "this is not decided yet");
+            out.ignore(to, "the transaction is still undecided");
         } else if self.is_forgotten(id) {
-            out.ignore(to, "this node has lost its memory since, and does not know how the transaction ended");
+            out.ignore(to, "this node has lost state, including the transaction's outcome");
         } else if self.durable.committed.contains_key(&id) {
             out.send(to, Message::Commit { id });
         } else {
@@ -448,11 +453,13 @@ impl Tpc {
         for (&id, since) in &self.since {
             for (waits_for, question) in self.waits(id) {
                 let why = match question {
-                    Message::Prepare { .. } => "it has not voted: without that this is aborted in the end".to_owned(),
-                    Message::Commit { .. } => "it has not acknowledged the commit, and is told again".to_owned(),
+                    Message::Prepare { .. } => {
+                        "it has not voted; without its vote the transaction aborts at the deadline".to_owned()
+                    }
+                    Message::Commit { .. } => "it has not acknowledged the commit, which is being resent".to_owned(),
                     _ => format!(
-                        "{} has voted for this and may not end it alone; only {waits_for} knows whether all have; \
-                         until that answers, these accounts are locked: {}",
+                        "{} voted yes and cannot commit or abort on its own; only the coordinator {waits_for} knows \
+                         the outcome; until it responds, these accounts are locked: {}",
                         self.id,
                         listed(&self.durable.prepared[&id])
                     ),
@@ -469,11 +476,11 @@ impl Tpc {
         for (account, change) in self.durable.prepared.values().flatten() {
             assert!(locked.insert(account), "two transactions have locked {account}");
             let after = self.durable.accounts.get(account).map_or(-1, |balance| balance + change);
-            assert!((0..=MAX_BALANCE).contains(&after), "{account} cannot be changed as was promised");
+            assert!((0..=MAX_BALANCE).contains(&after), "a prepared change to {account} cannot be applied");
         }
-        assert!(self.last_counter <= self.durable.reserved, "{} could be given again", self.last_counter);
+        assert!(self.last_counter <= self.durable.reserved, "transaction number {} could be reused", self.last_counter);
         let decided = |id: &TransactionId| self.durable.committed.contains_key(id);
-        assert!(!self.voting.keys().any(decided), "votes are counted of what is decided");
+        assert!(!self.voting.keys().any(decided), "still collecting votes for a committed transaction");
     }
 }
 

@@ -1,6 +1,6 @@
-//! What a node remembers: its accounts, what it has voted for, and what it has decided.
+//! The persistent state of two-phase commit: a node's accounts, prepared transactions and decisions.
 //!
-//! The rows in the database are JSON by key: `account/A` is 100, `prepared/3.8000` is `{"A":-20}`, `committed/3.8000` is
+//! Database rows are JSON values by key: `account/A` is 100, `prepared/3.8000` is `{"A":-20}`, `committed/3.8000` is
 //! `[8001]`, `ended/2.8000` is `true`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ const KEPT: usize = 1000;
 
 /// What a step makes durable, all of it or nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-#[allow(missing_docs, reason = "the variants say what their fields are")]
+#[allow(missing_docs, reason = "the variants document their fields")]
 pub enum Record {
     /// An account was opened with this balance.
     Opened { account: Arc<str>, balance: i64 },

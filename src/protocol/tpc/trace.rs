@@ -1,4 +1,4 @@
-//! The messages and records of transactions, as a trace tells of them.
+//! Describes the messages of two-phase commit for traces.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -251,7 +251,7 @@ impl Chord {
             return self.say_outside(from, Some(id), out);
         }
         if silent.len() > MAX_SILENT {
-            return out.ignore(from, "it names more silent nodes than it may");
+            return out.ignore(from, "too many unresponsive nodes listed");
         }
         match self.knowledge(target, silent) {
             Known::Owners(owners) => out.send(from, Message::Found { id, owners, upkeep }),
@@ -261,7 +261,7 @@ impl Chord {
 
     pub(super) fn on_next(&mut self, from: NodeId, id: u64, nearer: Vec<Point>, out: &mut Out) {
         let Some(lookup) = self.lookups.get_mut(&id).filter(|lookup| lookup.waits_for(from)) else {
-            return debug!("{} does not ask {from} any more", self.me);
+            return debug!("{} ignores a late lookup response from {from}", self.me);
         };
         if matches!(lookup.purpose, Purpose::Confirm { .. }) {
             // Another node has come in between.
@@ -285,7 +285,7 @@ impl Chord {
 
     pub(super) fn on_found(&mut self, from: NodeId, id: u64, owners: Vec<Point>, out: &mut Out) {
         let Some(lookup) = self.lookups.get_mut(&id).filter(|lookup| lookup.waits_for(from)) else {
-            return debug!("{} does not ask {from} any more", self.me);
+            return debug!("{} ignores a late lookup response from {from}", self.me);
         };
         lookup.route.push(from);
         if let Some(lookup) = self.lookups.remove(&id) {
@@ -414,7 +414,7 @@ impl Chord {
         let behind = owners.first().copied().filter(|owner| *owner != by);
         table.merge(self.me, owners, self.options.successors);
         if table.successors.first().copied() != first {
-            debug!("{}: there is more than one ring, or there was a newcomer", self.me);
+            debug!("{}: found another ring or a newly joined node", self.me);
             table.asked = None;
             self.stabilise(index, out);
         } else if let Some(behind) = behind.filter(|_| !mutant!(DhtSaysNothingOutside)) {

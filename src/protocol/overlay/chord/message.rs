@@ -1,4 +1,4 @@
-//! What the nodes of the hash table say to each other.
+//! The messages of the distributed hash table.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use crate::types::NodeId;
 /// The messages of the hash table; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-#[allow(missing_docs, reason = "the table in the module above says what they are for")]
+#[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
     Find {
         id: u64,

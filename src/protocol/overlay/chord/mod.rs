@@ -1,80 +1,81 @@
 //! A distributed hash table: Chord (Stoica, Morris, Karger, Kaashoek, Balakrishnan: "Chord: A Scalable Peer-to-peer
 //! Lookup Service for Internet Applications", SIGCOMM 2001), with successor lists, virtual nodes and replication.
 //!
-//! # What it guarantees
+//! # Guarantees
 //!
 //! Keys and nodes have positions on one ring ([`super::ring`]). A key's *owners* are the first three distinct nodes at
-//! or behind its position. Each virtual node knows its predecessor, its next points, and *fingers*: the first point
-//! behind `at + 2ᵉ` for every e. So each step of a lookup at least halves the remaining distance, and a lookup takes
-//! about ½·log₂ n steps.
+//! or after its position. Each virtual node (a *point*) keeps its predecessor, a successor list, and *fingers*: the
+//! first point at or after `at + 2ᵉ` for every e. Each step of a lookup thus at least halves the remaining distance,
+//! and a lookup takes about ½·log₂ n hops.
 //!
-//! # How it works
+//! # Protocol
 //!
-//! - *Lookup* (§4.3), iterative: the node that takes the call asks one node after the other for the known points
-//!   closest before the key, until one names the owners. So it also knows the route. Each question names the nodes that
-//!   did not answer, and the receiver leaves them out of its answer; so only the asking node needs to have noticed a
-//!   failure. It asks no node twice, so there are no loops.
-//! - *Set, get, remove*: the node looks up the owners and asks all of them for their versions. A get returns the newest
-//!   version, and sends it to owners with an older one. A set sends the version that follows the newest one to all
-//!   owners, and completes when all have saved it. If an owner has failed, the call waits until it is considered gone,
-//!   and then uses the next node in its place.
-//! - *Stabilisation* (§4.4): the virtual nodes take turns. Each asks its successor for the successor's predecessor and
-//!   successor list; the same message tells the successor who is before it. A node that does not answer is *suspected*:
-//!   it is removed from all tables until it sends a message again.
-//! - *Fingers* (§4.4): in each round each virtual node checks one finger, from the nearest to the farthest. It first
-//!   asks the node that the finger points to, which can tell in one step that no other node has come in between. Only
-//!   if one has, or if it does not answer, a full lookup follows. So a correct table costs two messages per round.
-//! - *Replication*: a node compares its keys with the two nodes behind it, by a hash first, and they send each other
-//!   the newer versions. So a new node gets its keys, and a lost third copy is replaced. A node that holds a key but is
-//!   no longer named as an owner hands it over to the owners, and deletes it when all have it.
-//! - *Join*: a new node looks up the positions of its virtual nodes from outside, and enters the ring when it has found
-//!   all of them. If it entered earlier, it would take the nodes it happens to know for its neighbours. It begins a
-//!   ring only if there is none. *Leave*: the node informs its neighbours, hands over all keys, and then has left.
-//! - *Merging two rings*: periodically a node looks up one of its own positions, starting at a random member. If it
-//!   learns of a closer successor, or is not named itself, there are two rings, for example after a partition. It then
-//!   takes the closer successor, or reports its position to the node that was named; from there the rings merge.
+//! - *Lookup* (§4.3) is iterative, so the initiator knows the route. It queries one node after another for the closest
+//!   preceding points, until one returns the owners. Each query lists the nodes that failed to respond, and the
+//!   receiver excludes them, so only the initiator needs to have detected a failure. No node is queried twice, so there
+//!   are no loops.
+//! - *Set, get, remove*: the initiator looks up the owners and reads the version of each. A get returns the newest
+//!   version, and sends it to stale owners (read repair). A set writes the next version to all owners, and completes
+//!   when it is durable on all. If an owner has failed, the request waits until the failure is detected, and then uses
+//!   the next node instead.
+//! - *Stabilisation* (§4.4): the virtual nodes take turns. Each requests its successor's predecessor and successor
+//!   list; the same message notifies the successor of its predecessor. An unresponsive node is *suspected*, and removed
+//!   from all tables until it sends a message again.
+//! - *Fixing fingers* (§4.4): in each round, each virtual node checks one finger, from nearest to farthest. It first
+//!   queries the finger's node, which can confirm in one step that no node has joined in between. A full lookup follows
+//!   only if one has, or if there is no response. A correct table thus costs two messages per round.
+//! - *Replication*: a node compares its keys with its next two distinct successors, first by hash, and they exchange
+//!   the newer versions. This gives a new node its keys, and replaces a lost copy. A node that holds a key but is no
+//!   longer an owner hands it off to the owners, and deletes it once all have it.
+//! - *Join*: a joining node looks up the positions of its virtual nodes through other members, and enters the ring only
+//!   once it has located them all. If it entered earlier, it would mistake arbitrary known nodes for its neighbours. It
+//!   creates a ring only if none exists.
+//! - *Leave*: the node notifies its neighbours and hands off all its keys.
+//! - *Merging rings*: periodically a node looks up one of its own positions, starting at a random member. If the result
+//!   contains a closer successor, or omits the node itself, there are two rings, for example after a partition. The
+//!   node then adopts the closer successor, or announces its position to the node returned, and stabilisation merges
+//!   the rings.
 //!
 //! # Messages
 //!
-//! | message | sender | when | answer |
+//! | message | sender | when | response |
 //! |---|---|---|---|
-//! | `Find` | a lookup | at each step, naming silent nodes | `Found`: the owners; `Next`: closer points; `Outside` |
-//! | `Stabilise` | each virtual node | to its successor; to a ring that does not know it | `Neighbours`, or `Outside` |
-//! | `Neighbours` | a successor | also unasked, when another node has come in between | |
-//! | `Leaving` | a node that leaves | at once | |
-//! | `Fetch` | a node that handles a call | to each owner | `Held` |
-//! | `Copies` | a node with newer versions | to write, to repair, to hand over | `Copied`, if it has a number |
-//! | `Compare` | an owner | to the nodes behind it that hold copies | `Holding`, if they differ |
+//! | `Find` | a lookup's initiator | at each hop | `Found`: the owners; `Next`: closer points; `Outside` |
+//! | `Stabilise` | each virtual node | to its successor; to a ring that omits it | `Neighbours`, or `Outside` |
+//! | `Neighbours` | a successor | also unsolicited, when a node has joined in between | |
+//! | `Leaving` | a leaving node | immediately | |
+//! | `Fetch` | a request's initiator | to each owner | `Held` |
+//! | `Copies` | a node with newer versions | to write, repair or hand off | `Copied`, if it has an ID |
+//! | `Compare` | an owner | to the successors that hold replicas | `Holding`, if they differ |
 //! | `Holding` | the receiver of `Compare` | | `Copies` and `Want` |
 //! | `Want` | a node that lacks versions | | `Copies` |
 //!
-//! `Find`, `Next` and `Found` tell whether they are *upkeep*, for fingers and views from outside. A node's trace omits
-//! periodic maintenance.
+//! `Find`, `Next` and `Found` carry an `upkeep` flag for finger and ring checks. A node's trace omits periodic
+//! maintenance.
 //!
 //! # Invariants
 //!
-//! - Successor lists are in clockwise order and do not pass their own point; a route contains no node twice, and at
-//!   most [`MAX_HOPS`](super::MAX_HOPS) nodes.
-//! - Once the network is stable, each successor is the next point of the ring, and every key has one set of owners,
-//!   whichever node is asked.
-//! - A stamp identifies one version of a key. A node saves a version before it acknowledges it, replaces it only by one
-//!   with a higher stamp, and deletes it only when all owners have acknowledged it. So no key is lost while fewer than
+//! - Successor lists are in clockwise order and do not wrap past their own point. A route contains no node twice, and
+//!   at most [`MAX_HOPS`](super::MAX_HOPS) nodes.
+//! - Once the network is stable, each successor is the next point on the ring, and every node resolves a key to the
+//!   same owners.
+//! - A stamp identifies one version of a key. A node persists a version before acknowledging it, replaces it only with
+//!   a higher stamp, and deletes it only once all owners have acknowledged it. No key is lost as long as fewer than
 //!   three nodes fail between two comparisons.
 //!
 //! # Caveats
 //!
 //! - The paper's join is not correct under all interleavings of joins and failures (Zave, "Reasoning about Identifier
-//!   Spaces: How to Make Chord Correct", 2017). Here a new node takes a whole successor list instead of one successor,
-//!   a failed point is removed from all tables at once, and nodes check the ring from outside. This fixes her
-//!   counterexamples, but it is no proof.
-//! - This is no consensus: while there are two rings, or while a slow node is considered failed, a key may have two
-//!   sets of owners. When they merge, the highest stamp wins. Until then a get may miss a version written on the other
-//!   side.
-//! - While nodes join and leave, a get may in rare cases miss an existing key: some successor lists are not correct
-//!   yet, and the nodes that they name as owners do not hold the key. It is found again when the lists are correct.
-//! - All owners of a key may be nodes that were away when it was set or removed. Until they have compared their copies
-//!   with the nodes behind them, which takes seconds at most, a get returns their old state, even of a removed key.
-//! - The removal of a key is stored as a version, which takes the space of a key.
+//!   Spaces: How to Make Chord Correct", 2017). Here a joining node takes a whole successor list instead of one
+//!   successor, a failed point is removed from all tables at once, and nodes check the ring from outside. This fixes
+//!   her counterexamples, but is not a proof.
+//! - There is no consensus: while there are two rings, or while a slow node is suspected, a key may have two sets of
+//!   owners. When they merge, the highest stamp wins. Until then a get may miss a version written on the other side.
+//! - Under churn, a get may occasionally miss an existing key, because stale successor lists name owners that do not
+//!   hold it. The key reappears once the lists stabilise.
+//! - All owners of a key may have been down when it was set or removed. Until they have compared their copies with
+//!   their successors, which takes seconds at most, a get returns their stale state, even for a removed key.
+//! - A removal is stored as a tombstone version, which takes the space of a key.
 //! - All nodes must use the same number of virtual nodes and replicas.
 
 mod lookup;
@@ -363,7 +364,7 @@ impl Chord {
             Phase::Joining { pause, .. } => {
                 let now = self.now;
                 for (request, _) in self.arrivals.extract_if(.., |(_, deadline)| *deadline <= now) {
-                    let why = "it goes on looking for its place; ask dht.ring how far it is";
+                    let why = "the join is still in progress (see dht.ring)";
                     done(request, Err(Failure::Unknown(why)), out);
                 }
                 if *pause <= self.now && !self.lookups.values().any(|lookup| lookup.purpose == Purpose::Join) {
@@ -393,7 +394,7 @@ impl Chord {
             Phase::Leaving { waiting, deadline } => {
                 if *deadline <= self.now {
                     for request in std::mem::take(waiting) {
-                        let why = "it goes on handing over its keys; ask dht.ring how far it is";
+                        let why = "the key handoff is still in progress (see dht.ring)";
                         done(request, Err(Failure::Unknown(why)), out);
                     }
                 }
@@ -445,7 +446,7 @@ impl Chord {
             Phase::Joining { .. } => {}
             Phase::Leaving { .. } | Phase::Left => {
                 if let Phase::Leaving { waiting, .. } = &mut self.phase {
-                    let why = "it was told to join again before it had handed over all of its keys";
+                    let why = "dht.join interrupted the key handoff";
                     std::mem::take(waiting)
                         .into_iter()
                         .for_each(|request| done(request, Err(Failure::Unknown(why)), out));
@@ -470,7 +471,7 @@ impl Chord {
 
     /// The node has found all its positions, and enters the ring.
     fn enter(&mut self, out: &mut Out) {
-        debug!("{} is part of the ring", self.me);
+        debug!("{} joined the ring", self.me);
         self.phase = Phase::Joined;
         self.handed_over = 0;
         for (request, _) in std::mem::take(&mut self.arrivals) {
@@ -492,11 +493,11 @@ impl Chord {
             Phase::Joining { .. } | Phase::Joined => {}
         }
         if self.known().is_empty() && self.items.live() > 0 {
-            let why = "it is the only node of its ring, so no other node could take over its keys";
+            let why = "it is the only node in its ring, so no other node can take over its keys";
             return done(request, Err(Failure::Refused(why)), out);
         }
         for (request, _) in std::mem::take(&mut self.arrivals) {
-            let why = "it was told to leave the ring before it was part of it";
+            let why = "dht.leave interrupted the join";
             done(request, Err(Failure::Unknown(why)), out);
         }
         out.save(Record::Membership { joined: false }.into());
@@ -508,7 +509,7 @@ impl Chord {
         if !mutant!(DhtLeavesUnsaid) {
             known.iter().for_each(|&node| out.send(node, Message::Leaving {}));
         }
-        debug!("{} leaves the ring, with {} keys to hand over", self.me, self.items.len());
+        debug!("{} is leaving the ring, with {} keys to hand off", self.me, self.items.len());
         self.hand_over(out);
     }
 
@@ -565,10 +566,10 @@ impl Chord {
             return self.say_outside(from, None, out);
         }
         let Some(index) = self.virtuals.iter().position(|table| table.at == of) else {
-            return out.ignore(from, "this node does not stand there");
+            return out.ignore(from, "this node has no virtual node at that position");
         };
         if by.node != from || by.at == of {
-            return out.ignore(from, "the sender does not stand there");
+            return out.ignore(from, "invalid sender position");
         }
         let before = self.virtuals[index].predecessor;
         let is_closer = |point: Point| by.at.is_within(point.at, of) && !mutant!(DhtKeepsPredecessor);

@@ -1,7 +1,7 @@
-//! The hash table on top of the ring: operations on keys, and replication.
+//! The storage layer on top of the ring: key operations and replication.
 //!
-//! An operation, for a client or to hand a key over, looks up the owners, asks them for their versions, and writes to
-//! them. In the background the owners compare their copies, and exchange newer versions.
+//! An operation (a client request or a key handoff) looks up the owners and writes to them; a client request first
+//! reads their versions. In the background, the owners compare their copies and exchange newer versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -122,7 +122,7 @@ impl Chord {
             route: Vec::new(),
             messages: 0,
             written: false,
-            trouble: "no node in the ring answered",
+            trouble: "no node in the ring responded",
         };
         let target = operation.key().position();
         self.operations.insert(id, operation);
@@ -236,7 +236,7 @@ impl Chord {
             .collect();
         let (owners, room) = (owners.clone(), *room);
         if newest.is_none() && !*sure {
-            operation.trouble = "an owner of the key may have forgotten it, and asks the others first";
+            operation.trouble = "an owner of the key is recovering and may have lost it";
             operation.state = State::Pausing(now + RETRY_TICKS);
             return;
         }
@@ -329,7 +329,7 @@ impl Chord {
         let now = self.now;
         let concerned = self.operations.iter_mut().filter(|(own, _)| id.is_none_or(|id| id == **own));
         for (_, operation) in concerned.filter(|(_, operation)| operation.waits_for(node)) {
-            operation.trouble = "an owner of the key does not answer, and no other node has taken its place yet";
+            operation.trouble = "an owner of the key is not responding and has not been replaced yet";
             operation.state = State::Pausing(now + 1);
         }
     }
@@ -415,7 +415,7 @@ impl Chord {
         out: &mut Out,
     ) {
         if have.len() > MAX_HAVE {
-            return out.ignore(from, "it names more than it may");
+            return out.ignore(from, "too many keys listed");
         }
         // Two keys at the same position are compared as one, by the later stamp.
         let theirs: BTreeMap<Position, Stamp> = have.iter().copied().collect();
@@ -478,7 +478,7 @@ impl Chord {
             return self.say_outside(from, id, out);
         }
         if items.len() > MAX_ITEMS {
-            return out.ignore(from, "more copies than a message may have");
+            return out.ignore(from, "too many copies in one message");
         }
         let mut kept = true;
         for item in items {

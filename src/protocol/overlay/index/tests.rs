@@ -85,12 +85,12 @@ pub(crate) fn without_the_index_nothing_goes() {
     let mut net = cluster(4, 1);
     set(&mut net, 2, "a", "1").unwrap();
     net.crash(id(1));
-    assert_eq!(set(&mut net, 3, "a", "2"), Err(Failure::Unavailable("the index does not answer")));
+    assert_eq!(set(&mut net, 3, "a", "2"), Err(Failure::Unavailable("the index is not responding")));
     assert!(matches!(net.ask(id(2), Call::Get { key: key("a") }, 100), Err(Failure::Unavailable(_))));
     net.start(id(1));
     assert_eq!(get(&mut net, 3, "a").unwrap(), "1");
     net.crash(id(2));
-    let why = "the node that holds the key does not answer";
+    let why = "the key's holder is not responding";
     assert_eq!(net.ask(id(3), Call::Get { key: key("a") }, 100), Err(Failure::Unavailable(why)));
     set(&mut net, 3, "a", "3").unwrap();
     assert_eq!(get(&mut net, 4, "a").unwrap(), "3", "another holder can take its place");
@@ -221,7 +221,7 @@ pub(crate) fn a_copy_that_is_lost_is_said_to_be() {
     net.crash(id(2));
     net.start(id(2));
     let before = net.now();
-    let why = "the node that holds the key has lost its copy";
+    let why = "the key's holder has lost its copy";
     assert_eq!(net.ask(id(3), Call::Get { key: key("a") }, 200), Err(Failure::Unavailable(why)));
     assert!(net.now() - before < 20, "{} ticks", net.now() - before);
 }
