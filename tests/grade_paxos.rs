@@ -19,7 +19,7 @@ use crate::support::process::Process;
 use crate::support::until_so;
 
 const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
-const GUIDE: &str = include_str!("../docs/grading.md");
+const GUIDE: &str = include_str!("../docs/reference/grading.md");
 const TEXTBOOK: &str = "dialect = 'textbook'";
 
 fn runs() -> Option<usize> {
