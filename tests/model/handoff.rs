@@ -1,4 +1,4 @@
-//! Handoff of the acceptors of one single-value instance: "Single values and registers" in the guide.
+//! Handoff of the acceptors of one Paxos instance: "Paxos instances and registers" in `docs/concepts/membership.md`.
 //!
 //! The log is abstracted to a committed sequence of views, each a set of acceptors. A view that repeats its predecessor
 //! retires all other acceptors. Any other view but the first is joint with the last set that stood alone.

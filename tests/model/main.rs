@@ -1,9 +1,9 @@
-//! Exhaustive models of the design in `docs/membership.md`, explored with Stateright.
+//! Exhaustive models of the design in `docs/concepts/membership.md`, explored with Stateright.
 //!
 //! | model | covers | checks |
 //! |---|---|---|
 //! | [`membership`] | bootstrap, joint quorums, readmission, repair | agreement, durability, unique epochs, progress |
-//! | [`handoff`] | acceptors of single values that follow the members | agreement, durability, progress |
+//! | [`handoff`] | handoff of the acceptors of a Paxos instance | agreement, durability, progress |
 //! | [`transfer`] | state transfer and timeouts | progress |
 //!
 //! The models share no code with the library: they check the design, and the simulator checks the code. Each model

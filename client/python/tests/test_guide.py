@@ -15,7 +15,7 @@ from synod import Cluster
 
 class Guide(unittest.TestCase):
     def test_the_examples(self):
-        chapter = (ROOT / "docs/python.md").read_text()
+        chapter = (ROOT / "docs/how-to/python.md").read_text()
         examples = re.findall(r"```python\n(.*?)```", chapter, re.DOTALL)
         self.assertEqual(len(examples), 6)
         with Nodes() as nodes, Cluster(nodes.addresses) as other:

@@ -3,7 +3,7 @@
 //! [`node`] is the protocol, this file is its environment (network, clients and faults), [`properties`] is what must
 //! hold, and [`scenarios`] has the bounds.
 //!
-//! | action | section of the guide | code, in `src/protocol` |
+//! | action | section of `docs/concepts/membership.md` | code, in `src/protocol` |
 //! |---|---|---|
 //! | `New`, `Bootstrap`, `Send` by an empty node | States of a node | `recovery/mod.rs` |
 //! | `Send` by a recovering node, `Readmit` | Readmission | `host/recovering.rs`, `log/repair.rs` |
@@ -12,8 +12,8 @@
 //! | `Write`, `Send` by a leader | Quorums | `log/leader.rs`, `log/follower.rs` |
 //! | `Change`, `Repeat` | Quorums | `log/leader.rs` |
 //! | every message | Cluster identity; Readmission, rule 1 | `host/identity.rs`, `recovery/mod.rs` |
-//! | `Restart`, `Wipe`, `RollBack`, `Corrupt` | Assumptions and limits | |
-//! | `Heal` | Assumptions and limits: progress | |
+//! | `Restart`, `Wipe`, `RollBack`, `Corrupt` | `guarantees.md`: Failure model | |
+//! | `Heal` | `guarantees.md`: Liveness | |
 //!
 //! # The network
 //!
@@ -41,7 +41,8 @@
 //!
 //! # Assumptions
 //!
-//! The faults exclude what the guide does not tolerate: see [`Scenario::may_lose_state`] and [`Scenario::options`].
+//! The faults exclude the cases under "Assumptions and limits" in `docs/concepts/guarantees.md`: see
+//! [`Scenario::may_lose_state`] and [`Scenario::options`].
 
 mod log;
 mod node;
