@@ -187,7 +187,10 @@ fn a_request_id_is_its_callers_own() {
         assert_eq!((outcome(&alice).answer, outcome(&root).answer), (Some(hers), Some(his)));
         // What is refused names the client as its caller does.
         let reused = fault(alice.call::<_, Wrote>("board.strong.post", &("other words", options())));
-        assert!(reused.code == REUSED.code && reused.string.starts_with(&format!("request {alone} was")), "{reused}");
+        assert!(
+            reused.code == REUSED.code && reused.string.starts_with(&format!("request {alone} was already used")),
+            "{reused}"
+        );
 
         let named = record(&[("request", together.as_str().into())]);
         let calls = Value::Array(vec![one("board.strong.post", vec!["the same words".into(), named])]);
@@ -250,7 +253,7 @@ fn a_node_is_not_reachable_from_elsewhere_without_credentials() {
     for address in ["0.0.0.0:0", "[::]:0"] {
         let ran = serve(&["--listen", address]);
         assert_eq!(ran.ended_with(2), Vec::<&str>::new());
-        ran.complains(&["can be reached from other machines", "--credentials", "--cluster-secret", "127.0.0.1"]);
+        ran.complains(&["is reachable from other machines", "--credentials", "--cluster-secret", "127.0.0.1"]);
     }
     let keys = Keys::make();
     let ports = Ports::take(1);
@@ -276,12 +279,12 @@ fn files_that_cannot_be_meant_start_nothing() {
     fs::write(path("empty"), "").unwrap();
     fs::write(path("short"), "too short\n").unwrap();
     for (credentials, secret, complaint) in [
-        (&path("peer"), &secret, "only the cluster's own secret gives"),
-        (&path("plain"), &secret, "the secret of eve"),
+        (&path("peer"), &secret, "reserved for the cluster secret"),
+        (&path("plain"), &secret, "invalid secret hash for eve"),
         (&path("role"), &secret, "king"),
-        (&path("empty"), &secret, "names no caller"),
+        (&path("empty"), &secret, "contains no users"),
         (&path("absent"), &secret, "absent"),
-        (&good, &path("short"), "a cluster secret is one word"),
+        (&good, &path("short"), "a cluster secret must be one word"),
         (&good, &path("absent"), "absent"),
     ] {
         let ran = serve(&["--listen", "127.0.0.1:0", "--credentials", credentials, "--cluster-secret", secret]);
@@ -377,9 +380,9 @@ fn a_cluster_decides_over_tls() {
         ran.stdout.contains("Value '5' has been updated and committed.") && ran.stdout.contains("3 of 3 nodes are up")
     );
     for (stranger, complaint) in [
-        (named(shell("theirs-ca.pem")), "an authority that is not trusted"),
-        (named(Shell::connect(port)), "speaks TLS only"),
-        (shell("ours-ca.pem"), "serves only callers whom it knows"),
+        (named(shell("theirs-ca.pem")), "a certificate from an untrusted CA"),
+        (named(Shell::connect(port)), "requires TLS"),
+        (shell("ours-ca.pem"), "requires authentication"),
     ] {
         let ran = stranger.commands(["status"]);
         assert_eq!(ran.code, Some(3));

@@ -48,7 +48,7 @@ fn one_of_the_given_nodes_is_enough_and_may_die_later() {
     nodes.kill(2);
     let ran = Shell::bare().with(["--connect", &all]).commands(["status"]);
     assert_eq!(ran.ended_with(3), Vec::<&str>::new());
-    let each = nodes.ports.all().into_iter().map(|port| format!("{} refuses the connection", address_of(port)));
+    let each = nodes.ports.all().into_iter().map(|port| format!("{} refused the connection", address_of(port)));
     ran.complains(&each.collect::<Vec<_>>().iter().map(String::as_str).collect::<Vec<_>>());
 }
 
@@ -81,7 +81,7 @@ fn a_context_names_a_cluster() {
     for wrong in wrong {
         let ran = wrong().commands(["get k"]);
         assert_eq!(ran.ended_with(2), Vec::<&str>::new());
-        ran.complains(&["there is no context 'two'", "config.toml has one"]);
+        ran.complains(&["unknown context 'two'", "config.toml defines one"]);
     }
     let ran = with_file(home.path(), "[contexts.one]\nconect = []\n").commands(["get k"]);
     assert_eq!(ran.ended_with(2), Vec::<&str>::new());
@@ -142,7 +142,7 @@ fn config_tells_where_each_setting_comes_from_and_no_secret() {
 
     let ran = config().run("");
     let text = ran.good().join("\n");
-    for part in ["a:1,a:2", "context file", "SYNOD_CONNECT", "b:1", "the default one is 'a'"] {
+    for part in ["a:1,a:2", "context file", "SYNOD_CONNECT", "b:1", "the default is 'a'"] {
         assert!(text.contains(part), "no '{part}' in {text}");
     }
     assert!(!text.contains("hunter2"), "{text}");

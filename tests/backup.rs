@@ -288,13 +288,14 @@ fn files_are_checked() {
     until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
     good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
     assert!(good(synod(&["backup", "info"], &[&file])).contains("cluster generation 1;"));
-    assert!(good(synod(&["backup", "verify"], &[&file])).contains("It is whole: 1 keys and 0 files"));
+    assert!(good(synod(&["backup", "verify"], &[&file])).contains("Backup intact: 1 keys and 0 files"));
     let bytes = fs::read(&file).unwrap();
     fs::write(&torn, &bytes[..bytes.len() - 1]).unwrap();
+    let too_short = format!("is corrupt: expected {} bytes, got {}", bytes.len(), bytes.len() - 1);
     for arguments in [&["backup", "info"][..], &["backup", "verify"], &["restore", "--data=1"]] {
         let ran = synod(arguments, &[&torn]);
         let said = String::from_utf8_lossy(&ran.stderr);
-        assert!(ran.status.code() == Some(1) && said.contains("is damaged: it ends at byte"), "{ran:?}");
+        assert!(ran.status.code() == Some(1) && said.contains(&too_short), "{ran:?}");
     }
     // What is there stays if a new backup fails.
     let ran = synod(&["backup", "--connect", &address_of(1)], &[&file]);
@@ -344,8 +345,7 @@ fn an_import_makes_equal_keys_files_and_posts_once() {
         to.call::<Got>(0, "kv.get", &("key 7",)).counter
     });
     assert_eq!(written[0], written[1], "it was written again");
-    for (line, named) in [(r#"{"key":"k","value":2}"#, "the key 'k'"), (r#"{"file":"file","lines":["two"]}"#, "'file'")]
-    {
+    for (line, named) in [(r#"{"key":"k","value":2}"#, "key 'k'"), (r#"{"file":"file","lines":["two"]}"#, "'file'")] {
         fs::write(&second, line).unwrap();
         let ran = import(&second);
         let said = String::from_utf8_lossy(&ran.stderr);
@@ -358,5 +358,5 @@ fn an_import_makes_equal_keys_files_and_posts_once() {
     fs::write(&second, "{\"post\":\"post\"}\n{}\n").unwrap();
     let ran = import(&second);
     let said = String::from_utf8_lossy(&ran.stderr);
-    assert!(ran.status.code() == Some(2) && said.contains("line 2: this is no line of 'synod export'"), "{ran:?}");
+    assert!(ran.status.code() == Some(2) && said.contains("line 2: invalid export line"), "{ran:?}");
 }

@@ -69,7 +69,7 @@ fn two_commands_make_a_cluster_speak_tls() {
     let desk = OperatorDir::new();
     let ran = desk.run("certs node node1 --address 127.0.0.1");
     ran.ended_with(1);
-    ran.complains(&["ca.pem", "'synod certs init' makes an authority"]);
+    ran.complains(&["ca.pem", "create a CA with 'synod certs init'"]);
     desk.run("certs init").good();
     let options = desk.options("certs node node1 --address 127.0.0.1 node1.example ::1");
     for name in ["ca", "node1"] {
@@ -112,7 +112,7 @@ fn certificates_are_replaced_only_if_that_is_wanted() {
     for (line, says) in [
         ("certs node n", "--address"),
         ("certs node n --address 127.0.0.1:80", "without port"),
-        ("certs node ca --address a", "authority's own files"),
+        ("certs node ca --address a", "reserved for the CA's files"),
         ("certs node ../n --address a", "use letters, digits"),
         ("certs node n --address a --days 0", "0 is not in 1.."),
     ] {
@@ -122,10 +122,10 @@ fn certificates_are_replaced_only_if_that_is_wanted() {
     }
     // What is no authority signs nothing.
     for (from, to, says) in [
-        ("n.key", "ca.key", "this key does not belong to"),
-        ("n.pem", "ca.pem", "and no authority"),
-        ("n.key", "ca.pem", "not a usable certificate"),
-        ("n.pem", "ca.key", "not a usable key"),
+        ("n.key", "ca.key", "this key does not match"),
+        ("n.pem", "ca.pem", "not a CA certificate"),
+        ("n.key", "ca.pem", "invalid certificate"),
+        ("n.pem", "ca.key", "invalid key"),
     ] {
         fs::write(&files[0], &after[0]).unwrap();
         fs::write(&files[1], &after[1]).unwrap();
@@ -178,7 +178,7 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
         let new = desk.calling(Some(basic("alice", &alice)));
         assert!(is_served(&old) && !is_served(&new), "not before it is told");
         nodes.process(0).signal("HUP");
-        log(&nodes, "new connections get this certificate, which expires in 100 days");
+        log(&nodes, "new connections use this certificate, which expires in 100 days");
         assert!(is_served(&new) && !is_served(&old));
         goes_on();
 
@@ -190,7 +190,7 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
         nodes.process(0).signal("HUP");
         log(&nodes, "the old certificate stays in use");
         log(&nodes, "the old credentials stay in use");
-        assert!(nodes.logged(0).contains("does not belong to the first certificate in"));
+        assert!(nodes.logged(0).contains("does not match the first certificate in"));
         assert!(is_served(&new));
         goes_on();
         [&key, &callers].into_iter().zip(good).for_each(|(file, good)| fs::write(file, good).unwrap());
@@ -198,7 +198,7 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
         let bob = desk.calling(Some(basic("bob", &secret(desk.run("credentials add bob")))));
         assert!(!is_served(&bob));
         nodes.process(0).signal("HUP");
-        log(&nodes, "it names 2 callers");
+        log(&nodes, "credentials.toml: 2 users");
         assert!(is_served(&bob) && is_served(&new));
         goes_on();
     });
@@ -211,7 +211,7 @@ fn a_caller_gets_a_new_secret_only_if_that_is_wanted() {
     let before = fs::read(desk.path("credentials.toml")).unwrap();
     let ran = desk.run("credentials add alice --role admin");
     assert_eq!(ran.ended_with(1), Vec::<&str>::new(), "no secret is told");
-    ran.complains(&["alice is in it already", "--replace", "nothing was changed"]);
+    ran.complains(&["user alice already exists", "--replace", "nothing was changed"]);
     assert_eq!(fs::read(desk.path("credentials.toml")).unwrap(), before);
     assert_ne!(desk.run("credentials add alice --role admin --replace").good()[0], old);
     assert_eq!(desk.run("credentials list").good(), ["alice  admin"]);
@@ -247,7 +247,7 @@ fn a_certificate_names_its_caller_and_needs_no_secret() {
     let (ann, bob) = (as_caller("ann"), as_caller("bob"));
     assert!(ann.call::<_, Got>("kv.get", &("x",)).unwrap().found);
     let refused = fault(ann.call::<_, Wrote>("kv.put", &("x", 6)));
-    assert!(refused.code == FORBIDDEN.code && refused.string.contains("for the role client"), "{refused}");
+    assert!(refused.code == FORBIDDEN.code && refused.string.contains("requires the role client"), "{refused}");
     let refused = fault(bob.call::<_, Got>("kv.get", &("x",)));
     assert!(refused.code == FORBIDDEN.code && refused.string.contains("synod credentials add bob"), "{refused}");
     // The certificate of a node does not name a user, not even one who is in the file.
@@ -316,9 +316,9 @@ fn a_node_starts_with_a_certificate_that_has_expired_and_complains() {
     stream.read_to_string(&mut metrics).unwrap();
     assert!(metrics.contains("\nsynod_certificate_expiry_seconds -"), "{metrics}");
     node.signal("HUP");
-    says("this certificate expired on 2002-01-01");
+    says("the certificate expired on 2002-01-01");
     desk.run("certs init --dir .").good();
     desk.run("certs node n --address 127.0.0.1 --dir . --replace").good();
     node.signal("HUP");
-    says("new connections get this certificate");
+    says("new connections use this certificate");
 }

@@ -47,8 +47,8 @@ fn a_node_tells_who_leads_who_is_lost_and_what_is_slow() {
         nodes.all().find(|&node| u32::from(nodes.ports.at(node)) == leader.number())
     });
     for node in nodes.all() {
-        tells(&nodes, node, &["listens on 127.0.0.1:", "without TLS, for service", "its data is in /"]);
-        tells(&nodes, node, &[&named(&nodes, leader), "leads, in epoch"]);
+        tells(&nodes, node, &["listens on 127.0.0.1:", "without TLS, as a production node", "data directory /"]);
+        tells(&nodes, node, &[&named(&nodes, leader), "is the leader in epoch"]);
     }
     // A call that waits for a change is not slow.
     let changed = nodes.client(leader).call::<_, IgnoredAny>("kv.watch", &("none", 0, 1500));
@@ -58,7 +58,7 @@ fn a_node_tells_who_leads_who_is_lost_and_what_is_slow() {
     let [last, other] = [1, 2].map(|step| (leader + step) % 3);
     let before = nodes.logged(last).len();
     nodes.kill(leader);
-    tells_after(&nodes, last, before, &[&named(&nodes, leader), "does not answer"]);
+    tells_after(&nodes, last, before, &[&named(&nodes, leader), "is unreachable"]);
     let old = u32::from(nodes.ports.at(leader));
     until_so("another leader", || {
         nodes.status(last).log.and_then(|log| log.leader).is_some_and(|new| new.number() != old)
@@ -72,7 +72,7 @@ fn a_node_tells_who_leads_who_is_lost_and_what_is_slow() {
     let before = nodes.logged(last).len();
     nodes.start_those_down();
     for back in [leader, other] {
-        tells_after(&nodes, last, before, &[&named(&nodes, back), "answers again"]);
+        tells_after(&nodes, last, before, &[&named(&nodes, back), "is reachable again"]);
     }
     // A node that is removed may be the one that leads.
     let client = Client::new(&address_of(nodes.ports.at(last)), TIMEOUT);
@@ -82,7 +82,7 @@ fn a_node_tells_who_leads_who_is_lost_and_what_is_slow() {
         _ = client.call::<_, Wrote>("cluster.remove", &(i64::from(nodes.ports.at(other)),));
         nodes.logged(last).contains(&removed)
     });
-    tells(&nodes, last, &["the members have changed", &removed]);
+    tells(&nodes, last, &["membership changed", &removed]);
 
     nodes.process(last).signal("TERM");
     nodes.ended(last);
@@ -111,7 +111,7 @@ fn a_log_in_a_file_can_be_rotated() {
     until_so("the first line", || has(&file, "listens on"));
     fs::rename(&file, &old).unwrap();
     nodes.process(0).signal("USR1");
-    until_so("a new file", || has(&file, "was opened again"));
+    until_so("a new file", || has(&file, "reopened the diagnostic log"));
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     nodes.process(0).signal("TERM");
     nodes.ended(0);
@@ -123,7 +123,7 @@ fn a_log_in_a_file_can_be_rotated() {
     let mut command = nodes.command(0, nodes.ports.at(0), &nodes.data_of(0));
     let ran = Ran::of(command.env("SYNOD_LOG", "/nowhere/node.log"), "");
     ran.ended_with(2);
-    ran.complains(&["no log can be written to ", "name another file with --log"]);
+    ran.complains(&["cannot write the diagnostic log to ", "choose another file with --log"]);
 }
 
 /// A pipe that is not read takes some lines, and then none. Those of the audit log wait until it is read.

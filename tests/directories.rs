@@ -168,9 +168,10 @@ fn permission_fixes_take_one_log_line_per_node() {
     ran.ended_with(0);
     assert_eq!(ran.stderr.lines().count(), 3, "{ran:?}");
     for port in user.ports.all() {
-        ran.complains(&[&format!("other users could open state/{port} ")]);
+        ran.complains(&[&format!("state/{port} or files in it were accessible to other users")]);
         let dir = data.join(port.to_string());
-        assert!(!fs::read_to_string(dir.join("node.log")).unwrap().contains("other users"));
+        let log = fs::read_to_string(dir.join("node.log")).unwrap();
+        assert!(!log.contains("other users") && !log.contains("cannot restrict access"));
         for name in ["", "node.db", "seal", "decided"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }
@@ -201,7 +202,7 @@ fn who_cannot_keep_state_learns_which_option_helps() {
         ),
     ] {
         assert_eq!(ran.code, Some(3), "{ran:?}");
-        ran.complains(&["no state can be kept in /", &format!("name another directory with {option}")]);
+        ran.complains(&["cannot use directory /", &format!("choose another with {option}")]);
     }
 }
 

@@ -63,12 +63,12 @@ fn the_doctor_finds_what_was_broken() {
     let address = address_of(nodes.ports.at(0));
     let ran = Shell::bare().with(["doctor", "--connect", &address]).run("");
     let lines = ran.ended_with(2);
-    assert!(lines[0].starts_with("error: no node knows a leader"), "{lines:?}");
-    assert!(lines.last().unwrap().starts_with("1 of 3 members answer: "), "{lines:?}");
+    assert!(lines[0].starts_with("error: no node has a leader"), "{lines:?}");
+    assert!(lines.last().unwrap().starts_with("1 of 3 members reachable: "), "{lines:?}");
     nodes.kill(0);
     let ran = Shell::bare().with(["doctor", "--connect", &address]).run("");
     ran.ended_with(3);
-    ran.complains(&["refuses the connection"]);
+    ran.complains(&["refused the connection"]);
 }
 
 /// All files of an archive, with their names.
@@ -186,6 +186,6 @@ fn a_report_has_nothing_that_users_wrote() {
     let before = fs::read(&file).unwrap();
     let ran = report(&["--trace", log.to_str().unwrap()]);
     ran.ended_with(2);
-    ran.complains(&["node.log", "no report was written"]);
+    ran.complains(&["node.log", "no support bundle was written"]);
     assert_eq!(fs::read(&file).unwrap(), before);
 }

@@ -159,7 +159,7 @@ fn a_replaced_cluster_ends_the_locks_and_watches_of_shells() {
     watcher.complains(&["another cluster", &former]);
     let holder = holder.finish();
     holder.ended_with(128 + 15);
-    holder.complains(&["lock 'job' is lost: only another cluster answers", &former]);
+    holder.complains(&["lock 'job' was lost: only another cluster responds", &former]);
 }
 
 #[test]

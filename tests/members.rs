@@ -301,9 +301,9 @@ fn what_cannot_be_changed_is_refused_and_named() {
     };
     for at in [0, 1] {
         let taken = refused(at, "cluster.add", (second, Some("127.0.0.1:7")));
-        assert!(taken.code == MEMBER.code && taken.string.contains("is a member already"), "{taken}");
+        assert!(taken.code == MEMBER.code && taken.string.contains("is already a member"), "{taken}");
         let address = refused(at, "cluster.add", (third, Some(&address_of(cluster.ports.at(1)))));
-        assert!(address.code == MEMBER.code && address.string.contains("another member's"), "{address}");
+        assert!(address.code == MEMBER.code && address.string.contains("another member has the address"), "{address}");
         let nobody = refused(at, "cluster.add", (third, Some(&address_of(cluster.ports.at(2)))));
         assert!(nobody.code == NEWCOMER_SILENT.code && nobody.string.contains("--join"), "{nobody}");
         let none = refused(at, "cluster.remove", (third, None));
@@ -339,7 +339,7 @@ fn what_cannot_be_changed_is_refused_and_named() {
     cluster.start(2);
     let ran = Shell::connect(cluster.ports.at(1)).commands([format!("members add {third}"), "members".to_owned()]);
     let lines = ran.good();
-    assert_eq!(lines[0], format!("{third} at 127.0.0.1:{third} is a member now."));
+    assert_eq!(lines[0], format!("{third} at 127.0.0.1:{third} is now a member."));
     for node in [second, third] {
         assert!(lines[1..].iter().any(|line| line.contains(&format!("127.0.0.1:{node}"))), "{lines:?}");
     }
@@ -384,9 +384,9 @@ fn the_page_shows_who_belongs_to_the_cluster_now() {
     // The forms reach it.
     let cut = format!("do=cut&from={sixth}&to={first}");
     assert_eq!(post(first, "/lab", &cut, &[]).status, 200);
-    until_page(first, &["1 links fail"]);
+    until_page(first, &["Faulty links: 1<"]);
     assert_eq!(post(first, "/lab", "do=heal", &[]).status, 200);
-    until_page(first, &["All links are whole"]);
+    until_page(first, &["All links are healthy"]);
 
     // The eventual board is kept by all six.
     let written =
@@ -451,8 +451,8 @@ fn the_shell_follows_the_members_and_runs_those_who_join() {
     let mut session = shell();
     session.tell("put a 1", "Key 'a'");
     let lines =
-        session.tell(&format!("members add {sixth}"), &format!("{sixth} at 127.0.0.1:{sixth} is a member now."));
-    assert_eq!(lines[0], format!("Node {sixth} was started, to join."));
+        session.tell(&format!("members add {sixth}"), &format!("{sixth} at 127.0.0.1:{sixth} is now a member."));
+    assert_eq!(lines[0], format!("Started joining node {sixth}."));
     assert!(is_in(&session.tell("members", "└"), sixth));
     let lines = session.tell("status", "6 of 6 nodes are up; 2 more may fail.");
     assert_eq!(lines.iter().filter(|line| line.contains(&format!("│ {sixth} "))).count(), 2, "{lines:?}");
@@ -465,9 +465,12 @@ fn the_shell_follows_the_members_and_runs_those_who_join() {
     // Another day: it is started with the others. It is an acceptor of single values, too.
     let mut session = shell();
     session.tell("status", "6 of 6 nodes are up; 2 more may fail.");
-    session.tell(&format!("A_wins {first} {second} red blue"), "Checked: all 6 nodes have decided 'red', and so say");
+    session.tell(
+        &format!("A_wins {first} {second} red blue"),
+        "Checked: all 6 nodes have learned 'red', and their decided files agree",
+    );
     session.tell("put a 2", "Key 'a'");
-    let gone = format!("Node {sixth} is no member any more, and is stopped. What it had is on its disk.");
+    let gone = format!("Node {sixth} was removed and has been stopped; its data directory is kept.");
     session.tell(&format!("members remove {sixth}"), &gone);
     assert!(Client::new(&address_of(sixth), Duration::from_secs(1)).call::<_, Version>("synod.version", &()).is_err());
     let lines = session.tell("status", "5 of 5 nodes are up; 2 more may fail.");
@@ -476,7 +479,7 @@ fn the_shell_follows_the_members_and_runs_those_who_join() {
 
     // A removed initial member runs on, and keeps its decisions.
     session.tell("put a 3", "Key 'a'");
-    session.tell(&format!("members remove {fifth}"), "It runs on");
+    session.tell(&format!("members remove {fifth}"), "The node was not stopped");
     let lines = session.tell("status", "4 of 4 nodes are up; 1 more may fail.");
     assert!(!is_in(&lines, fifth), "{lines:?}");
     let decided: Decided = Client::new(&address_of(fifth), Duration::from_secs(5)).call("decided", &()).unwrap();

@@ -47,7 +47,7 @@ fn directories_open_whole(release: &str, is_migrated: bool) {
         let has_original = |node| fixture.data(node).join("before-upgrade/node.db").exists();
         for node in nodes {
             let report = Ran::of(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "");
-            assert_eq!(report.good().last(), Some(&"whole"), "{name}: {}", report.stdout);
+            assert_eq!(report.good().last(), Some(&"intact"), "{name}: {}", report.stdout);
             assert_eq!(report.stdout.contains("format 4, from an older release"), is_migrated, "{}", report.stdout);
 
             let _alone = fixture.start(node);

@@ -33,7 +33,7 @@ fn keys(nodes: &Nodes, node: usize, since: impl Serialize, ms: u32) -> Result<Wa
 fn is_of_another<T: std::fmt::Debug>(answer: Result<T, CallError>) -> Fault {
     let fault = fault(answer);
     assert_eq!(fault.code, OTHER_HISTORY.code, "{fault}");
-    assert!(fault.string.contains("list anew"), "{fault}");
+    assert!(fault.string.contains("list again"), "{fault}");
     fault
 }
 
@@ -85,7 +85,7 @@ fn a_watch_of_the_eventual_board_from_before_a_restart_is_told() {
     };
     let is_told = |answer: Result<Seen, CallError>| {
         let fault = fault(answer);
-        assert!(fault.code == FORGOTTEN.code && fault.string.contains("list, and go on from there"), "{fault}");
+        assert!(fault.code == FORGOTTEN.code && fault.string.contains("list again, and resume from there"), "{fault}");
     };
     let watch = |nodes: &Nodes, since: u64| nodes.client(0).call::<_, Seen>("board.eventual.watch", &(since, 0));
     post(&nodes, 3);
@@ -182,7 +182,7 @@ fn the_shell_says_that_the_nodes_have_begun_anew() {
             }
         }
         let ran = seen.join().unwrap();
-        assert!(ran.stdout.contains("the nodes have begun anew"), "{}{}", ran.stdout, ran.stderr);
+        assert!(ran.stdout.contains("the cluster was reset"), "{}{}", ran.stdout, ran.stderr);
         assert!(ran.stdout.contains("anew' (version 1;"), "{}", ran.stdout);
     });
     session.leave();

@@ -69,7 +69,7 @@ fn what_is_no_regular_file_is_not_replaced_by_credentials() {
     for words in [&["add", "alice", "--file"][..], &["remove", "alice", "--file"]] {
         let ran = credentials(words, &pipe);
         assert_eq!(ran.ended_with(1), Vec::<&str>::new(), "no secret is told");
-        ran.complains(&[pipe.to_str().unwrap(), "is no regular file"]);
+        ran.complains(&[pipe.to_str().unwrap(), "not a regular file"]);
     }
     credentials(&["cluster"], &pipe).ended_with(1);
     assert!(fs::symlink_metadata(&pipe).unwrap().file_type().is_fifo());
@@ -115,22 +115,22 @@ qAZZSr7VWHdjXfeP/lDWYIm3EUqUsdvmqKDdokEOOZCDcVekW2j0
         ran.complains(&[&odd, word]);
     };
     for key in [PKCS8, OLD] {
-        told("--tls-key", key.as_bytes(), "is encrypted; Synod cannot ask for the password: decrypt it with");
+        told("--tls-key", key.as_bytes(), "is encrypted; Synod cannot prompt for a password: decrypt it with");
     }
-    told("--tls-key", SECP256K1.as_bytes(), "of a kind or size that Synod cannot use");
-    told("--tls-key", pem("OPENSSH PRIVATE KEY").as_bytes(), "OpenSSH's own form");
+    told("--tls-key", SECP256K1.as_bytes(), "unsupported private key type or size");
+    told("--tls-key", pem("OPENSSH PRIVATE KEY").as_bytes(), "is in OpenSSH format");
     told("--tls-key", pem("DSA PRIVATE KEY").as_bytes(), "DSA");
-    told("--tls-key", pem("PUBLIC KEY").as_bytes(), "this is a public key");
-    told("--tls-key", pem("CERTIFICATE").as_bytes(), "this is a certificate; its private key is needed");
+    told("--tls-key", pem("PUBLIC KEY").as_bytes(), "expected a private key, got a public key");
+    told("--tls-key", pem("CERTIFICATE").as_bytes(), "expected a private key, got a certificate;");
     told("--tls-key", &[0x30, 0x82, 1, 2, 0xff], "DER or PKCS#12");
-    told("--tls-cert", pem("PRIVATE KEY").as_bytes(), "are the two files interchanged");
-    told("--tls-cert", pem("CERTIFICATE REQUEST").as_bytes(), "a request for a certificate");
+    told("--tls-cert", pem("PRIVATE KEY").as_bytes(), "are the two files swapped");
+    told("--tls-cert", pem("CERTIFICATE REQUEST").as_bytes(), "got a certificate signing request");
     told("--tls-cert", pem("PKCS7").as_bytes(), "PKCS#7");
-    told("--tls-ca", pem("PRIVATE KEY").as_bytes(), "this is a private key; the certificate is needed");
+    told("--tls-ca", pem("PRIVATE KEY").as_bytes(), "expected a certificate, got a private key");
     told("--tls-ca", &[0x30, 0x82, 1, 2, 0xff], "DER or PKCS#12");
     // What is nothing of all that is told as before.
-    told("--tls-key", b"nothing", "there is no private key in it");
-    told("--tls-cert", b"nothing", "there is no certificate in it");
+    told("--tls-key", b"nothing", "no private key found");
+    told("--tls-cert", b"nothing", "no certificate found");
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn who_may_open_the_socket_is_an_administrator() {
     let (port, media) = (nodes.ports.at(0), "Content-Type: application/json");
     let stranger = post(port, "/v1/cluster.members", "", &[media]);
     assert_eq!((stranger.status, stranger.header("Content-Type")), (401, Some("application/problem+json")));
-    assert!(stranger.body.contains("Name yourself"), "{stranger:?}");
+    assert!(stranger.body.contains("Authentication required"), "{stranger:?}");
     let alice = format!("Authorization: {}", basic("alice", &keys.alice));
     assert_eq!(post(port, "/v1/cluster.members", "", &[media, &alice]).status, 200);
     let refused = post(port, "/v1/cluster.remove", "[7]", &[media, &alice]);
@@ -101,11 +101,15 @@ fn each_command_takes_the_socket_as_an_address() {
     let states = |state: &str| status.good().iter().filter(|line| line.contains(&format!("   {state} "))).count();
     assert_eq!((states("up"), states("closed")), (1, 2), "{}", status.stdout);
     // They run, so nothing says that they are down or lost.
-    assert!(status.stdout.contains("is closed to you: ") && status.stdout.contains("--user"), "{}", status.stdout);
+    assert!(
+        status.stdout.contains("is up but not accessible: ") && status.stdout.contains("--user"),
+        "{}",
+        status.stdout
+    );
     assert!(status.stdout.contains("3 of 3 nodes are up; 1 more may fail."), "{}", status.stdout);
     let doctor = run(&["doctor"]).stdout;
-    assert!(doctor.matches(" was not examined: ").count() == 2 && !doctor.contains("does not answer"), "{doctor}");
-    assert!(run(&["-c", "leader"]).good()[0].contains(" leads, in epoch "));
+    assert!(doctor.matches(" was not examined: ").count() == 2 && !doctor.contains("is unreachable"), "{doctor}");
+    assert!(run(&["-c", "leader"]).good()[0].contains(" is the leader in epoch "));
     let root = run(&["status", "--user", "root"]);
     assert!(root.stdout.contains("closed"), "a wrong secret opens no other node: {}", root.stdout);
     let file = keys.path("backup");
@@ -115,6 +119,6 @@ fn each_command_takes_the_socket_as_an_address() {
     // Nothing is sent to a socket that is not there.
     let missing = run(&["-c", "put a 2", "--connect", "unix:/nowhere/synod.sock"]);
     missing.ended_with(3);
-    missing.complains(&["unix:/nowhere/synod.sock is not there: ", "--listen unix:"]);
+    missing.complains(&["unix:/nowhere/synod.sock does not exist: ", "--listen unix:"]);
     run(&["status", "--connect", "unix:"]).ended_with(2);
 }

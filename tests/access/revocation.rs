@@ -25,7 +25,7 @@ fn reload(keys: &Keys, nodes: &mut Nodes, changes: &[&[&str]]) {
         credentials(&[words, &["--file"][..]].concat(), &keys.path("credentials.toml")).good();
     }
     nodes.process(0).signal("HUP");
-    until_so("the reload", || nodes.logged(0).contains("was read again"));
+    until_so("the reload", || nodes.logged(0).contains("reloaded "));
 }
 
 /// Whether a stream shows this text before it ends.

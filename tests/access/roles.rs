@@ -208,7 +208,7 @@ fn each_method_is_for_its_role() {
             // Who may not call a multicall has none of its calls answered; an empty one tells nothing.
             if !roles.contains(&method.role) && !method.is_multicall() {
                 let fault = fault(answer);
-                let text = format!("forbidden: {} is for the role", method.name);
+                let text = format!("forbidden: {} requires the role", method.name);
                 assert!(fault.code == FORBIDDEN.code && fault.string.starts_with(&text), "{roles:?}: {fault}");
             } else if let Err(error) = answer {
                 // Refused or not for other reasons, but not for who calls; that a test of the suite takes more than a

@@ -230,8 +230,8 @@ fn a_rule_covers_its_names_and_no_more_by_any_way_in() {
     client.call::<_, Wrote>("kv.put", &("app/x", 1)).unwrap();
     assert_eq!(
         refused(client.call::<_, Wrote>("kv.put", &("prod/x", 1))),
-        "forbidden: 'ann' may not write the key 'prod/x'; an admin grants it with: synod credentials allow ann \
-         'kv:prod/x read,write'; nothing was done"
+        "forbidden: 'ann' may not write the key 'prod/x'; an administrator can grant access with: \
+         synod credentials allow ann 'kv:prod/x read,write'; nothing was done"
     );
     refused(client.call::<_, Wrote>("kv.put", &("motd", 1)));
     // A list and a watch show all that begins so, and so does the name of a single key.
@@ -317,7 +317,7 @@ fn an_admin_grants_what_the_fault_says() {
     // Other callers have no rules to which one could be added.
     let ran = credentials(&["allow", "alice", rule, "--file"], &file);
     ran.ended_with(1);
-    ran.complains(&["alice has no rules", "nothing was changed"]);
+    ran.complains(&["alice has no access rules", "nothing was changed"]);
     // An empty list allows nothing.
     let text = fs::read_to_string(&file).unwrap();
     let at = text.find("allow = [").unwrap();
@@ -373,7 +373,7 @@ fn the_hint_of_a_refusal_is_one_command_that_grants_one_name() {
     let ann = nodes.client_as(0, Some(authorization));
     let hint = |key: &str| {
         let text = refused(ann.call::<_, Wrote>("kv.put", &(key, 1)));
-        let (_, command) = text.split_once("grants it with: synod ")?;
+        let (_, command) = text.split_once("can grant access with: synod ")?;
         Some(command.strip_suffix("; nothing was done").unwrap().to_owned())
     };
     for key in ["x'; echo hello #", "$(echo hello) `echo hello`", "a\"b\\c", "plain"] {

@@ -68,7 +68,7 @@ fn a_learner_is_promoted_or_removed() {
     let mut cluster = Cluster::found(3, 4);
     let port = u32::from(cluster.ports.at(3));
     let refused = fault(cluster.call::<_, Wrote>(0, "cluster.promote", &(port,)));
-    assert!(refused.code == NO_MEMBER.code && refused.string.contains("is no learner"), "{refused}");
+    assert!(refused.code == NO_MEMBER.code && refused.string.contains("is not a learner"), "{refused}");
     cluster.start(3);
     cluster.learn(0, 3);
     cluster.remove(1, 3);

@@ -29,7 +29,7 @@ fn a_node_whose_log_has_a_flipped_bit_is_repaired_by_any_other() {
         fold(data);
         flip(&data.join("node.db"), TEXT);
     });
-    assert!(logged.contains("damage in log"), "{logged}");
+    assert!(logged.contains("corruption in log"), "{logged}");
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_node_whose_database_was_set_back_does_not_vote_until_it_has_been_repaired()
         fold(data);
         fs::copy(&copy, data.join("node.db")).unwrap();
     });
-    assert!(logged.contains("damage in node.db"), "{logged}");
+    assert!(logged.contains("corruption in node.db"), "{logged}");
 }
 
 /// Harms entries in a follower's log while it is down, and the leader, too. What is missing any other node can prove, so the
@@ -153,7 +153,7 @@ fn exchanged_directories_are_refused_and_serve_again_when_put_back() {
         let ran = Ran::of(&mut nodes.command(node, nodes.ports.at(node), &nodes.data_of(node)), "");
         assert_eq!(ran.code, Some(3), "{}", ran.stderr);
         let owner = format!("belongs to node {}", nodes.ports.at(1 - node));
-        ran.complains(&[&owner, "directories must not be exchanged"]);
+        ran.complains(&[&owner, "data directories must not be swapped"]);
     }
     exchange();
     nodes.start_those_down();

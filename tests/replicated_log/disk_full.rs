@@ -72,7 +72,7 @@ fn a_node_that_can_save_nothing_is_out_and_comes_back_by_itself() {
     wait_until_caught_up(&nodes, full, &others);
     assert_eq!(get(&nodes, &[full], "k"), Some((last, number)));
     states_become_equal(&nodes);
-    assert!(nodes.logged(full).contains("there is room again"), "{}", nodes.logged(full));
+    assert!(nodes.logged(full).contains("disk space is available again"), "{}", nodes.logged(full));
 }
 
 /// A single node: it leads on, on its reserve, so that also reads of the newest state go on.
@@ -91,7 +91,7 @@ fn a_node_on_a_full_disk_refuses_writes_for_certain_and_reads_go_on() {
         assert_eq!(got.version, Some(acknowledged));
     }
     let logged = nodes.logged(0);
-    assert!(logged.contains("lives on what room there is"), "{logged}");
+    assert!(logged.contains("disk space is low; this node rejects client writes"), "{logged}");
     make_room(&mut nodes, 0);
     until_so("a write to be taken again", || write(&nodes, 0, "k", "there is room").is_ok());
     assert_eq!(get(&nodes, &[0], "k"), Some(("there is room".to_owned(), acknowledged + 1)));

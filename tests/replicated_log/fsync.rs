@@ -65,7 +65,7 @@ fn a_sync_that_fails_stops_the_node_and_nothing_is_acknowledged_after_it() {
         let acknowledged = write_until_it_ends(&mut nodes, 10 * OPERATIONS);
         assert!(acknowledged < 10 * OPERATIONS, "sync {sync} did not fail");
         let logged = nodes.logged(0);
-        assert!(logged.contains("the store failed, so this node stops"), "{logged}");
+        assert!(logged.contains("stopping after a storage failure"), "{logged}");
         let syncs = fs::read_to_string(trace(&nodes)).unwrap();
         // A thread that strace leaves while the process ends has a line without a call.
         let last = syncs.lines().rfind(|line| line.contains("sync("));

@@ -66,7 +66,7 @@ fn a_node_alone_with_a_damaged_entry_serves_nothing_until_a_person_gives_the_ent
     let options = ReadOptions { deadline_ms: Some(1500), ..ReadOptions::default() };
     let refused = fault(nodes.client(0).call::<_, super::Got>("kv.get", &("k1", options)));
     assert_eq!(refused.code, UNAVAILABLE.code, "{refused:?}");
-    let missing = format!("{} lacks the entries {} to", nodes.ports.at(0), memory.gaps[0].first);
+    let missing = format!("{} is missing log entries {} to", nodes.ports.at(0), memory.gaps[0].first);
     for part in [&missing, "synod recover"] {
         assert!(refused.string.contains(part), "{}", refused.string);
     }
@@ -77,7 +77,7 @@ fn a_node_alone_with_a_damaged_entry_serves_nothing_until_a_person_gives_the_ent
     let asked = synod(&["recover", dir]);
     assert_eq!(asked.code, Some(1), "{}", asked.stderr);
     assert!(
-        asked.stdout.contains(&format!("the entries {first} to")) && asked.stdout.contains("--yes"),
+        asked.stdout.contains(&format!("log entries {first} to")) && asked.stdout.contains("--yes"),
         "{}",
         asked.stdout
     );
@@ -148,7 +148,7 @@ fn a_directory_that_cannot_be_looked_into_is_told_why() {
             let ran = synod(&[command, path.to_str().unwrap()]);
             assert_eq!(ran.code, Some(2), "{command} {path:?}");
             let said = ran.stdout + &ran.stderr;
-            assert!(said.contains(why) && !said.contains("not a node's directory"), "{command}: {said}");
+            assert!(said.contains(why) && !said.contains("not a data directory"), "{command}: {said}");
         }
     }
     // So that it can be removed.
@@ -211,7 +211,7 @@ fn an_older_row_of_the_epochs_is_noticed() {
         .unwrap();
     drop(connection);
     nodes.start(first);
-    assert!(nodes.logged(first).contains("damage in log_epoch"), "{}", nodes.logged(first));
+    assert!(nodes.logged(first).contains("corruption in log_epoch"), "{}", nodes.logged(first));
     becomes_whole(&nodes, first);
     assert_eq!(get(&nodes, &all, "k"), Some(("2".to_owned(), 2)));
     assert!(nodes.status(first).memory.incarnation > 0);
@@ -272,7 +272,7 @@ fn a_directory_that_was_set_back_as_a_whole_is_told_so_by_the_others() {
     until_so("the node to hear that its disk was set back", || nodes.status(2).memory.incarnation > 0);
     becomes_whole(&nodes, 2);
     wait_until_caught_up(&nodes, 2, &all);
-    assert!(nodes.logged(2).contains("its disk was set back or wiped"), "{}", nodes.logged(2));
+    assert!(nodes.logged(2).contains("this node's disk was rolled back or wiped"), "{}", nodes.logged(2));
     assert_eq!(get(&nodes, &all, "k"), Some(("2".to_owned(), 2)));
     nodes.all_learn("colour", "red");
 }
