@@ -111,7 +111,7 @@ fn it_uses_no_more_keys_than_the_cluster_allows() {
     let address = format!("127.0.0.1:{}", nodes.ports.first());
     let ran = Ran::of(&mut synod(&["--connect", &address, "--keys", "51"]), "");
     assert!(ran.ended_with(2).is_empty());
-    ran.complains(&["51 keys (--keys) are more than the cluster's limit of 50"]);
+    ran.complains(&["51 keys (--keys) exceed the cluster's limit of 50"]);
     load(&nodes, "--workload mixed --keys 50", puts);
     let listed: Listed = client(&nodes).call("kv.list", &("",)).unwrap();
     assert_eq!(listed.entries.len(), 50);
@@ -126,7 +126,7 @@ fn its_own_nodes_and_their_directory_are_gone_at_the_end() {
         until_measured(|| Ran::of(synod(&own).args(["--seconds", "0.2", "--warm-up", "0", "--clients", "2"]), ""));
     let lines = ran.good();
     assert!(lines[0].contains("'put' from 2 clients, 256 bytes each, 3 nodes"), "{lines:?}");
-    assert!(lines[1].contains("operations a second") && lines[1].ends_with(" 0 errors"), "{lines:?}");
+    assert!(lines[1].contains("operations per second") && lines[1].ends_with(" 0 errors"), "{lines:?}");
     assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
 
     // Also if it is told to end early.
@@ -189,7 +189,7 @@ fn what_traces_cost_is_measured_in_turns() {
     let words = ["--connect", &address, "--trace-cost", "--seconds", "4", "--warm-up", "0", "--clients", "4", "--json"];
     // It gives up if a slice has none all the same, or if a node is slow to switch its trace.
     let ran = until("a run that no node holds up", || {
-        Some(Ran::of(&mut synod(&words), "")).filter(|ran| ran.code != Some(3) && !ran.stderr.contains("no answer: "))
+        Some(Ran::of(&mut synod(&words), "")).filter(|ran| ran.code != Some(3) && !ran.stderr.contains("no response: "))
     });
     let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
     for (values, count) in [("with", 24), ("without", 24), ("ratios", 12)] {

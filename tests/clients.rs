@@ -169,9 +169,9 @@ fn long_numbers_are_taken_back_as_they_were_given() {
         let fault = read::<Value>(&answer(&nodes, "kv.cas", &["x", long, "y"])).unwrap_err();
         assert!(fault.string.contains("not 3000000000"), "{long}: {fault}");
         let fault = read::<Value>(&answer(&nodes, "board.strong.delete", &[long])).unwrap_err();
-        assert!(fault.string.contains("no post 3000000000"), "{long}: {fault}");
+        assert!(fault.string.contains("post 3000000000 not found"), "{long}: {fault}");
         let fault = read::<Value>(&answer(&nodes, "kv.watch", &["x", long, "<int>0</int>"])).unwrap_err();
-        assert!(fault.string.contains("the position 3000000000 is not"), "{long}: {fault}");
+        assert!(fault.string.contains("position 3000000000 does not belong"), "{long}: {fault}");
     }
 }
 
@@ -257,16 +257,17 @@ fn the_fault_about_a_large_value_says_what_was_counted() {
     ] {
         let fault = read::<Value>(&answer(&nodes, method, params)).unwrap_err();
         assert_eq!(fault.code, TOO_LARGE.code, "{method}: {fault}");
-        for said in ["larger than 1048576 bytes in its XML-RPC form", "text of 900000 bytes has 4050017 there"] {
+        for said in ["larger than 1048576 bytes when encoded as XML-RPC", "string of 900000 bytes encodes to 4050017,"]
+        {
             assert!(fault.string.contains(said), "{method}: {fault}");
         }
     }
     let bytes = Value::Base64(vec![0; 900_000]);
     let large = fault(nodes.client(0).call::<_, Value>("kv.put", &("x", bytes)));
-    assert!(large.string.contains("the 900000 bytes are 1200017 there"), "{large}");
+    assert!(large.string.contains("the 900000 bytes encode to 1200017 as base64"), "{large}");
     let list = Value::Array(vec![Value::Int(1); 50_000]);
     let large = fault(nodes.client(0).call::<_, Value>("kv.put", &("x", list)));
-    assert!(large.string.contains("it has 1350028 there"), "{large}");
+    assert!(large.string.contains("it encodes to 1350028,"), "{large}");
 }
 
 #[test]

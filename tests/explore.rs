@@ -138,7 +138,7 @@ fn simulated_nodes_repeat_the_races_of_real_ones() {
 fn b_wins_becomes_bb_wins_by_the_choices_of_the_guide() {
     assert!(Session::open(&recorded("BB_wins")).unwrap().0.has_reached(Goal::SecondWins));
     let (mut session, notes) = Session::open(&recorded("B_wins").replace("800", "910")).unwrap();
-    assert!(notes[0].starts_with("Here, 9100 is 8000"), "{notes:?}");
+    assert!(notes[0].starts_with("Nodes are renamed: 9100 is 8000"), "{notes:?}");
     assert_eq!(cells(&session, "decided"), ["'red'"; 5]);
     let found = session.find_nearby(Goal::SecondWins).unwrap();
     let lines: Vec<String> = found.choices.iter().map(Choice::to_string).collect();
@@ -183,26 +183,26 @@ fn a_person_can_take_over_from_a_seed_of_each_protocol() {
 #[test]
 fn a_wrong_file_is_refused_with_its_line() {
     for (lines, says) in [
-        ("raft 3", "line 2: 'raft' is no protocol"),
-        ("paxos 16", "line 2: '16' is no number from 1 to 15"),
-        ("log 3;mistake broken-promise", "line 3: broken-promise is a mistake of paxos"),
+        ("raft 3", "line 2: unknown protocol 'raft'"),
+        ("paxos 16", "line 2: expected a number from 1 to 15, got '16'"),
+        ("log 3;mistake broken-promise", "line 3: mistake broken-promise applies to paxos"),
         ("paxos 3;seed 1 999999999 all", "line 3: a seed can be opened with at most"),
-        ("paxos 3;# a comment;crash 8003", "line 4: 8003 is none of the 3 nodes"),
-        ("paxos 3;cut 8000 7", "7 is none of the 3 nodes"),
+        ("paxos 3;# a comment;crash 8003", "line 4: node 8003 not found among the 3 nodes"),
+        ("paxos 3;cut 8000 7", "node 7 not found among the 3 nodes"),
         ("paxos 3;crash 8000;propose 8000 x", "8000 is down"),
-        ("paxos 3;propose 8000", "needs a text"),
-        ("paxos 3;write 8000", "paxos takes no such 'write'"),
+        ("paxos 3;propose 8000", "needs an argument"),
+        ("paxos 3;write 8000", "paxos does not support this 'write' call"),
         ("paxos 3;drop 8000 8001 Prepare 1.8000", "no Prepare 1.8000 from 8000 to 8001 is in flight"),
-        ("paxos 3;tick 99999", "no number from 1 to 1000"),
+        ("paxos 3;tick 99999", "expected a number from 1 to 1000"),
         ("paxos 3;replay 5", "needs a run with a seed"),
-        ("paxos 3;dance", "'dance' is no choice"),
+        ("paxos 3;dance", "unknown choice 'dance'"),
     ] {
         let error = Session::open(&format!("synod-run 1\ncluster {}", lines.replace(';', "\n"))).unwrap_err();
         assert!(error.contains(says), "{lines}: {error}");
     }
     let ran = Shell::bare().with(["explore", "/dev/null"]).run("");
     ran.ended_with(2);
-    ran.complains(&["/dev/null: this is neither a trace nor a saved run"]);
+    ran.complains(&["/dev/null: expected a trace, or a saved run"]);
 }
 
 /// Whether a run shows what an exhibit is there for.
@@ -244,11 +244,11 @@ fn the_program_lists_and_shows_the_museum() {
     assert!(EXHIBITS.iter().all(|it| list.good().iter().any(|line| line.contains(it.name) && line.contains(it.title))));
     let shown = Shell::bare().with(["museum", "value-not-adopted"]).run("");
     assert_eq!(shown.good()[0], museum::find("value-not-adopted").unwrap().title);
-    for words in ["8002 has decided 'blue'", "This violates", "Accept 1.8002", "What the paper says"] {
+    for words in ["8002 has learned 'blue'", "This violates", "Accept 1.8002", "The rule in the paper"] {
         assert!(shown.stdout.contains(words), "no '{words}' in\n{}", shown.stdout);
     }
     assert_eq!(Shell::bare().commands(["museum value-not-adopted"]).good(), shown.good());
     let unknown = Shell::bare().with(["museum", "nothing"]).run("");
     unknown.ended_with(2);
-    unknown.complains(&["the museum has no 'nothing'"]);
+    unknown.complains(&["exhibit 'nothing' not found"]);
 }

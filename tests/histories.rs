@@ -44,9 +44,9 @@ fn what_clients_saw_while_nodes_were_killed_is_linearizable() {
     writeln!(file, r#"{{"type":"return","process":99,"time_ns":{later},"answer":"chosen","value":"a lie"}}"#).unwrap();
     let ran = checked(&path, &[]);
     let lines = ran.ended_with(1);
-    assert!(lines[0].starts_with("instance \"i0\": no order explains"), "{lines:#?}");
-    assert!(ran.stdout.contains("process 99 cannot have got 'chosen \"a lie\"' from decided"), "{lines:#?}");
-    assert!(ran.stdout.contains("No client had asked to write that before."), "{lines:#?}");
+    assert!(lines[0].starts_with("instance \"i0\": not linearizable"), "{lines:#?}");
+    assert!(ran.stdout.contains("process 99 cannot have received 'chosen \"a lie\"' from decided"), "{lines:#?}");
+    assert!(ran.stdout.contains("No client had requested that write before."), "{lines:#?}");
 }
 
 /// Clients propose and ask, each going from node to node, until two nodes have been killed and started again.
@@ -138,13 +138,11 @@ fn check_tells_valid_invalid_and_undecided_apart() {
     let ran = checked(&known("valid/key_one_cas_wins"), &[]);
     assert_eq!(
         ran.good(),
-        [
-            "valid: some order explains each object (1 objects, 5 operations, 0 of them with an unknown outcome; 0 others failed)"
-        ]
+        ["valid: every object is linearizable (1 objects, 5 operations, 0 of them indefinite; 0 others failed)"]
     );
     let ran = checked(&known("invalid/key_stale_read"), &[]);
     let lines = ran.ended_with(1);
-    assert!(lines[0].starts_with("key \"a\": no order explains"), "{lines:#?}");
+    assert!(lines[0].starts_with("key \"a\": not linearizable"), "{lines:#?}");
     assert!(lines.last().unwrap().starts_with("invalid: 1 of 2 objects ("), "{lines:#?}");
     assert_eq!(ran.stderr, "");
     let ran = checked(&known("valid/key_one_cas_wins"), &["--budget", "1"]);
@@ -158,7 +156,7 @@ fn check_tells_valid_invalid_and_undecided_apart() {
 fn check_says_why_it_did_not_check() {
     let ran = checked(&known("valid/no_such_history"), &[]);
     assert!(ran.ended_with(2).is_empty());
-    ran.complains(&["error: not checked: ", "no_such_history.jsonl", "cannot be read"]);
+    ran.complains(&["error: not checked: ", "no_such_history.jsonl", "cannot read"]);
     let text = fs::read_to_string(known("invalid/key_stale_read")).unwrap();
     let ran = Shell::bare().with(["check", "-"]).run(&text.replace("written", "eaten"));
     assert!(ran.ended_with(2).is_empty());

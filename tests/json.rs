@@ -187,19 +187,19 @@ fn what_cannot_be_read_is_a_problem_that_says_why() {
     let port = nodes.ports.at(0);
     let deep = "[".repeat(1 << 20);
     for (method, body, status, code, why) in [
-        ("status", "[", 400, -32700, "no JSON"),
-        ("status", &*deep, 400, -32600, "deeper than 64"),
-        ("status", r#""x""#, 400, -32600, "an array of parameters"),
-        ("kv.get", r#"{"key": "a", "key": "b"}"#, 400, -32600, "'key' is there twice"),
+        ("status", "[", 400, -32700, "invalid JSON"),
+        ("status", &*deep, 400, -32600, "depth exceeds the limit of 64"),
+        ("status", r#""x""#, 400, -32600, "an array of positional parameters"),
+        ("kv.get", r#"{"key": "a", "key": "b"}"#, 400, -32600, "duplicate member 'key'"),
         ("kv.get", r#"["a\u0000"]"#, 400, -32600, "U+0000"),
-        ("kv.put", r#"["a", 123456789012345678901]"#, 400, -32600, "beyond 64 bits"),
+        ("kv.put", r#"["a", 123456789012345678901]"#, 400, -32600, "does not fit in 64 bits"),
         ("kv.put", r#"["a", null]"#, 400, -32602, "nil"),
-        ("kv.put", r#"{"key": "a"}"#, 400, -32602, "'value' is missing: kv.put(key, value [, options])"),
-        ("kv.get", r#"{"key": "a", "name": "b"}"#, 400, -32602, "no parameter 'name'"),
+        ("kv.put", r#"{"key": "a"}"#, 400, -32602, "missing parameter 'value': kv.put(key, value [, options])"),
+        ("kv.get", r#"{"key": "a", "name": "b"}"#, 400, -32602, "unknown parameter 'name'"),
         ("kv.get", r#"["a", {"deadline": 5}]"#, 400, -32602, "deadline"),
         ("kv.get", r#"["a", {"deadline_ms": 99999}]"#, 400, i64::from(BAD_OPTION.code), "60000"),
         ("no.method", "[]", 404, -32601, "system.listMethods"),
-        ("restart", "", 403, 110, "for lab nodes"),
+        ("restart", "", 403, 110, "needs a lab node"),
     ] {
         let response = call(port, method, body);
         assert_eq!((response.status, problem(&response)), (status, code), "{response:?}");

@@ -58,7 +58,7 @@ fn each_subcommand_has_a_manual_page() {
     fs::write(&file, "").unwrap();
     let ran = man(&["--dir", file.to_str().unwrap()]);
     ran.ended_with(1);
-    ran.complains(&["cannot be written into", file.to_str().unwrap()]);
+    ran.complains(&["cannot write man pages to", file.to_str().unwrap()]);
 }
 
 #[test]

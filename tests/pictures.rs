@@ -173,7 +173,7 @@ fn long_runs_show_their_end() {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let picture = Picture::of(&trace(&words), Scope::Fitting, 10);
     assert!(picture.cut && picture.rows.len() == 10);
-    assert!(terminal::draw(&picture, 80).contains("what came before is left out"));
+    assert!(terminal::draw(&picture, 80).contains("earlier rows omitted"));
     assert!(Picture::of(&Trace { header: Header::of(vec![]), events: vec![] }, Scope::All, 5).rows.is_empty());
 }
 
@@ -248,7 +248,7 @@ fn a_narrow_terminal_loses_no_word() {
 fn a_picture_ends_with_the_last_answer_unless_a_client_still_waits() {
     let mut trace = recorded("BB_wins");
     let picture = Picture::of(&trace, Scope::Fitting, 500).until_answered();
-    assert!(picture.later > 0 && picture.rows.last().unwrap().label == "answers its client: blue");
+    assert!(picture.later > 0 && picture.rows.last().unwrap().label == "responds to client: blue");
     let refusal = trace.events.iter().position(|event| event.is(Kind::Receive, "Reject")).unwrap();
     trace.events.truncate(refusal);
     assert_eq!(Picture::of(&trace, Scope::Fitting, 500).until_answered().later, 0);

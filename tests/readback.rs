@@ -213,10 +213,10 @@ fn headroom_does_not_admit_deeper_values() {
         let (open, close) = ("<array><data><value>".repeat(levels - 1), "</value></data></array>".repeat(levels - 1));
         let value = Stored::new(&format!("{open}<int>1</int>{close}"));
         let refused = fault(nodes.client(0).call::<_, Wrote>("kv.put", &("deep", value)));
-        assert_eq!((refused.code, &*refused.string), (-32600, "values nest deeper than 64, the limit"), "{levels}");
+        assert_eq!((refused.code, &*refused.string), (-32600, "nesting depth exceeds the limit of 64"), "{levels}");
         let params = format!("[\"deep\", {}1{}]", "[".repeat(levels - 1), "]".repeat(levels - 1));
         let body = post(nodes.ports.first(), "/v1/kv.put", &params, &["Content-Type: application/json"]).body;
-        assert!(body.contains("-32600") && body.contains("deeper than 64"), "{levels}: {body}");
+        assert!(body.contains("-32600") && body.contains("depth exceeds the limit of 64"), "{levels}: {body}");
     }
     assert!(!nodes.call::<Got>(0, "kv.get", &("deep",)).found);
 }

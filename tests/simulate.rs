@@ -23,7 +23,7 @@ fn seeds_that_hold_are_summed_up() {
     let ran = sim("--seeds 20 --protocol paxos --steps 300");
     let lines = ran.good();
     assert_eq!(lines.last(), Some(&"All invariants held in 20 seeds."));
-    for words in ["loss", "crash", "ballots", "instances chosen", "protocol steps a second on each core"] {
+    for words in ["loss", "crash", "ballots", "instances chosen", "protocol steps per second per core"] {
         assert!(ran.stdout.contains(words), "no '{words}' in\n{}", ran.stdout);
     }
     assert!(!ran.stdout.contains("trace hash"), "{}", ran.stdout);
@@ -45,9 +45,9 @@ fn shards_share_the_seeds() {
         (lines[0], lines[lines.len() - 1])
     });
     let expected = [
-        ("The seeds of this shard are 5 to 7.", "All invariants held in 3 seeds."),
-        ("The seeds of this shard are 8 to 10.", "All invariants held in 3 seeds."),
-        ("The seeds of this shard are 11 to 14.", "All invariants held in 4 seeds."),
+        ("This shard runs seeds 5 to 7.", "All invariants held in 3 seeds."),
+        ("This shard runs seeds 8 to 10.", "All invariants held in 3 seeds."),
+        ("This shard runs seeds 11 to 14.", "All invariants held in 4 seeds."),
     ];
     assert_eq!(lines, expected);
 }
@@ -89,7 +89,7 @@ fn overlays_fail_in_small_and_are_measured_in_large() {
     let ran = sim("--protocol overlay --seeds 2");
     assert_eq!(ran.good().last(), Some(&"All invariants held in 2 seeds."));
     let [one, same] = ["--protocol overlay --nodes 20 --seed 3"; 2].map(sim);
-    for words in ["½ log2 n", "a join moves", "gone in one moment", "no lookup was lost while 20 %"] {
+    for words in ["½ log2 n", "moved per join", "failing at once", "no lookup was lost while 20 %"] {
         assert!(one.stdout.contains(words), "no '{words}' in\n{}", one.stdout);
     }
     // All but the last line of figures, which has the time.
@@ -100,8 +100,8 @@ fn overlays_fail_in_small_and_are_measured_in_large() {
 #[test]
 fn mistakes_exit_with_2() {
     for (line, says) in [
-        ("--faults fire", "no fault"),
-        ("--protocol raft", "no protocol"),
+        ("--faults fire", "unknown fault"),
+        ("--protocol raft", "unknown protocol"),
         ("--seeds x", "invalid"),
         ("--nodes 16", "at most 15 nodes"),
         ("--protocol overlay --nodes 16 --seeds 2", "with one --seed"),

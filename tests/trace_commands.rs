@@ -138,7 +138,7 @@ fn races_are_drawn_explained_and_saved() {
     }
     let objects = objects(sandbox.shell(), &script);
     for (race, says) in races.into_iter().zip([
-        "begins by then, and that they promise and accept its ballot",
+        "only had to start by then, with those nodes promising and accepting its ballot",
         "A simulation of that order chooses 'blue'.",
         "A simulation of that order chooses 'red'.",
         "a majority, and it is chosen.",
@@ -185,11 +185,11 @@ fn events_have_names_that_can_be_compared() {
     let says = |text: &str| format!("{one} happened before {other}: {text}");
     assert_eq!(compare(one, &other).good()[2], says("it may have caused it."));
     assert_eq!(compare(&other, one).good()[2], says("it may have caused it."));
-    assert_eq!(compare(one, one).good()[2], format!("{one} and {one} are one event."));
-    compare(one, "1:1").complains(&["no event 1:1 is kept"]);
+    assert_eq!(compare(one, one).good()[2], format!("{one} and {one} are the same event."));
+    compare(one, "1:1").complains(&["event 1:1 not found"]);
     let strange = shell().commands(["diagram picture.bmp"]);
     assert_eq!(strange.code, Some(2));
-    strange.complains(&["ends in .png, .pdf, .svg, .html, .mmd"]);
+    strange.complains(&["must end in .png, .pdf, .svg, .html, .mmd"]);
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn a_lost_leader_is_explained_and_so_is_a_write() {
     let mut ask = |command: &str| -> Json { serde_json::from_str(&session.tell(command, "{")[0]).unwrap() };
     ask("put color red");
     let told = lines(&ask("explain"), "explanation");
-    assert!(told.contains("it became entry") && told.contains("a majority: the entry is chosen for good"), "{told}");
+    assert!(told.contains("it became entry") && told.contains("a majority: the entry is committed"), "{told}");
     let leader = ask("leader")["leader"].clone();
     ask(&format!("crash {leader}"));
     until_so("another leader", || {
@@ -207,13 +207,13 @@ fn a_lost_leader_is_explained_and_so_is_a_write() {
         now.is_u64() && *now != leader
     });
     let told = lines(&ask("explain"), "explanation");
-    assert!(told.contains(&format!(" no longer heard {leader}")) && told.contains(" won: "), "{told}");
+    assert!(told.contains(&format!(" lost contact with {leader}")) && told.contains(" won: "), "{told}");
     assert!(told.contains(&format!("{leader} crashed")) && told.contains("promised it, "), "{told}");
     let drawn = ask("diagram");
     let drawn = drawn["diagram"].as_str().unwrap();
     assert!(drawn.contains("crashes") && drawn.contains("leads, epoch") && !drawn.contains("dht."), "{drawn}");
     let told = lines(&ask("explain roles"), "explanation");
-    assert!(told.contains("A proposer takes") && told.contains("try 'B_wins'"), "{told}");
+    assert!(told.contains("A proposer runs ballots") && told.contains("run 'B_wins'"), "{told}");
     session.leave();
 }
 
@@ -236,7 +236,7 @@ fn the_election_is_explained_at_once_and_with_the_first_write_after_it() {
         ask(&format!("crash {}", sandbox.port(0)));
     }
     let told = lines(&ask("explain ballots"), "explanation");
-    assert!(told.contains("3 promises, '5', chosen in it"), "{told}");
+    assert!(told.contains("3 promises, '5', chosen in this ballot"), "{told}");
     session.leave();
 }
 
@@ -256,17 +256,17 @@ fn slides_have_their_size_their_theme_and_their_text() {
     // Digits are equally wide, so only drawn text can make these differ.
     assert!(light != png("--size 640x360 --names 9000,9001,9002,9003,9004"));
     let (ran, _) = draw("race.png", "--size 640x360 --names 日,b,c,d,e");
-    assert!(ran.stdout.contains("The font lacks") && ran.stderr.is_empty(), "{ran:?}");
-    assert!(!draw("race.png", "--size 640x360").0.stdout.contains("The font lacks"));
+    assert!(ran.stdout.contains("missing from the font") && ran.stderr.is_empty(), "{ran:?}");
+    assert!(!draw("race.png", "--size 640x360").0.stdout.contains("missing from the font"));
     let text = |name, options| String::from_utf8_lossy(&draw(name, options).1).into_owned();
     let pdf = text("race.pdf", "--size 1280x720");
     assert!(pdf.starts_with("%PDF") && pdf.contains("/MediaBox [0 0 960 540]") && pdf.contains("DejaVuSans"));
-    assert!(text("race.mmd", "").ends_with("answers its client: red\n"));
+    assert!(text("race.mmd", "").ends_with("responds to client: red\n"));
     assert!(text("race.mmd", "--all").len() > text("race.mmd", "").len());
     for (name, options, complaint) in [
-        ("no.png", "--size 9x9", "a size looks like 1280x720"),
-        ("no.png", "--names A,B", "5 nodes need 5 names"),
-        ("no.png", "--drak", "there is no option '--drak'"),
+        ("no.png", "--size 9x9", "expected a size such as 1280x720"),
+        ("no.png", "--names A,B", "expected 5 comma-separated names"),
+        ("no.png", "--drak", "unknown option '--drak'"),
         ("no.html", "--size 800x600", "--size needs a file"),
         ("no.mmd", "--dark", "--dark needs a file"),
     ] {

@@ -138,7 +138,7 @@ fn the_plain_routes_answer_with_what_became_of_it() {
     assert_eq!(get(port, "/nothing", &[]).status, 404);
     assert_eq!(get(port, "/panel/nothing", &[]).status, 404);
     assert!(get(port, "/panel/keys", &[]).body.contains("There are no keys"));
-    assert!(get(port, "/board", &[HTML]).body.contains("<h1>The strong board</h1>"));
+    assert!(get(port, "/board", &[HTML]).body.contains("<h1>Replicated board</h1>"));
     assert!(get(port, "/RPC2", &[]).body.contains("<h2 id=\"propose\">"));
     let style = get(port, "/assets/style.css", &[]);
     assert_eq!((style.status, style.header("Content-Type")), (200, Some("text/css; charset=utf-8")));
@@ -149,12 +149,12 @@ fn every_node_has_the_guide() {
     let nodes = Nodes::lab(1);
     let port = nodes.ports.at(0);
     for (path, text) in [
-        ("/guide", "<a href=\"/guide/operating\">Running nodes for service</a>"),
+        ("/guide", "<a href=\"/guide/operating\">Running in production</a>"),
         ("/guide/", "<a href=\"/guide/races\">"),
-        ("/guide/operating", "<h1>Running nodes for service</h1>"),
+        ("/guide/operating", "<h1>Running in production</h1>"),
         ("/guide/races", "<td><code>A_wins &lt;p1&gt; &lt;p2&gt; &lt;v1&gt; &lt;v2&gt;</code></td>"),
         ("/guide/races", "<a href=\"/guide/seeing\">Diagrams and explanations</a>"),
-        ("/guide/breaking", "hear only each other: a majority.\nsynod&gt; set value 5 on 8000"),
+        ("/guide/breaking", "8002, 8003, 8004 (a majority).\nsynod&gt; set value 5 on 8000"),
     ] {
         let page = get(port, path, &[]);
         assert_eq!((page.status, page.header("Content-Type")), (200, Some("text/html; charset=utf-8")), "{page:?}");
@@ -290,7 +290,7 @@ fn a_node_says_whether_it_can_serve_and_why_not() {
     assert_eq!(get(nodes.ports.at(0), "/livez", &[]).status, 200, "it lives");
     let page = until("the page to notice", || {
         let page = get(nodes.ports.at(0), "/dashboard", &[HTML]);
-        page.body.contains("1 of 3 up, this node hears 1, no majority").then_some(page)
+        page.body.contains("1 of 3 up, this node reaches 1, no majority").then_some(page)
     });
     assert!(page.body.contains("</span> down</td>"), "{}", page.body);
     let refused = post(nodes.ports.at(0), "/board", "entry=x", &[]);
@@ -413,14 +413,14 @@ fn a_nodes_log_is_lines_of_json_where_it_goes_to_a_file() {
     get(port, "/", &[HTML, "Host: evil.example"]);
     let line = until("a line that tells of it", || {
         let log = nodes.logged(0);
-        log.lines().find(|line| line.contains("is refused: 403")).map(str::to_owned)
+        log.lines().find(|line| line.contains("rejected a request from ") && line.contains(": 403 ")).map(str::to_owned)
     });
     let line: Value = serde_json::from_str(&line).unwrap();
     assert_eq!(
         (line["level"].as_str(), line["target"].as_str()),
         (Some("DEBUG"), Some("synod::rpc::http::connection"))
     );
-    assert!(line["thread"].as_str().unwrap().starts_with("door-"), "{line}");
+    assert!(line["thread"].as_str().unwrap().starts_with("http-"), "{line}");
     let log = nodes.logged(0);
     let whole = log.lines().take(log.lines().count().saturating_sub(1));
     whole.for_each(|line| assert!(serde_json::from_str::<Value>(line).is_ok(), "{line}"));
@@ -441,7 +441,7 @@ fn the_eventual_board_has_the_same_routes() {
     until_so("the post to come", || shows("sooner"));
     assert_eq!(post(there, &location, "entry=later&delete=0", &[]).status, 200);
     until_so("the change", || shows("later"));
-    assert!(get(there, "/eventual", &[HTML]).body.contains("<h1>The eventual board</h1>"));
+    assert!(get(there, "/eventual", &[HTML]).body.contains("<h1>Eventual board</h1>"));
     assert_eq!(post(here, &location, "delete=1", &[]).status, 200);
     until_so("the deletion", || !shows("later"));
     for path in ["/eventual/7/", "/eventual/x/", "/eventual/99999.1/"] {
@@ -478,9 +478,9 @@ fn links_fail_by_the_forms_of_a_lab_only() {
         let answer = post(one, "/lab", &form, &[]);
         assert_eq!(answer.status, status, "{form}: {answer:?}");
     }
-    until_so("both faults", || get(other, "/panel/faults", &[]).body.contains("2 links fail"));
+    until_so("both faults", || get(other, "/panel/faults", &[]).body.contains("Faulty links: 2"));
     assert_eq!(post(other, "/lab", "do=heal", &[]).status, 200);
-    until_so("no fault", || get(one, "/panel/faults", &[]).body.contains("All links are whole"));
+    until_so("no fault", || get(one, "/panel/faults", &[]).body.contains("All links are healthy"));
     assert_eq!(post(one, "/lab", "do=elect", &[]).status, 200);
 
     let service = Nodes::service(1);
@@ -501,8 +501,8 @@ fn the_run_is_the_last_proposal_of_any_node_until_a_restart() {
     run("", "Nothing has happened yet");
     nodes.propose(1, "<i>first", "default");
     nodes.propose(2, "second", "other");
-    assert!(!run("", "knows <bdi>second").contains("&gt;first"));
-    let first = run("instance=default", "knows <bdi>&lt;i&gt;first");
+    assert!(!run("", "learned <bdi>second").contains("&gt;first"));
+    let first = run("instance=default", "learned <bdi>&lt;i&gt;first");
     assert!(!first.contains("<i>") && !first.contains("dht."), "{first}");
     until_so("an unchanged run not to be sent again", || {
         let whole = run("", "data-version");

@@ -27,13 +27,13 @@ fn an_instance_is_told_with_its_reason() {
         ("1red - - - -", Outcome::Open, "'red' or its own value, depending"),
         ("1red 1red 2blue - -", Outcome::Open, "No value is chosen yet"),
         ("1red 1red 2blue - -", Outcome::Open, "'blue' or 'red', depending"),
-        ("1red 1red 1red x x", Outcome::Chosen, "no node that answers knows it yet"),
+        ("1red 1red 1red x x", Outcome::Chosen, "no reachable node has learned it yet"),
         // Round 1 may have had a majority before round 2 replaced one of its votes.
-        ("1red 1red 2red - -", Outcome::Open, "No value is seen to be chosen"),
+        ("1red 1red 2red - -", Outcome::Open, "No value is known to be chosen"),
         (
             "1red - - x x",
             Outcome::Open,
-            "what 4 and 5 accepted cannot be seen. The next proposer will propose 'red', whichever",
+            "the acceptor state of 4 and 5 is unknown. The next proposer will propose 'red', whichever",
         ),
         ("- - - x x", Outcome::Open, "No value is chosen yet"),
         ("- - x x x", Outcome::Undecidable, "needs 3 acceptors, and no proposer reaches more than 2"),
@@ -62,7 +62,10 @@ fn only_the_centre_of_a_star_decides() {
     star.cut = (2..=5).flat_map(|from| (2..from).map(move |to| (from, to))).collect();
     let sides = star.xray().sides;
     assert_eq!(sides.len(), 1);
-    assert_eq!(sides[0].findings[0].text, "1 can decide: 5 of 5 votes in reach, 3 needed. A crash of 1 ends that.");
+    assert_eq!(
+        sides[0].findings[0].text,
+        "1 can choose a value: 5 of 5 voters reachable, 3 needed. Does not tolerate a crash of 1."
+    );
 }
 
 proptest! {
@@ -90,24 +93,27 @@ fn until_xray_says(port: u16, texts: &[&str]) {
 fn the_shell_sees_sides_and_a_choice_that_no_node_knows() {
     let mut nodes = Nodes::lab(3);
     let [a, b, c] = [0, 1, 2].map(|node| nodes.ports.at(node));
-    until_xray_says(a, &["Each node can decide: 3 of 3 votes in reach, 2 needed. No single crash"]);
+    until_xray_says(
+        a,
+        &["Each node can choose a value: 3 of 3 voters reachable, 2 needed. Tolerates any single crash"],
+    );
     nodes.all().for_each(|node| nodes.hold(node, "learn", nodes.all().filter(|&to| to != node)));
     nodes.hold(0, "commit", [1, 2]);
     nodes.propose(0, "red", "default");
-    until_xray_says(b, &[&format!("'red' is chosen. That is known to {a}.")]);
+    until_xray_says(b, &[&format!("'red' is chosen. It has been learned by {a}.")]);
     until_so("all to accept", || {
         nodes.all().all(|node| nodes.row(node, "default").is_some_and(|row| row.accepted_value.is_some()))
     });
     nodes.kill(0);
-    let critical = format!("A crash of any one of {b} and {c} ends that.");
-    until_xray_says(b, &["'red' is chosen, but no node that answers knows it yet", &critical]);
+    let critical = format!("Does not tolerate a crash of any one of {b} and {c}.");
+    until_xray_says(b, &["'red' is chosen, but no reachable node has learned it yet", &critical]);
     let ran = Shell::connect(b).commands([format!("cut {b} -> {c}"), "xray other".to_owned()]);
-    assert!(ran.good().contains(&&*format!("The side of {c}")), "{}", ran.stdout);
-    assert!(ran.stdout.contains("Instance other: No value can be decided now."), "{}", ran.stdout);
+    assert!(ran.good().contains(&&*format!("Partition: {c}")), "{}", ran.stdout);
+    assert!(ran.stdout.contains("Instance other: No value can be chosen now."), "{}", ran.stdout);
 }
 
 #[test]
 fn in_service_the_heartbeats_tell_the_links() {
     let nodes = Nodes::service(3);
-    until_xray_says(nodes.ports.at(0), &["Each node can lead: 3 of 3 votes in reach"]);
+    until_xray_says(nodes.ports.at(0), &["Each node can lead: 3 of 3 voters reachable"]);
 }

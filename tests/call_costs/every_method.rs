@@ -186,7 +186,7 @@ fn violation(case: &Case, fault: Option<&Fault>) -> Option<String> {
     let is_right = match fault {
         None => !case.is_above,
         Some(fault) if case.is_above => refusals.contains(&fault.code),
-        Some(fault) if fault.code == INTERNAL_ERROR => fault.string.contains("left out"),
+        Some(fault) if fault.code == INTERNAL_ERROR => fault.string.contains("result was omitted"),
         Some(fault) => !fault.string.contains("pass at most"),
     };
     let side = if case.is_above { "above" } else { "at" };

@@ -27,10 +27,10 @@ const FAULTS: &str = "loss,duplication,delay,reorder,cut,pause,crash,tear,sync,c
 type Form = (&'static str, fn(&Evidence<'_>, &[&str]) -> bool);
 
 const BALLOTS: &[Form] = &[
-    ("Ballot <b>: <n> began it(?: for a client that wanted <v>)?.", |e, w| {
+    ("Ballot <b>: <n> started it(?: for a client that proposed <v>)?.", |e, w| {
         owner(w[0]) == node(w[1]) && (w[2].is_empty() || e.was_asked(node(w[1]), w[2], e.begun(w[0])))
     }),
-    ("It got promises from <l>: (a|no) majority.", |e, w| {
+    ("It received promises from <l>: (a|no) majority.", |e, w| {
         e.promises(&e.ballot).into_keys().eq(nodes(w[0])) && is_majority(e, w[0]) == (w[1] == "a")
     }),
     ("It sent no Accept.", |e, _| e.value(&e.ballot).is_none()),
@@ -41,7 +41,7 @@ const BALLOTS: &[Form] = &[
         proposed(e, w) && e.promises(&e.ballot).values().all(Option::is_none)
     }),
     (
-        r"A reported value may be chosen already, so <n> had to adopt <v>(?: \(from the highest ballot, <b>\))?(?: instead of <v>)?.",
+        r"A reported value may already be chosen, so <n> had to adopt <v>(?: \(from the highest ballot, <b>\))?(?: instead of <v>)?.",
         |e, w| {
             let highest = e.promises(&e.ballot).into_values().flatten().max_by_key(|(ballot, _)| parse_ballot(ballot));
             proposed(e, w)
@@ -56,8 +56,8 @@ const BALLOTS: &[Form] = &[
             && nodes(w[4]) == &e.accepted(&e.ballot) - &nodes(w[0])
     }),
     (
-        "At first <l> accepted <v>: no majority. Then ballot <b> overtook this one, and only after that <l> accepted too\
-         (?:, having promised no higher ballot yet: a second majority, for the same value)?.",
+        "At first <l> accepted <v>: no majority. Then ballot <b> overtook this one, and only afterwards <l> also \
+         accepted(?:, having not yet promised a higher ballot: a second majority for the same value)?.",
         |e, w| {
             let early = e.accepted_before(&e.ballot, e.chosen().map_or(0, |(_, end)| end));
             let is_higher = |it: &Event| it.ballot() > parse_ballot(&e.ballot);
@@ -70,7 +70,7 @@ const BALLOTS: &[Form] = &[
                 && (nodes(w[3]), nodes(w[0])) == (&e.accepted(&e.ballot) - &early, early)
         },
     ),
-    ("<l> accepted <v>: this majority confirms the choice of <b>.", |e, w| {
+    ("<l> accepted <v>: this majority confirms the value chosen in <b>.", |e, w| {
         accepted(e, w) && is_majority(e, w[0]) && is_chosen(e, w[2], w[1]) && w[2] != e.ballot
     }),
     ("(No node) accepted <v>.", accepted),
@@ -78,28 +78,28 @@ const BALLOTS: &[Form] = &[
     ("<l> crashed while writing the acceptance, which may be lost.", |e, w| {
         each(w[0], |node| e.of(Save, "Accept", &e.ballot).any(|(at, by, _)| by == node && e.is_interrupted(at)))
     }),
-    ("<l> refused, having promised <b>(?:, a later ballot of <n> itself)?.", |e, w| {
+    ("<l> rejected it, having promised <b>(?:, a later ballot of <n> itself)?.", |e, w| {
         let own = Some(owner(w[1])).filter(|&node| node == owner(&e.ballot));
         let refused =
             |node| e.of(Send, "Reject", &e.ballot).any(|(_, by, it)| by == node && is(&it.about.promised, w[1]));
         each(w[0], refused) && w[2].parse().ok() == own
     }),
     // `check_explanation` counts the ballots.
-    (r"\d+ more ballots? follows?; 'explain ballots' lists all.", |_, _| true),
+    (r"\d+ more ballots? follows?; 'explain ballots' lists them all.", |_, _| true),
 ];
 
 const RESULTS: &[Form] = &[
-    ("No ballot was accepted by a majority, as far as was recorded.", |e, _| e.chosen().is_none()),
-    ("Yet <l> decided <v>.", learned),
+    ("The trace shows no ballot accepted by a majority.", |e, _| e.chosen().is_none()),
+    ("Yet <l> learned <v>.", learned),
     (
-        "So <v> is the value of <v>, chosen in <b> as soon as <l> had accepted it. No later ballot can change it: every \
-         majority shares a node with that one.",
+        "So <v> is the value of <v>, chosen in <b> as soon as <l> had accepted it. No later ballot can change \
+         it, because every majority intersects that one.",
         |e, w| {
             let mut later = e.all(Send, "Accept").filter(|(.., it)| it.ballot() > parse_ballot(w[2]));
             chose(e, &[w[3], w[0], w[2]]) && w[1] == e.instance && later.all(|(.., it)| is(&it.about.value, w[0]))
         },
     ),
-    ("<l> answered <v> to a client that had asked for another value.", |e, w| {
+    ("<l> returned <v> to a client that had proposed another value.", |e, w| {
         each(w[0], |node| {
             let mut answers = e.trace.events.iter().filter(|it| it.is(Tell, "Answered") && it.node == Some(node));
             answers.any(|it| is(&it.about.value, w[1]))
@@ -107,8 +107,8 @@ const RESULTS: &[Form] = &[
         })
     }),
     (
-        "Could <v> have won[?] When <b> began, <l> had accepted nothing. It was enough that they promise and accept <b> \
-         before any other message reaches them. A simulation of that order chooses <v>.",
+        "Could <v> have been chosen[?] When <b> started, <l> had accepted nothing. They only had to promise and accept \
+         <b> before receiving any other message. A simulation of that order chooses <v>.",
         |e, w| {
             let is_higher = |(at, by, it): (usize, u32, &Event)| {
                 at < e.begun(w[1]) && nodes(w[2]).contains(&by) && it.ballot() > parse_ballot(w[1])
@@ -119,9 +119,9 @@ const RESULTS: &[Form] = &[
         },
     ),
     (
-        "Could <v> have won[?] <l> had accepted nothing until <n> accepted <b>. It was enough that <n> begins by then, and \
-         that they promise and accept its ballot before any other message reaches them. A simulation of that order \
-         chooses <v>.",
+        "Could <v> have been chosen[?] <l> had accepted nothing until <n> accepted <b>. <n> only had to start by then, \
+         with those nodes promising and accepting its ballot before receiving any other message. A simulation of that \
+         order chooses <v>.",
         |e, w| {
             let branch = e.of(Save, "Accept", w[3]).find(|(_, by, _)| *by == node(w[2]));
             w[0] == w[5] && branch.is_some_and(|(at, ..)| could_win(e, w[0], node(w[4]), w[1], at))
@@ -131,13 +131,14 @@ const RESULTS: &[Form] = &[
 
 const QUESTIONS: &[Form] = &[
     ("In your last run <l> proposed.", |e, w| nodes(w[0]) == ballots(e).into_iter().map(owner).collect()),
-    ("As acceptors, <l> promised or accepted something.", |e, w| each(w[0], |node| e.promised(node).is_some())),
-    ("As learners, <l> learned what was chosen.", |e, w| {
+    ("As acceptors, <l> promised or accepted a ballot.", |e, w| each(w[0], |node| e.promised(node).is_some())),
+    ("As learners, <l> learned the chosen value.", |e, w| {
         nodes(w[0]) == e.all(Tell, "Decided").map(|it| it.1).collect()
     }),
     ("Your last run had <n> ballots?, in this order:", |e, w| w[0] == ballots(e).len().to_string()),
     (
-        "<b>: <n> promises?, (?:took no value|<v>)(, chosen in it)?(, accepted by no node)?(, accepted by a majority too)?",
+        "<b>: <n> promises?, (?:proposed no value|<v>)(, chosen in this ballot)?(, accepted by no node)?\
+         (, also accepted by a majority)?",
         |e, w| {
             e.promises(w[0]).len().to_string() == w[1]
                 && e.value(w[0]).unwrap_or_default() == w[2]
@@ -146,24 +147,24 @@ const QUESTIONS: &[Form] = &[
                 && (w[4].is_empty() || e.accepted(w[0]).is_empty())
         },
     ),
-    ("Of your <n> nodes <n> are a majority, and <n> may be down.", |e, w| {
+    ("With <n> nodes, a majority is <n>, so <n> may be down.", |e, w| {
         let all = e.trace.header.nodes.len();
         [all, e.majority(), all - e.majority()].map(|count| count.to_string()) == *w
     }),
-    ("In your last run no majority accepted the same ballot as far as was recorded.", |e, _| e.chosen().is_none()),
+    ("In your last run the trace shows no ballot accepted by a majority.", |e, _| e.chosen().is_none()),
     ("In your last run <l> chose <v> in <b>.", chose),
-    ("A majority accepted <b> too: <l> stood in it, promised <b>, and told of <v>.", |e, w| {
+    ("A majority also accepted <b>: of that majority, <l> promised <b> and reported <v>.", |e, w| {
         e.accepted(w[0]).len() >= e.majority()
             && each(w[1], |node| e.promises(w[2]).get(&node) == Some(&Some((w[0], w[3]))))
     }),
-    ("The higher ballot <b> was promised by <l>: <l> stood in both majorities, and told of <v>.", |e, w| {
+    ("The higher ballot <b> was promised by <l>: <l> belonged to both majorities and reported <v>.", |e, w| {
         let (promises, (chosen, end)) = (e.promises(w[0]), e.chosen().unwrap());
         parse_ballot(w[0]) > parse_ballot(chosen)
             && promises.keys().eq(&nodes(w[1]))
             && nodes(w[2]).is_subset(&e.accepted_before(chosen, end))
             && each(w[2], |node| promises[&node].is_some_and(|(_, value)| value == w[3]))
     }),
-    (r"In your last run <n> ballots got their promises and no majority for their Accepts: ([\d, .]+).", |e, w| {
+    (r"In your last run <n> ballots completed phase 1 but were not accepted by a majority: ([\d, .]+).", |e, w| {
         w[1].split(", ").count().to_string() == w[0]
             && w[1]
                 .split(", ")
@@ -171,18 +172,18 @@ const QUESTIONS: &[Form] = &[
     }),
     ("A majority accepted <b> before a higher ballot reached it.", |e, w| e.accepted(w[0]).len() >= e.majority()),
     // These name no event, and point to a race that shows one.
-    ("In your last run no proposer is seen to give up its own value. 'B_wins' shows one that does.", |_, _| true),
-    ("Your last run was no livelock: 'livelock 8000 8001 red blue' makes one.", |_, _| true),
+    ("In your last run no proposer is recorded as adopting another value. 'B_wins' shows one that does.", |_, _| true),
+    ("Your last run was not a livelock: 'livelock 8000 8001 red blue' creates one.", |_, _| true),
 ];
 
 const STEPS: &[Form] = &[
-    ("A client asks <l> to propose <v>.", |e, w| each(w[0], |node| e.was_asked(node, w[1], usize::MAX))),
-    ("<n> has accepted <v>, but has not heard that it is chosen.", |e, w| {
+    ("A client calls <l> to propose <v>.", |e, w| each(w[0], |node| e.was_asked(node, w[1], usize::MAX))),
+    ("<n> has accepted <v>, but has not learned that it is chosen.", |e, w| {
         is_unaware(e, w) && e.all(Save, "Accept").any(|(_, by, it)| by == node(w[0]) && is(&it.about.value, w[1]))
     }),
-    ("<n> has not heard that <v> is chosen.", is_unaware),
+    ("<n> has not learned that <v> is chosen.", is_unaware),
     ("<n> itself has not accepted this ballot yet.", |e, w| !e.accepted(&e.ballot).contains(&node(w[0]))),
-    ("<n> begins ballot <b>.", |e, w| e.of(Tell, "Proposing", w[1]).any(|it| it.1 == node(w[0]))),
+    ("<n> starts ballot <b>.", |e, w| e.of(Tell, "Proposing", w[1]).any(|it| it.1 == node(w[0]))),
     (r"(\w+)\(<b>(?:, <v>)?\) from <l> (?:finally )?reaches <l>.", |e, w| {
         ["", e.value(w[1]).unwrap_or_default()].contains(&w[2])
             && each(w[4], |to| nodes(w[3]).contains(&to) || heard(e, w[0], (to, w[3]), |_| true))
@@ -200,21 +201,23 @@ const STEPS: &[Form] = &[
             })
         })
     }),
-    ("<l> promises? to refuse lower ballots.", |e, w| each(w[0], |node| e.promised(node) == parse_ballot(&e.ballot))),
+    ("<l> promises? to reject lower ballots.", |e, w| each(w[0], |node| e.promised(node) == parse_ballot(&e.ballot))),
     ("<l> accepts? <v>, having promised no higher ballot.", |e, w| {
         e.value(&e.ballot) == Some(w[1])
             && each(w[0], |node| e.accepted(&e.ballot).contains(&node) && e.promised(node) == parse_ballot(&e.ballot))
     }),
-    ("<l> refuses? the ballot, having promised <b>.", |e, w| {
+    ("<l> rejects? the ballot, having promised <b>.", |e, w| {
         parse_ballot(w[1]) > parse_ballot(&e.ballot) && each(w[0], |node| e.promised(node) == parse_ballot(w[1]))
     }),
-    ("<n> hears that <l> promised <b>, and had accepted (?:nothing|<v> in <b>).", |e, w| {
+    ("<n> receives Promise from <l> for <b>, reporting (?:nothing|<v> in <b>).", |e, w| {
         let reports =
             |it: &Event| [&it.about.value, &it.about.accepted].map(|it| it.as_deref().unwrap_or("")) == w[3..];
         w[2] == e.ballot && heard(e, "Promise", (node(w[0]), w[1]), reports)
     }),
-    ("<n> hears that <l> accepted <b>.", |e, w| w[2] == e.ballot && heard(e, "Accepted", (node(w[0]), w[1]), |_| true)),
-    ("<n> hears that <l> refused <b>, having promised <b>.", |e, w| {
+    ("<n> receives Accepted from <l> for <b>.", |e, w| {
+        w[2] == e.ballot && heard(e, "Accepted", (node(w[0]), w[1]), |_| true)
+    }),
+    ("<n> receives Reject from <l> for <b>, reporting a promise for <b>.", |e, w| {
         w[2] == e.ballot && heard(e, "Reject", (node(w[0]), w[1]), |it| is(&it.about.promised, w[3]))
     }),
     ("<l> have promised: <n> of <n> are a majority.", |e, w| {
@@ -223,7 +226,7 @@ const STEPS: &[Form] = &[
     ("<l> have accepted: <n> of <n> are a majority.", |e, w| {
         counts(e, w[0], &w[1..]) && nodes(w[0]).is_subset(&e.accepted(&e.ballot))
     }),
-    ("A majority has accepted <b> now, so <v> is chosen.", |e, w| is_chosen(e, w[0], w[1])),
+    ("A majority has now accepted <b>, so <v> is chosen.", |e, w| is_chosen(e, w[0], w[1])),
     ("<l> learns? that <v> is chosen.", learned),
     // Rules of the protocol: they name no node, ballot or value.
     (r"(?:A proposer|Acceptors do)[^\d.]+.", |_, _| true),
@@ -270,7 +273,7 @@ fn every_sentence_about_a_random_run_is_true() {
     let forms = FORMS
         .iter()
         .map(|(_, form)| form.0)
-        .filter(|form| !["Yet <l> decided <v>.", "<n> proposed <v>."].contains(form));
+        .filter(|form| !["Yet <l> learned <v>.", "<n> proposed <v>."].contains(form));
     assert_eq!(forms.filter(|form| !checked.contains(form)).collect::<Vec<_>>(), [""; 0], "no run had these sentences");
 }
 

@@ -31,35 +31,35 @@ type Form = (&'static str, fn(&mut Run<'_>, &[&str]) -> bool);
 
 const FORMS: &[Form] = &[
     ("<n> crashed", |r, w| r.trace.events.iter().any(|it| it.kind == Crash && it.node == Some(node(w[0])))),
-    ("<l> no longer heard <n>", |r, w| {
+    ("<l> lost contact with <n>", |r, w| {
         each(w[0], |by| r.at(by, Tell, "Looks").any(|it| it.ballot().is_some_and(|(_, old)| old == node(w[1]))))
     }),
-    ("(?:<l> stood for election. )?<n> won(?:; how it stood for election was not recorded)?", |r, w| {
+    ("(?:<l> stood for election. )?<n> won(?:; its candidacy was not recorded)?", |r, w| {
         r.leader = node(w[1]);
         r.at(r.leader, Tell, "Coordinates").next().is_some()
             && nodes(w[0]).into_iter().all(|by| !r.ranks(by).is_empty())
     }),
-    ("its log was of a later epoch than that of <l>", |r, w| r.compare(w[0], |won, other| won.0 > other.0)),
-    ("its log went on to entry <n>, further than that of <l>", |r, w| {
+    ("its log had a later epoch than that of <l>", |r, w| r.compare(w[0], |won, other| won.0 > other.0)),
+    ("its log extended to entry <n>, further than that of <l>", |r, w| {
         r.compare(w[1], |won, other| won.0 == other.0 && won.1 > other.1 && won.1.to_string() == w[0])
     }),
-    ("<l> knew as much, and the highest id breaks the tie", |r, w| {
+    ("the log of <l> was equally up to date, and the highest ID breaks the tie", |r, w| {
         r.compare(w[0], |won, other| (won.0, won.1) == (other.0, other.1) && won.2 > other.2)
     }),
-    ("<l> had a higher rank, but <n> got its epoch first", |r, w| {
+    ("<l> had a higher rank, but <n> established its epoch first", |r, w| {
         r.leader == node(w[1]) && r.compare(w[0], |won, other| won < other)
     }),
-    ("To win is not enough: <n> asked for epoch <b>, and <l> promised it(?:, <n> of <n>)?", |r, w| {
+    ("Winning is not enough: <n> sent Prepare for epoch <b>, and <l> promised it(?:, <n> of <n>)?", |r, w| {
         r.epoch = w[1].to_owned();
         let votes = |by| r.heard(by, "log.promise").any(|it| it.about.note.is_none());
         [node(w[0]), owner(w[1])] == [r.leader; 2]
             && each(w[2], |by| by == r.leader || votes(by))
             && (w[3].is_empty() || r.is_majority(w[2], &w[3..]))
     }),
-    ("<n> fetched from <n> what it lacked", |r, w| {
+    ("<n> fetched missing entries from <n>", |r, w| {
         r.at(node(w[0]), Send, "log.fetch").any(|it| it.peer == Some(node(w[1])) && is(&it.about.ballot, &r.epoch))
     }),
-    ("<l> got <n> entr(?:y|ies) of the leader's log, up to entry <n>", |r, w| {
+    ("<l> received <n> entr(?:y|ies) of the leader's log, up to entry <n>", |r, w| {
         each(w[0], |by| {
             let saved = r.at(by, Save, "log.sync").chain(r.at(by, Save, "log.install"));
             let mut saved = saved.filter(|it| is(&it.about.ballot, &r.epoch));
@@ -73,12 +73,12 @@ const FORMS: &[Form] = &[
         (r.leader, r.epoch, r.entry) = (owner(w[0]), w[0].to_owned(), w[1].parse().unwrap());
         r.accepts().filter(|it| it.about.entries > Some(0)).filter_map(|it| it.about.counter).max() == Some(r.entry)
     }),
-    ("<n> had forwarded a call to <n>", |r, w| {
+    ("<n> had forwarded a request to <n>", |r, w| {
         r.at(node(w[1]), Receive, "log.forward").any(|it| it.peer == Some(node(w[0])))
     }),
     (
-        "<n> sent the entry to <l> while it wrote it to its own disk, and <l> accepted it\
-         (?:. That is <n> of <n>, a majority: the entry is chosen for good)?",
+        "<n> sent the entry to <l> while writing it to its own disk, and <l> accepted it\
+         (?:. That is <n> of <n>, a majority: the entry is committed)?",
         |r, w| {
             let covers = |it: &Event| it.about.counter >= Some(r.entry);
             let has_accepted = |by: &u32| r.heard(*by, "log.accepted").any(covers);
@@ -88,8 +88,8 @@ const FORMS: &[Form] = &[
                 && (w[3].is_empty() || (r.is_majority(w[2], &w[3..]) && r.is_announced()))
         },
     ),
-    ("<n> has announced that the entry is chosen", |r, w| r.leader == node(w[0]) && r.is_announced()),
-    ("<n> has not announced yet that the entry is chosen", |r, w| r.leader == node(w[0]) && !r.is_announced()),
+    ("<n> has announced that the entry is committed", |r, w| r.leader == node(w[0]) && r.is_announced()),
+    ("<n> has not yet announced that the entry is committed", |r, w| r.leader == node(w[0]) && !r.is_announced()),
     // Headings, rules of the protocol, and what the trace does not show: they name no node and no number.
     (r"[^\d.;:]+", |_, _| true),
 ];

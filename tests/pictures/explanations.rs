@@ -75,17 +75,20 @@ fn of_the_eventual_board_is_told_which_stamp_beat_which() {
     let same_clock = done(2, [1, 4], ("1.1", "5.2", "modifies 1.1: b"));
     let deleted = done(2, [1, 3], ("1.1", "4.2", "deletes 1.1"));
     let text = told(vec![post.clone(), modified.clone(), same_clock]);
-    assert!(text.contains("5.2 beats 5.1: the clocks are the same, 5, and then the higher node decides"), "{text}");
-    assert!(text.contains("5.2 was made by who knew of 1.1"), "{text}");
+    assert!(
+        text.contains("5.2 wins over 5.1: both Lamport clocks are 5, so the higher node ID breaks the tie"),
+        "{text}"
+    );
+    assert!(text.contains("1.1 happened before 5.2"), "{text}");
     let text = told(vec![post.clone(), deleted, modified.clone()]);
     assert!(
-        text.contains("4.2 beats 5.1 because a delete beats every text") && text.contains("So 4.2 stands"),
+        text.contains("4.2 wins over 5.1 because a delete wins over any edit") && text.contains("So 4.2 wins"),
         "{text}"
     );
     let later = done(2, [1, 6], ("1.1", "6.2", "modifies 1.1: c"));
     let other = done(2, [6, 9], ("9.2", "9.2", "is posted: another"));
     let text = told(vec![post, modified, later, other]);
-    assert!(text.contains("6.2 beats 5.1: of two of a kind the higher clock decides, 6 against 5"), "{text}");
+    assert!(text.contains("6.2 wins over 5.1 because it has the higher Lamport clock, 6 against 5"), "{text}");
 }
 
 #[test]
@@ -136,7 +139,7 @@ fn a_restart_ends_the_story_and_a_lost_leader_comes_before_an_old_decision() {
     assert_eq!(tell(&trace), tell(&recorded("leader_dies")));
     let elected = trace.events.iter().position(|event| event.is(Kind::Tell, "Coordinates")).unwrap();
     trace.events.truncate(elected);
-    assert!(tell(&trace).unwrap().join(" ").contains("No new leader is elected yet."));
+    assert!(tell(&trace).unwrap().join(" ").contains("No new leader has been elected yet."));
 }
 
 #[test]
@@ -144,10 +147,7 @@ fn the_missing_events_of_a_proposer_are_not_taken_for_missing_promises() {
     let mut trace = recorded("A_wins");
     trace.events.retain(|event| event.node != Some(8000));
     let text = tell(&trace).unwrap().join(" ");
-    assert!(
-        text.starts_with("Ballot 1.8000: its beginning is not recorded") && !text.contains("no majority"),
-        "{text}"
-    );
+    assert!(text.starts_with("Ballot 1.8000: its start is not recorded") && !text.contains("no majority"), "{text}");
 }
 
 #[test]
