@@ -138,7 +138,7 @@ fn a_write_that_too_few_hold_is_not_known_to_be_written() {
         (failed.code != UNAVAILABLE.code).then_some(failed)
     });
     assert_eq!(unknown.code, HALF_WRITTEN.code, "{unknown}");
-    assert!(unknown.string.contains("outcome unknown") && unknown.string.contains("needed"), "{unknown}");
+    assert!(unknown.string.contains("outcome unknown") && unknown.string.contains("the quorum is 2"), "{unknown}");
     let _: IgnoredAny = nodes.call(0, "lab.gate.clear", &());
     // A read that meets it writes it back; from then on all reads find it.
     let read: ReadAnswer = nodes.call(0, "register.read", &("x",));
@@ -192,12 +192,15 @@ fn the_shell_shows_both_boards_while_links_are_cut() {
     let ran = shell(&[format!("board eventual post hello on {}", ports[1])]);
     let line = ran.good()[0];
     let id = line.strip_prefix("Entry ").and_then(|rest| rest.split(' ').next()).unwrap().to_owned();
-    assert!(line.ends_with(&format!("was posted at {} (stamp {id}).", ports[1])), "{line}");
+    assert!(line.ends_with(&format!("was posted at {} (timestamp {id}).", ports[1])), "{line}");
     until_so("the entry everywhere", || nodes.all().all(|node| texts(&nodes, node) == ["hello"]));
     let ran = shell(&["board diff".to_owned()]);
     assert_eq!(
         ran.good(),
-        ["The strong board: all nodes show the same 1 posts.", "The eventual board: all nodes show the same 1 posts.",]
+        [
+            "The replicated board: all nodes show the same 1 posts.",
+            "The eventual board: all nodes show the same 1 posts.",
+        ]
     );
     cut(&nodes, &[0], &[1, 2]);
     let ran = shell(&[
@@ -209,16 +212,16 @@ fn the_shell_shows_both_boards_while_links_are_cut() {
     assert!(shows.contains("cut off") && !shows.contains("on the other side"), "{shows}");
     until_so("the other side to agree", || texts(&nodes, 1) == ["on the other side"]);
     let lines = shell(&["board diff".to_owned()]).good().join("\n");
-    assert!(lines.contains("The eventual board: 0 posts are the same on all nodes, 1 are not"), "{lines}");
+    assert!(lines.contains("The eventual board: 0 posts match on all nodes, 1 differ"), "{lines}");
     assert!(lines.contains("cut off") && lines.contains("on the other side"), "{lines}");
     heal(&nodes);
     until_so("equal digests", || digests_are_equal(&nodes));
     let ran = shell(&[format!("board eventual delete {id}"), "board eventual status".to_owned()]);
     let lines = ran.good().join("\n");
-    assert!(lines.contains("was deleted") && lines.contains("not yet everywhere"), "{lines}");
+    assert!(lines.contains("was deleted") && lines.contains("pending"), "{lines}");
     let ran = shell(&[format!("board eventual delete {id}")]);
     assert_eq!(ran.code, Some(1));
-    ran.complains(&["there is no entry"]);
+    ran.complains(&[&format!("no entry {id}")]);
 }
 
 #[test]
@@ -232,9 +235,9 @@ fn the_shell_shows_a_stale_read_and_lost_updates() {
     assert!(lines[0].starts_with("Register 'x' is '5' (timestamp 1."), "{text}");
     assert_eq!(lines[1], "5");
     assert!(text.contains("That is a stale read"), "{text}");
-    assert!(text.contains("and returns 'old'") && text.contains("nothing answered was missed"), "{text}");
+    assert!(text.contains("and returns 'old'") && text.contains("it misses no acknowledged write"), "{text}");
     // Nothing is left behind: the sizes are what they were.
-    let sizes = lines.iter().filter(|line| line.contains("a read asks 3 of 5, a write 3.")).count();
+    let sizes = lines.iter().filter(|line| line.contains("read quorum 3 of 5, write quorum 3.")).count();
     assert_eq!(sizes, 10, "{text}");
     assert!(text.contains("Lamport"), "{text}");
     assert!(text.contains("With the lock 'mutex-demo': 15 of 15."), "{text}");

@@ -28,7 +28,7 @@ fn all_nodes_refuse_the_same_writes_also_after_a_restart() {
     (0..10).for_each(|key| put(&nodes, key as usize % 3, key));
     for node in nodes.all() {
         let full = fault(nodes.client(node).call::<_, Wrote>("kv.put", &("one more", 5)));
-        assert!(full.code == FULL.code && full.string.contains("room for 10 keys"), "{full}");
+        assert!(full.code == FULL.code && full.string.contains("limit of 10 keys"), "{full}");
         assert!(full.string.contains("kv.set_limits({keys: ...})"), "{full}");
         // What needs no more room is written.
         put(&nodes, node, 9);
@@ -56,10 +56,10 @@ fn all_nodes_refuse_the_same_writes_also_after_a_restart() {
             assert!(metrics.contains(&line), "{line}: {metrics}");
         }
         let page = get(nodes.ports.at(node), "/", &["Accept: text/html"]).body;
-        assert!(page.contains("keys and values take 10 of 10 keys;"), "{page}");
+        assert!(page.contains("keys and values use 10 of 10 keys;"), "{page}");
     }
     let shell = |commands: &[&str]| Shell::connect(nodes.ports.at(0)).commands(commands);
-    let alarm = "Nearly full: keys and values take 10 of 10 keys;";
+    let alarm = "Nearly full: keys and values use 10 of 10 keys;";
     for command in ["status", "limits"] {
         let ran = shell(&[command]);
         assert!(ran.good().iter().any(|line| line.starts_with(alarm)), "{}", ran.stdout);
@@ -73,7 +73,7 @@ fn all_nodes_refuse_the_same_writes_also_after_a_restart() {
 fn a_node_warns_once_until_there_is_room_again() {
     let nodes = Nodes::service(1);
     allow(&nodes, 10);
-    let warnings = || nodes.logged(0).lines().filter(|line| line.contains("keys and values take")).count();
+    let warnings = || nodes.logged(0).lines().filter(|line| line.contains("keys and values use")).count();
     (0..7).for_each(|key| put(&nodes, 0, key));
     assert_eq!(warnings(), 0);
     (7..10).for_each(|key| put(&nodes, 0, key));

@@ -97,21 +97,21 @@ fn a_partition_from_the_shell_and_back() {
     let [p0, p1, p2, p3, p4] = [0, 1, 2, 3, 4].map(|node| sandbox.port(node));
     let mut session = sandbox.shell().session();
     session.tell("put color red", "Key 'color'");
-    let majority = format!("{p2}, {p3}, {p4} hear only each other: a majority.");
+    let majority = format!("Isolated group: {p2}, {p3}, {p4} (a majority).");
     let lines = session.tell(&format!("partition {p0},{p1} | {p2},{p3},{p4}"), &majority);
-    assert_eq!(lines, [format!("{p0}, {p1} hear only each other."), majority]);
-    let lines = session.tell("faults", &format!("{p0} and {p1} ↔ {p2}, {p3} and {p4}: cut, for "));
+    assert_eq!(lines, [format!("Isolated group: {p0}, {p1}."), majority]);
+    let lines = session.tell("faults", &format!("{p0} and {p1} ↔ {p2}, {p3} and {p4}: cut; heals in "));
     assert_eq!(lines.len(), 1, "{lines:?}");
     session.tell("put color blue", "Key 'color'");
-    assert_eq!(session.tell("heal", "12 links"), ["12 links are mended."]);
-    let all_well = "Nothing is broken: all links work, nothing is held, and all nodes are up.";
+    assert_eq!(session.tell("heal", "Healed "), ["Healed 12 links."]);
+    let all_well = "No faults: all links work, no messages are held, and all nodes are up.";
     session.tell("faults", all_well);
     session.tell("get color", "blue");
     session.tell(&format!("hold accept {p1} -> all"), &format!("{p1} → {p0}, {p1} → {p2}"));
-    session.tell("release", "Nothing is held any more");
-    session.tell(&format!("pause {p2}"), &format!("Node {p2} stands still"));
-    session.tell("faults", &format!("{p2} stands still"));
-    session.tell(&format!("resume {p2}"), &format!("Node {p2} goes on"));
+    session.tell("release", "All holds are released");
+    session.tell(&format!("pause {p2}"), &format!("Node {p2} is paused"));
+    session.tell("faults", &format!("{p2} is paused"));
+    session.tell(&format!("resume {p2}"), &format!("Node {p2} has resumed"));
     session.tell("faults", all_well);
     session.leave();
 }
@@ -138,6 +138,6 @@ fn held_messages_are_delivered_step_by_step() {
     assert_eq!(nothing.code, Some(1), "{nothing:?}");
     shell(&format!("cut {p0} -> {p1}")).good();
     let race = shell(&format!("A_wins {p1} {p2} 1 2"));
-    assert!(race.stderr.contains("type heal first"), "{race:?}");
+    assert!(race.stderr.contains("run 'heal' first"), "{race:?}");
     assert_eq!(shell(&format!("cut {p0} -> 1")).code, Some(2));
 }

@@ -318,7 +318,7 @@ fn the_lock_is_given_back_when_all_that_the_program_started_is_gone() {
     let ran = running.finish();
     assert_eq!(ids.map(lives), [false; 3], "{}", ran.stderr);
     assert_eq!(ran.code, Some(128 + 15));
-    ran.complains(&["does not end within", "is killed"]);
+    ran.complains(&["did not exit within", "sending SIGKILL"]);
     assert_eq!(site.row("job"), None);
 }
 
@@ -362,7 +362,7 @@ fn a_shell_that_waits_leaves_the_queue_when_a_signal_ends_it() {
         waiting.process.signal(signal);
         let ran = waiting.finish();
         assert_eq!(ran.ended_with(128 + number).iter().filter(|line| **line == "never").count(), 0);
-        ran.complains(&["no longer waiting", "nothing was run"]);
+        ran.complains(&["interrupted while waiting for lock 'job'", "nothing was run"]);
         assert_eq!(site.queue("job"), Vec::<String>::new(), "{signal}");
     }
     site.give_back("job", "holder", token);
@@ -427,7 +427,7 @@ fn a_shell_waits_no_longer_than_it_is_told_to() {
     let token = site.take("job", "holder");
     let ran = site.shell(1).commands(["lock job --wait 0 --exit-code 75 -- echo never"]);
     assert_eq!(ran.ended_with(75), [""; 0]);
-    ran.complains(&["lock 'job' was not free within 0 s; nothing was run"]);
+    ran.complains(&["timed out after 0 s waiting for lock 'job'; nothing was run"]);
     let ran = site.shell(1).commands(["lock job --wait 0.3s -- echo never"]);
     assert_eq!(ran.ended_with(1).iter().filter(|line| **line == "never").count(), 0);
     assert_eq!(site.queue("job"), Vec::<String>::new());
@@ -449,7 +449,7 @@ fn a_lock_that_is_stolen_ends_its_program_as_the_shell_was_told() {
     assert!(stolen.granted && stolen.token > Some(before), "{stolen:?}");
     let ran = running.finish();
     ran.ended_with(3);
-    ran.complains(&["lock 'job' is lost", "the program gets SIGINT"]);
+    ran.complains(&["lock 'job' was lost", "sending SIGINT to the program"]);
     assert_eq!(site.row("job").map(|row| row.owner), Some("thief".to_owned()));
 }
 

@@ -208,29 +208,29 @@ fn the_shell_shows_routes_and_the_ring() {
     let sandbox = Sandbox::new();
     let port = |index| sandbox.port(index);
     let mut session = sandbox.shell().session();
-    session.tell(&format!("dht set color blue {}", port(1)), "Key 'color' is 'blue', in ");
+    session.tell(&format!("dht set color blue {}", port(1)), "Key 'color' is 'blue' (");
     let lines = session.tell(&format!("dht get color {}", port(3)), "Route: ");
     assert_eq!(lines[0], "blue");
     assert!(lines[1].starts_with(&format!("Route: {}", port(3))), "{lines:?}");
-    session.tell(&format!("dht leave {}", port(2)), &format!("Node {} has handed over ", port(2)));
+    session.tell(&format!("dht leave {}", port(2)), &format!("Node {} has handed off ", port(2)));
     session.tell(&format!("dht get color {}", port(2)), "Route: ");
-    session.tell(&format!("dht join {}", port(2)), &format!("Node {} is part of the ring.", port(2)));
+    session.tell(&format!("dht join {}", port(2)), &format!("Node {} has joined the ring.", port(2)));
     let lines = session.tell("dht ring", "└");
     assert!(lines[0].contains(": joined, with "), "{lines:?}");
     // They are looked up one after the other.
     until_so("fingers", || sandbox.shell().commands(["dht fingers"]).stdout.contains('└'));
-    session.tell(&format!("flood set song tune {}", port(4)), "Key 'song' is 'tune', in 1 copy.");
+    session.tell(&format!("flood set song tune {}", port(4)), "Key 'song' is 'tune' (1 copy).");
     assert_eq!(session.tell("flood get song", "Route: ")[0], "tune");
-    session.tell(&format!("index set song 'two words' {}", port(4)), "Key 'song' is 'two words', in 1 copy.");
+    session.tell(&format!("index set song 'two words' {}", port(4)), "Key 'song' is 'two words' (1 copy).");
     let lines = session.tell(&format!("index get song {}", port(1)), "Route: ");
     assert_eq!(lines, ["two words".to_owned(), format!("Route: {} → {} → {}.", port(1), port(0), port(4))]);
-    session.tell("index remove song", "Key 'song' was removed, 1 copy of it.");
+    session.tell("index remove song", "Key 'song' was removed (1 copy).");
     session.leave();
     // For programs; and what is not there is refused.
     let json = |line: &str| sandbox.shell().with(["--output", "json"]).commands([line]);
     // The nodes were started anew, and have to form their ring first.
     let ran = until("the ring to find the key", || {
-        Some(json(&format!("dht get color {}", port(0)))).filter(|ran| !ran.stdout.contains("finds no key"))
+        Some(json(&format!("dht get color {}", port(0)))).filter(|ran| !ran.stdout.contains("key 'color' not found"))
     });
     let found: Json = serde_json::from_str(ran.good()[0]).unwrap();
     assert_eq!((&found["value"], found["hops"][0].as_u64()), (&Json::from("blue"), Some(port(0).into())));

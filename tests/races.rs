@@ -65,7 +65,7 @@ fn run(race: &Race, sandbox: &Sandbox, session: &mut Session, nodes: [usize; 2],
     assert_eq!(finals, order.map(|who| said(who, won)).iter().collect::<Vec<_>>(), "{command}\n{}", lines.join("\n"));
     assert_eq!(
         lines.last().unwrap(),
-        &format!("Checked: all 5 nodes have decided '{}', and so say their files.", values[won].1)
+        &format!("Checked: all 5 nodes have learned '{}', and their decided files agree.", values[won].1)
     );
     for port in sandbox.ports.all() {
         let file = decided_file(sandbox.data.path(), port, "default");
@@ -106,7 +106,7 @@ fn livelock_shows_as_many_rounds_as_it_is_asked_for_and_their_ballots_climb() {
         for round in 1..=rounds {
             let (refused, by) = if round % 2 == 1 { (p1, p2) } else { (p2, p1) };
             expected.push(format!(
-"Round {round}: Accept({round}.{refused}) is refused: {}.{by} had been promised. {refused} prepares {}.{refused}.", round + 1, round + 2
+"Round {round}: Accept({round}.{refused}) is rejected: {}.{by} was already promised. {refused} prepares {}.{refused}.", round + 1, round + 2
             ));
         }
     }
@@ -125,7 +125,7 @@ fn no_race_leaves_a_gate_behind() {
             let ran = shell().commands([&command]);
             let lines = ran.good();
             // These files may be on another machine, so the shell does not claim to have read them.
-            assert!(lines.last().unwrap().starts_with("Checked: all 5 nodes have decided '"), "{lines:?}");
+            assert!(lines.last().unwrap().starts_with("Checked: all 5 nodes have learned '"), "{lines:?}");
             assert!(!lines.last().unwrap().contains("files"), "{lines:?}");
             nodes.no_gate_is_left();
             let value = ["5", "hello"][race.wins];
@@ -149,11 +149,15 @@ fn a_race_that_fails_leaves_no_gate_behind() {
     refused(&ran, 3, &format!("node {down} is down"));
     // No majority.
     [2, 4].into_iter().for_each(|node| nodes.kill(node));
-    refused(&Shell::connect(p1).commands([format!("B_wins {p1} {p2} 1 2")]), 3, "a race takes a majority, 3 of 5");
+    refused(
+        &Shell::connect(p1).commands([format!("B_wins {p1} {p2} 1 2")]),
+        3,
+        "a race needs a majority (3 of 5 nodes)",
+    );
     nodes.start_those_down();
     // A gate that is not the race's, and stays.
     nodes.hold(2, "accept", [0]);
-    refused(&Shell::connect(p1).commands([format!("B_wins {p1} {p2} 1 2")]), 1, "holds messages");
+    refused(&Shell::connect(p1).commands([format!("B_wins {p1} {p2} 1 2")]), 1, "is holding messages");
     assert_eq!(nodes.gates(2).len(), 1);
     nodes.release(2, "accept", [0]);
     nodes.no_gate_is_left();
@@ -165,7 +169,7 @@ fn a_race_does_not_wait_for_a_node_that_stands_still() {
     let [p1, p2, paused] = [0, 1, 2].map(|node| sandbox.port(node));
     let ran = sandbox.shell().commands([format!("pause {paused}"), format!("A_wins {p1} {p2} 1 2")]);
     ran.ended_with(1);
-    ran.complains(&[&format!("type 'resume {paused}'")]);
+    ran.complains(&[&format!("run 'resume {paused}'")]);
 }
 
 #[test]
@@ -197,6 +201,6 @@ fn a_livelock_goes_on_until_ctrl_c_and_then_decides() {
     assert!(nodes.all().all(|node| nodes.row(node, "default").unwrap().accepted_ballot.is_none()));
     race.process.signal("INT");
     let ran = race.finish();
-    assert!(ran.good().last().unwrap().starts_with("Checked: all 3 nodes have decided"), "{}", ran.stdout);
+    assert!(ran.good().last().unwrap().starts_with("Checked: all 3 nodes have learned"), "{}", ran.stdout);
     nodes.no_gate_is_left();
 }

@@ -324,12 +324,12 @@ fn the_shell_elects_and_registers() {
     assert!(second.ended_with(1)[1].starts_with("'ann' leads 'boss', with token"), "{}", second.stdout);
     shell.tell("election observe boss 0", "'ann' leads 'boss', with token");
     shell.tell("election resign boss ann", "'ann' has resigned");
-    shell.tell("election leader boss", "No candidate leads");
+    shell.tell("election leader boss", "Election 'boss' has no leader.");
     let opened = shell.tell("session open 600", "Session ");
     let id = opened[0].split(' ').nth(1).unwrap();
     shell.tell(&format!("service register mail first host:25 {id}"), "Instance 'first'");
     assert!(shell.tell("service list mail", "└").concat().contains("host:25"));
-    shell.tell(&format!("session lock {id} mail"), "Lock 'mail' is held as long as session");
+    shell.tell(&format!("session lock {id} mail"), "Lock 'mail' is held until session");
     assert!(shell.tell("locks", "└").concat().contains(&format!("with session {id}")));
     shell.tell(&format!("session close {id}"), "Session ");
     shell.tell("locks", "No lock is held.");
@@ -369,7 +369,7 @@ fn the_shell_and_the_page_count_and_look_back() {
     let next = first + 1;
     let ran = shell().commands([&format!("compact {next}"), "limits history_ms 600000", "limits"]);
     let last = *ran.good().last().unwrap();
-    assert!(last.contains(&format!("from counter {next} on")) && last.ends_with("for 600000 ms."), "{last}");
+    assert!(last.contains(&format!("starts at revision {next}:")) && last.ends_with("for 600000 ms."), "{last}");
     for command in [format!("get n at {first}"), format!("watch n 0.1 since {first}")] {
         shell().commands([command]).ended_with(1);
     }

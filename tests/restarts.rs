@@ -124,14 +124,18 @@ fn the_parent_refuses_what_cannot_be_done_or_undone() {
         ran.complains(&[why]);
     };
     let [last, other] = [0, 1].map(|node| sandbox.port(node));
-    refused(last, format!("start {other}"), "is up already");
-    refused(last, "start 1".to_owned(), "1 is no member");
+    refused(last, format!("start {other}"), "is already up");
+    refused(last, "start 1".to_owned(), "1 is not a member");
     Shell::connect(last).commands((1..5).map(|node| format!("crash {}", sandbox.port(node)))).good();
-    refused(last, format!("crash {other}"), "is down already");
+    refused(last, format!("crash {other}"), "is already down");
     refused(last, format!("crash {last}"), "the last node that is up");
     owner.leave();
     let by_hand = Nodes::lab(1);
-    refused(by_hand.ports.first(), format!("crash {}", by_hand.ports.first()), "no 'synod up' has started this node");
+    refused(
+        by_hand.ports.first(),
+        format!("crash {}", by_hand.ports.first()),
+        "this node was not started by a shell or 'synod up'",
+    );
 }
 
 /// The shell ends what a program under a lock leaves behind. A node that it starts meanwhile is its child, too.

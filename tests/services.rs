@@ -18,8 +18,8 @@ fn json_of(ran: &Ran) -> Vec<Json> {
 #[track_caller]
 fn leader(session: &mut Session) -> u16 {
     let lines = session.tell("leader", "");
-    let (port, rest) = lines[0].split_once(" leads, in epoch ").unwrap_or_else(|| panic!("{lines:?}"));
-    assert!(rest.contains(": so say "), "{lines:?}");
+    let (port, rest) = lines[0].split_once(" is the leader in epoch ").unwrap_or_else(|| panic!("{lines:?}"));
+    assert!(rest.contains(", according to "), "{lines:?}");
     port.parse().unwrap()
 }
 
@@ -27,7 +27,7 @@ fn leader(session: &mut Session) -> u16 {
 #[track_caller]
 fn epoch_in(sentence: &str) -> u64 {
     let (_, rest) = sentence.split_once(" in epoch ").unwrap_or_else(|| panic!("{sentence}"));
-    rest.split(':').next().and_then(|epoch| epoch.parse().ok()).unwrap_or_else(|| panic!("{sentence}"))
+    rest.split([',', ':']).next().and_then(|epoch| epoch.parse().ok()).unwrap_or_else(|| panic!("{sentence}"))
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn keys_are_set_compared_listed_and_deleted() {
     assert_eq!((&objects[3]["version"], &objects[6]["value"]), (&2.into(), &"green".into()));
     assert_eq!(objects[4]["fault_code"], 116);
     assert!(objects[4]["error"].as_str().unwrap().contains("has version 2, not 1"), "{}", objects[4]);
-    assert!(objects[7]["error"].as_str().unwrap().contains("no key 'nope'"), "{}", objects[7]);
+    assert!(objects[7]["error"].as_str().unwrap().contains("key 'nope' not found"), "{}", objects[7]);
     assert_eq!(objects[8]["entries"], serde_json::json!([{ "key": "color", "value": "green", "version": 2 }]));
     assert_eq!((&objects[9]["found"], &objects[10]["found"]), (&true.into(), &false.into()));
     let keys: Vec<&str> =
@@ -116,7 +116,7 @@ fn a_script_watches_for_a_time() {
     let mut watch = Some(watch);
     let ran = until("the watch to end", || {
         session.tell("put color blue", "Key 'color' is 'blue'");
-        session.tell("del other", "There was no key");
+        session.tell("del other", "Key 'other' did not exist");
         let ended = watch.as_mut()?.process.0.try_wait().unwrap().is_some();
         if ended { watch.take().map(|watch| watch.finish()) } else { None }
     });
@@ -143,7 +143,7 @@ fn a_lock_is_for_one_owner_until_it_is_released() {
     ran.complains(&["lock 'p' was not granted: 'shell-", "holds it"]);
     let ran = other().commands(["unlock p"]);
     ran.ended_with(1);
-    ran.complains(&["does not hold lock 'p'", "name its owner"]);
+    ran.complains(&["does not hold lock 'p'", "use 'unlock <name> <owner>'"]);
     session.tell("unlock p", "Lock 'p' was released by 'shell-");
     other().commands(["lock p alice 5", "unlock p alice", "lock p '7' 5"]).good();
     let locks = other().commands(["locks"]);
@@ -207,10 +207,10 @@ fn a_program_whose_lock_is_lost_gets_sigterm_and_its_writes_are_refused() {
     session.tell("unlock job me", "Lock 'job' was released");
     let ran = running.finish();
     ran.ended_with(128 + 15);
-    ran.complains(&["lock 'job' is lost", "SIGTERM"]);
+    ran.complains(&["lock 'job' was lost", "SIGTERM"]);
     let ran = connect().env("SYNOD_LOCK_TOKEN", token).commands(["put guarded 2"]);
     ran.ended_with(1);
-    ran.complains(&["does not hold a lock any more", "nothing was written"]);
+    ran.complains(&["does not hold any lock", "nothing was written"]);
     session.tell("get guarded", "1");
     session.leave();
 }
@@ -246,17 +246,17 @@ fn leader_and_elect_say_who_leads() {
     let second = leader(&mut session);
     assert_ne!(first, second);
     session.tell("put k v", "Key 'k'");
-    let known = epoch_in(&session.tell("leader", &format!("{second} leads, in epoch "))[0]);
+    let known = epoch_in(&session.tell("leader", &format!("{second} is the leader in epoch "))[0]);
     let lowest = sandbox.ports.all().into_iter().find(|port| ![first, second].contains(port)).unwrap();
-    session.tell(&format!("elect {lowest}"), &format!("Node {lowest} holds an election."));
+    session.tell(&format!("elect {lowest}"), &format!("Node {lowest} started an election."));
     let ended = &session.read_on("elect", "")[0];
     // On a busy machine the leader may not have the highest id, or the others may have missed it for a moment. Then it takes
     // a new epoch.
-    let was_won = ended.contains(" has won, and leads in epoch ");
-    assert!(was_won || ended.starts_with(&format!("{second} leads on in epoch ")), "{ended}");
+    let was_won = ended.contains(" won and is the leader in epoch ");
+    assert!(was_won || ended.starts_with(&format!("{second} remains the leader in epoch ")), "{ended}");
     assert!(epoch_in(ended) >= known + u64::from(was_won), "{ended}: {second} led in epoch {known}");
     session.leave();
     let ran = sandbox.shell().commands(["elect 1"]);
     ran.ended_with(2);
-    ran.complains(&["there is no node 1"]);
+    ran.complains(&["unknown node 1"]);
 }

@@ -83,7 +83,10 @@ fn set_prints_the_response_and_says_plainly_when_another_value_had_been_chosen()
         let ran = sandbox.shell().commands([format!("set value {typed} on {p1}")]);
         let lines = ran.ended_with(1);
         assert_eq!(lines[0], format!("Node {p1} responded: Value '5' has been updated and committed."));
-        assert!(lines[1].starts_with(&format!("Your value '{shown}' was not chosen: '5' had been")), "{lines:?}");
+        assert!(
+            lines[1].starts_with(&format!("Your value '{shown}' was not chosen: '5' was already chosen")),
+            "{lines:?}"
+        );
         assert!(lines[1].contains("restart"), "{lines:?}");
         assert_eq!(lines.len(), 2);
     }
@@ -157,13 +160,13 @@ fn status_is_a_table_of_what_each_node_knows() {
     // Behind each table stands one about the log.
     let (about_logs, rows): (Vec<_>, Vec<_>) = rows.into_iter().enumerate().partition(|(at, _)| at / 6 % 2 == 1);
     let rows: Vec<Vec<String>> = rows.into_iter().map(|(_, row)| row).collect();
-    let header = ["log of", "leader", "epoch", "election", "committed", "applied", "votes"];
+    let header = ["replica", "leader", "epoch", "election", "committed", "applied", "voting"];
     for table in about_logs.chunks(6) {
         assert_eq!(table[0].1, header, "{lines:?}");
         let nodes: Vec<&str> = table[1..].iter().map(|(_, row)| &*row[0]).collect();
         assert_eq!(nodes, sandbox.ports.all().iter().map(u16::to_string).collect::<Vec<_>>());
     }
-    let header = ["node", "state", "promised", "accepted", "decided", "generation"];
+    let header = ["node", "state", "promised", "accepted", "learned", "generation"];
     assert_eq!((&*rows[0], &*rows[6]), (&header.map(str::to_owned)[..], &header.map(str::to_owned)[..]));
     let ballot = format!("1.{p0}");
     let decided = format!("'two words' in {ballot}");
@@ -188,14 +191,14 @@ fn crash_and_start_keep_what_was_decided_and_tell_when_too_few_are_left() {
     script.push_str(&format!("status\ncrash {}\n", ports[0]));
     let ran = sandbox.shell().run(&script);
     ran.ended_with(1);
-    ran.complains(&[&format!("node {} is down already", ports[0]), &format!("start {}", ports[0])]);
-    assert!(ran.stdout.contains("2 of 5 nodes are up, and a decision takes 3."), "{}", ran.stdout);
+    ran.complains(&[&format!("node {} is already down", ports[0]), &format!("start {}", ports[0])]);
+    assert!(ran.stdout.contains("2 of 5 nodes are up; a quorum needs 3."), "{}", ran.stdout);
     // A new shell starts them all, and they remember.
     let ran = sandbox.shell().commands([format!("start {}", ports[0])]);
     ran.ended_with(1);
-    ran.complains(&["up already"]);
+    ran.complains(&["already up"]);
     let ran = sandbox.shell().commands([format!("set value 6 on {}", ports[1])]);
-    assert!(ran.ended_with(1)[1].contains("'5' had been"), "{}", ran.stdout);
+    assert!(ran.ended_with(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
 }
 
 #[test]
@@ -225,18 +228,18 @@ fn usage_errors_end_with_2_and_say_where_and_how() {
     let sandbox = Sandbox::new();
     let port = sandbox.port(0);
     for (line, texts) in [
-        ("sett value 5 on 8000", &["there is no command 'sett'", "did you mean 'set'?"][..]),
+        ("sett value 5 on 8000", &["unknown command 'sett'", "did you mean 'set'?"][..]),
         ("set value 5", &["on <port>", "usage: set value <v> on <port>"]),
         ("set value on 8000", &["the value is missing"]),
         ("set value 5 on nowhere", &["must be a number", "nowhere"]),
         ("A_wins 8000 8000 1 2", &["two different nodes"]),
         ("A_wins 8000 8001 1", &["the second value is missing", "usage: A_wins <p1> <p2> <v1> <v2>"]),
-        ("A_wins 8000 8001 1 2 3", &["one word too many"]),
+        ("A_wins 8000 8001 1 2 3", &["unexpected argument '3'"]),
         ("livelock 8000 8001 1 2 51", &["from 1 to 50"]),
         ("sleep forever", &["from 0 to 86400"]),
-        ("restart now", &["one word too many for 'restart'"]),
-        ("help me", &["there is no command 'me'"]),
-        ("set value \"open on 8000", &["never closed"]),
+        ("restart now", &["unexpected argument 'now' for 'restart'"]),
+        ("help me", &["unknown command 'me'"]),
+        ("set value \"open on 8000", &["unterminated quote"]),
     ] {
         let ran = sandbox.shell().run(&format!("# a comment\n\n{line}\n"));
         assert_eq!(ran.ended_with(2), Vec::<&str>::new(), "{line}");
@@ -246,7 +249,7 @@ fn usage_errors_end_with_2_and_say_where_and_how() {
     // A node that does not exist is a mistake too.
     let ran = sandbox.shell().commands([format!("set value 5 on {}", port - 1)]);
     ran.ended_with(2);
-    ran.complains(&[&format!("there is no node {}", port - 1), &format!("{port}, ")]);
+    ran.complains(&[&format!("unknown node {}", port - 1), &format!("{port}, ")]);
     // And so are the program's own arguments.
     for args in [&["--nodes", "0"][..], &["--nodes", "10"], &["--base-port", "65534"], &["-c", "status", "-f", "x"]] {
         Shell::bare().with(args).run("").ended_with(2);
@@ -273,7 +276,7 @@ fn a_script_stops_at_its_first_error_unless_told_to_go_on() {
     let ran = sandbox.shell().with(["--keep-going"]).run(&script);
     ran.ended_with(1);
     assert_eq!(count(&ran), 3);
-    ran.complains(&["stdin:3: there is no command 'nonsense'"]);
+    ran.complains(&["stdin:3: unknown command 'nonsense'"]);
     // The exit code is that of the first failure.
     let ran = sandbox.shell().with(["--keep-going"]).run(&format!("nonsense\n{script}"));
     ran.ended_with(2);
@@ -326,7 +329,7 @@ fn state_stays_from_one_shell_to_the_next() {
     let sandbox = Sandbox::new();
     sandbox.shell().commands([format!("set value stays on {}", sandbox.port(2))]).good();
     let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
-    assert!(ran.ended_with(1)[1].contains("'stays' had been"), "{}", ran.stdout);
+    assert!(ran.ended_with(1)[1].contains("'stays' was already chosen"), "{}", ran.stdout);
     sandbox.files_come_to_say("stays");
     // A restart stays too.
     sandbox.shell().commands(["restart"]).good();
@@ -451,13 +454,13 @@ fn history_and_exit_work_in_scripts() {
 #[test]
 fn the_program_explains_itself() {
     for (args, texts) in [
-        (&["--help"][..], &["Exit codes:\n  0  done\n  1  refused", "--base-port", "--connect"][..]),
+        (&["--help"][..], &["Exit codes:\n  0  success\n  1  rejected", "--base-port", "--connect"][..]),
         (&["serve", "--help"], &["--member", "--cluster", "--lab"]),
         (&["up", "--help"], &["--base-port", "--data"]),
         (&["help"], &["--base-port", "Chapters of the guide", "operating"]),
         (&["help", "serve"], &["--member", "--cluster", "--lab"]),
         (&["help", "B_wins"], &["B_wins <p1> <p2> <v1> <v2>"]),
-        (&["help", "operating"], &["Running nodes for service\n====", "cluster.toml"]),
+        (&["help", "operating"], &["Running in production\n====", "cluster.toml"]),
         (&["--version"], &["synod "]),
     ] {
         let ran = Shell::bare().with(args).run("");
@@ -466,7 +469,7 @@ fn the_program_explains_itself() {
     }
     let ran = Shell::bare().with(["help", "nonsense"]).run("");
     assert!(ran.ended_with(2).is_empty());
-    ran.complains(&["there is no command 'nonsense'"]);
+    ran.complains(&["unknown command 'nonsense'"]);
 }
 
 #[test]
@@ -488,7 +491,7 @@ fn bytes_that_are_no_text_are_told_with_their_line() {
     for (name, more) in [("SYNOD_LOCK_TOKEN", &[][..]), ("SYNOD_SECRET", &["--user", "alice"])] {
         let ran = connect().env_of(name, odd).with(more).commands(["put k unfenced"]);
         assert_ne!(ran.code, Some(0));
-        ran.complains(&[name, "no UTF-8 text"]);
+        ran.complains(&[name, "not valid UTF-8"]);
     }
     session.tell("get k", "v");
     session.leave();

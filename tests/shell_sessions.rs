@@ -39,7 +39,7 @@ fn a_shell_uses_the_nodes_that_run_and_leaves_them_running() {
     // The second one finds what the first one did, on the same nodes.
     for shell in [sandbox.shell(), Shell::connect(sandbox.port(3))] {
         let ran = shell.commands([format!("set value 6 on {p1}")]);
-        assert!(ran.ended_with(1)[1].contains("'5' had been"), "{}", ran.stdout);
+        assert!(ran.ended_with(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
     }
     // The nodes pass these on to `synod up`. The shell names the very node that it has connected to.
     Shell::connect(p0).commands([format!("crash {p0}")]).good();
@@ -102,7 +102,7 @@ fn the_nodes_of_a_cluster_that_is_killed_go_away_by_themselves() {
     let ran = until("the directories to be free", || {
         Some(sandbox.shell().commands([&set])).filter(|ran| !ran.stderr.contains("is in use by another process"))
     });
-    assert!(ran.ended_with(1)[1].contains("'5' had been"), "{}", ran.stdout);
+    assert!(ran.ended_with(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
 }
 
 #[test]

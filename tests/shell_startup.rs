@@ -28,7 +28,7 @@ fn options_that_the_running_nodes_contradict_are_refused() {
     for option in [["--nodes", "3"], ["--data", elsewhere.path().to_str().unwrap()]] {
         let ran = shell().with(option).commands(["status"]);
         ran.ended_with(2);
-        ran.complains(&["run already", &option.join(" ")]);
+        ran.complains(&["already running", &option.join(" ")]);
     }
     first.leave();
 }

@@ -98,7 +98,7 @@ try:
     for keys, said, left in [
         ("\r", "nothing was deleted", "steaming"),
         ("\x03", "nothing was deleted", "steaming"),
-        ("y\r", "All nodes are restarted", "no key"),
+        ("y\r", "All nodes are restarted", "key 'kettle' not found"),
     ]:
         shell.until("\x1b[?2004h")
         shell.type("restart --all\r")
@@ -116,7 +116,7 @@ try:
     for keys in [b"\xe4\r", b"set value \xe4 on 1\r", b"put k \xff restart\rrestart\r", b"\x1b[200~put a \xc3(\nrestart\n\x1b[201~"]:
         shell.until("\x1b[?2004h")
         os.write(shell.terminal, keys)
-        shell.until("the line is not UTF-8 text; it was dropped")
+        shell.until("the line is not UTF-8 text; it was discarded")
     shell.until("\x1b[?2004h")
     shell.type("status\r")
     assert "are restarted" not in shell.until("5 of 5 nodes are up"), "what was dropped was run"
@@ -126,15 +126,15 @@ try:
         for key in keys:
             os.write(shell.terminal, bytes([key]))
             time.sleep(pause)
-        shell.until("the line is not UTF-8 text; it was dropped")
+        shell.until("the line is not UTF-8 text; it was discarded")
         shell.until("\x1b[?2004h")
         shell.type("status\r")
         shell.until("5 of 5 nodes are up")
     # A call that waits shows that, and Ctrl-C ends it with what is known.
     shell.type(f"pause {PORT}\r")
-    for line, known in [(f"set value 7 on {PORT}", "may still do"), ("put k 1", "once or not at all: 'outcome ")]:
+    for line, known in [(f"set value 7 on {PORT}", "may still take effect"), ("put k 1", "at most once; check with 'outcome ")]:
         shell.type(line + "\r")
-        shell.until("Ctrl-C gives up")
+        shell.until("Ctrl-C to cancel")
         shell.type("\x03")
         shell.until("outcome unknown: interrupted")
         shell.until(known)
@@ -142,7 +142,7 @@ try:
     shell.type(f"resume {PORT}\r")
     # A wrong line is an answer, and not the end.
     shell.type("nonsense\r")
-    shell.until("there is no command 'nonsense'")
+    shell.until("unknown command 'nonsense'")
     # Ctrl-D leaves.
     shell.type("status\r")
     shell.until("5 of 5 nodes are up")

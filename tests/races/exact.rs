@@ -125,7 +125,7 @@ fn the_shell_draws_and_explains_each_run_in_the_same_bytes() {
     let (owner, [p1, p2]) = (sandbox.shell(), [3, 1].map(|node| sandbox.port(node)));
     let mut owner = owner.session();
     // A race keeps its trace all the same.
-    owner.tell("trace off", "The nodes keep no more");
+    owner.tell("trace off", "Tracing is off.");
     let picture = sandbox.data.path().join("race.svg");
     for case in RECORDED {
         let script =
@@ -194,7 +194,7 @@ fn check_causality(trace: &Trace) {
 
 /// What a line says of refusals and choices holds in the trace up to that line.
 fn check_narration(played: &Played) {
-    let refused = Regex::new(r"Accept\((\S+)\).* is refused: (\S+) had been promised").unwrap();
+    let refused = Regex::new(r"Accept\((\S+)\).* is rejected: (\S+) was already promised").unwrap();
     let chosen = Regex::new(r"chosen in ([0-9]+\.[0-9]+)").unwrap();
     let mut choices = 0;
     for line in &played.narration {

@@ -22,7 +22,7 @@ fn reset_lines<'a>(lines: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn reset_line(why: &str) -> String {
-    format!("Reset the instance 'default' ({why}); all other data stays.")
+    format!("Reset the instance 'default' ({why}); all other data is kept.")
 }
 
 /// Runs a shell command on the first node, with `P1` and `P2` for the ports of the first two.
@@ -42,7 +42,7 @@ fn the_first_commands_run_as_typed() {
     );
     let ran = sandbox.shell().run(&script);
     let lines = ran.good();
-    assert_eq!(reset_lines(&lines), ["5", "123", "123"].map(|old| reset_line(&format!("'{old}' was decided"))));
+    assert_eq!(reset_lines(&lines), ["5", "123", "123"].map(|old| reset_line(&format!("'{old}' was chosen"))));
     let chosen = lines.iter().filter(|line| line.starts_with("Checked: ")).filter_map(|line| line.split('\'').nth(1));
     assert_eq!(chosen.collect::<Vec<_>>(), ["123", "456", "123", "111"]);
 }
@@ -59,7 +59,7 @@ fn other_instances_keys_and_files_survive_a_reset_and_a_crash() {
     let _: IgnoredAny = nodes.call(2, "accept", &("7.0", "undecided", "open"));
     let open = nodes.row(2, "open").unwrap();
 
-    assert_eq!(run(&nodes, "BB_wins P1 P2 red new")[0], reset_line("'old' was decided"));
+    assert_eq!(run(&nodes, "BB_wins P1 P2 red new")[0], reset_line("'old' was chosen"));
     for _ in 0..2 {
         for (instance, value) in [("before", "b"), ("default", "new"), ("later", "l")] {
             nodes.all_learn(instance, value);
@@ -135,7 +135,7 @@ fn accepts_from_before_a_reset_are_ignored() {
 fn production_nodes_refuse_a_reset() {
     let nodes = Nodes::service(1);
     nodes.propose(0, "kept", "default");
-    assert!(fault(nodes.client(0).call::<_, u64>("lab.reset", &())).string.contains("for lab nodes"));
+    assert!(fault(nodes.client(0).call::<_, u64>("lab.reset", &())).string.contains("needs a lab node"));
     assert_eq!(nodes.learned(0, "default"), "kept");
 }
 
@@ -183,7 +183,7 @@ fn diagram_and_explain_show_the_race_after_the_reset() {
     let other_shell = || Shell::connect(p2).commands(["diagram", "explain"]).good().join("\n");
     let fresh = (shown(), other_shell());
     run(&nodes, "A_wins P2 P1 old older");
-    assert_eq!(shown(), format!("{}\n{}", reset_line("'old' was decided"), fresh.0));
+    assert_eq!(shown(), format!("{}\n{}", reset_line("'old' was chosen"), fresh.0));
     assert_eq!(other_shell(), fresh.1);
 }
 
@@ -201,7 +201,7 @@ fn the_page_resets_only_the_default_instance() {
     // The page heals links and opens gates first.
     let _: IgnoredAny = nodes.call(0, "lab.link.cut", &(p2,));
     nodes.hold(1, "accept", [0]);
-    assert_eq!(race("new")["notice"], reset_line("'old' was decided"));
+    assert_eq!(race("new")["notice"], reset_line("'old' was chosen"));
     nodes.all_files_say("default", "new");
     nodes.all_files_say("other", "kept");
 }

@@ -61,7 +61,9 @@ fn the_readme_and_the_guide_print_what_the_shell_says() {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     // The command before each race, and the number of lines that it prints.
     let (decide, restart) = ((format!("set value 5 on {p1}"), 1), ("restart".to_owned(), 6));
-    for (file, (before, lines), race) in [("README.md", decide, "BB_wins"), ("docs/races.md", restart, "B_wins")] {
+    for (file, (before, lines), race) in
+        [("README.md", decide, "BB_wins"), ("docs/tutorial/races.md", restart, "B_wins")]
+    {
         let command = format!("{race} {p1} {p2} red blue");
         let ran = sandbox.shell().commands([&before, &command]);
         let said = with_usual_ports(&format!("synod> {command}\n{}\n```", ran.good()[lines..].join("\n")), p1);
@@ -94,8 +96,14 @@ fn the_shell_shows_the_steps_at_a_pace_by_enter_and_as_a_quiz() {
     let answers = [wrong].into_iter().chain(questions[1..].iter().map(|question| question.right));
     let typed: String = answers.map(|answer| format!("what\n0\n{}\n", answer + 1)).collect();
     let said = run("--quiz", &typed);
-    assert!(said.contains(&format!("You predicted {} of {} right.", questions.len() - 1, questions.len())), "{said}");
-    assert!(said.contains(&format!("is right. {}", questions[0].explanation)), "{said}");
+    assert!(
+        said.contains(&format!("You predicted {} of {} correctly.", questions.len() - 1, questions.len())),
+        "{said}"
+    );
+    assert!(
+        said.contains(&format!("the correct answer is {}. {}", questions[0].right + 1, questions[0].explanation)),
+        "{said}"
+    );
     // A question comes before the step that answers it.
     assert_eq!(Some(shown(&run("--quiz", "q\n"))), steps.iter().position(|step| step.question.is_some()));
 
