@@ -173,7 +173,7 @@ generation=${generation%%'</value>'*}
 ask=$(struct after "$(i 0)" count "$(i 0)" digest "$(s 9223372036854775807)" open "$(array "$hand")")
 call learn "$ask" "$(struct from "$(i "$second")" to "$(i "$first")" generation "$generation")"
 has "$result" "$(struct instance "$hand" ballot "$five" value "$(d 1.5)")" learn
-fault 111 'the message is for' learn "$ask" "$(struct from "$(i "$second")" to "$(i "$third")" generation "$generation")"
+fault 111 'the message is addressed to' learn "$ask" "$(struct from "$(i "$second")" to "$(i "$third")" generation "$generation")"
 echo 'learn'
 
 # --- gates ---
@@ -205,7 +205,7 @@ has "$result" "<name>kind</name>" trace
 gives "$(struct on "$(b 1)")" lab.trace.switch "$(b 1)"
 call lab.trace.clear
 has "$result" '<name>next</name>' clear
-fault 150 'no member' lab.link.cut "$(i 1)"
+fault 150 'not a member' lab.link.cut "$(i 1)"
 echo 'links'
 
 # --- introspection ---
@@ -255,7 +255,7 @@ gives "$(struct times10 '<i8>21474836470</i8>' times100 '<i8>214748364700</i8>' 
 echo 'validator1'
 
 # --- faults ---
-fault -32601 "there is no method 'nothing.at.all'" nothing.at.all
+fault -32601 "unknown method 'nothing.at.all'" nothing.at.all
 fault -32602 'is missing' propose
 fault -32602 'is not a ballot' prepare "$(s five)"
 fault -32602 '' validator1.easyStructTest "$(i 2147483648)"
@@ -265,7 +265,7 @@ fault -32600 '' propose "$(struct a "$(i 1)" a "$(i 2)")"
 fault -32700 '' propose "<int>5"
 fault -32700 '' propose "&unknown;"
 fault -32702 '' propose "&#0;"
-fault 114 'deadline_ms is above 60000' propose "$(i 1)" "$(s 'curl fault')" "$(struct deadline_ms "$(i 60001)")"
+fault 114 'deadline_ms must be at most 60000' propose "$(i 1)" "$(s 'curl fault')" "$(struct deadline_ms "$(i 60001)")"
 fault 111 'ignored: ' prepare "$(s "18446744073709551615.$first")" "$(s 'curl fault')"
 gives "$(struct decided "$(b 0)")" decided "$(s 'curl fault')"
 printf '<!DOCTYPE x [<!ENTITY a "b">]><methodCall><methodName>status</methodName></methodCall>' >"$work/call"
@@ -322,7 +322,7 @@ has "$(post "$work/alice" -u "alice:$secret" "$guard")" "<name>value</name><valu
 has "$(post "$work/alice" "http://alice:$secret@127.0.0.1:$guarded/RPC2")" "<name>value</name>" 'alice in the URL'
 printf '<methodCall><methodName>restart</methodName></methodCall>' >"$work/call"
 response=$(post "$work/call" -u "alice:$secret" "$guard")
-is_fault 115 'restart is for the role admin' restart
+is_fault 115 'restart requires the role admin' restart
 echo 'credentials'
 
 # --- a leader: nodes start unproven, and nothing that is agreed upon is served before all have met, and elected ---
@@ -406,8 +406,8 @@ writes kv.put "$key" "$(i 1)" "$once"
 answer=$result
 call_on "$third" kv.put "$key" "$(i 1)" "$once"
 same "$result" "$answer" 'a repeated request'
-fault 122 'curl/2 was another call' kv.put "$key" "$(i 2)" "$once"
-fault 121 'comes after curl/2' kv.put "$key" "$(i 1)" "$(struct request "$(s curl/1)")"
+fault 122 'curl/2 was already used for a different call' kv.put "$key" "$(i 2)" "$once"
+fault 121 'was superseded by curl/2' kv.put "$key" "$(i 1)" "$(struct request "$(s curl/1)")"
 fault 114 'client/sequence' kv.put "$key" "$(i 1)" "$(struct request "$(s curl)")"
 gives "$(struct applied "$(b 1)" answer "$answer")" synod.outcome "$(s curl/2)"
 gives "$(struct applied "$(b 0)" last "$(i 2)")" synod.outcome "$(s curl/3)"
@@ -425,7 +425,7 @@ has "$result" "<name>events</name><value>$(array "$event")</value>" kv.watch
 next=$counter
 call kv.watch "$prefix" "$next" "$(i 1)"
 same "$result" "$(struct events "$(array)" next "$(member next)")" 'a quiet watch'
-fault 114 'timeout_ms is above 60000' kv.watch "$prefix" "$(i 0)" "$(i 60001)"
+fault 114 'timeout_ms must be at most 60000' kv.watch "$prefix" "$(i 0)" "$(i 60001)"
 echo 'watches'
 
 # --- the board ---
@@ -441,7 +441,7 @@ call board.strong.list "$after"
 has "$result" "<name>text</name><value>$(s Ü)</value>" board.strong.list
 writes board.strong.delete "$id"
 gives "$(array)" board.strong.list "$after"
-fault 117 'there is no post' board.strong.delete "$id"
+fault 117 "post $(whole "$id") not found" board.strong.delete "$id"
 call board.strong.watch "$(i $(($(whole "$since") - 1)))" "$(i 60000)"
 has "$result" "<name>events</name><value><array><data><value>$(struct what "$(s posted)" epoch "$post_epoch" counter "$since" \
   id "$id" author "$(i "$first")" text "$(s 'first &lt;')")</value>" board.strong.watch
@@ -505,7 +505,7 @@ gives "$(struct ended "$(array "$(i 0)")")" session.renew_all "$(array "$id" "$(
 call session.close "$id"
 has "$result" "<name>released</name><value>$(b 1)</value>" session.close
 gives "$(struct found "$(b 0)")" kv.get "$key"
-fault 133 "there is no session $(whole "$id")" session.renew "$id"
+fault 133 "session $(whole "$id") not found" session.renew "$id"
 echo 'sessions'
 
 # --- queues, elections and services ---
@@ -555,11 +555,11 @@ for port in "$first" "$second" "$third"; do
   has "$result" "$(struct node "$(i "$port")" address "$(s "127.0.0.1:$port")")" cluster.members
 done
 has "$result" "<name>changing</name><value>$(b 0)</value>" cluster.members
-fault 124 'is a member already' cluster.add "$(i "$second")" "$(s 127.0.0.1:7)"
+fault 124 'is already a member' cluster.add "$(i "$second")" "$(s 127.0.0.1:7)"
 fault 114 'the address is not HOST:PORT' cluster.add "$(i 7)" "$(s here)"
-fault 125 '7 is no member' cluster.remove "$(i 7)"
-fault 125 '7 is no learner' cluster.promote "$(i 7)"
-fault 125 '7 is no member' cluster.transfer "$(i 7)"
+fault 125 '7 is not a member' cluster.remove "$(i 7)"
+fault 125 '7 is not a learner' cluster.promote "$(i 7)"
+fault 125 '7 is not a member' cluster.transfer "$(i 7)"
 call lock.steal "$(s 'curl stolen')" "$(s eve)" "$(i 1)"
 has "$result" "<name>granted</name><value>$(b 1)</value>" lock.steal
 call cluster.backup
@@ -583,7 +583,7 @@ has "$result" "$(struct what "$(s modified)" counter "$(i $(($(whole "$since") +
   author "$(i "$first")" clock "$clock" server "$(i "$first")")" board.eventual.watch
 call board.eventual.delete "$id"
 same "$result" "$(struct id "$id" author "$(i "$first")" clock "$(member clock)" server "$(i "$first")")" board.eventual.delete
-fault 117 'there is no entry' board.eventual.delete "$id"
+fault 117 "$first: no entry" board.eventual.delete "$id"
 echo 'the eventual board'
 
 # --- quorum registers ---
@@ -631,21 +631,21 @@ echo overlays
 call status
 envelope=$(struct from "$(i "$second")" to "$(i "$first")" generation "$(member generation)")
 for method in answer coordinator election heartbeat resign; do
-  fault -32602 'lacks a member' "bully.$method" "$(struct)" "$envelope"
+  fault -32602 'has a missing or invalid member' "bully.$method" "$(struct)" "$envelope"
 done
 for overlay in dht flood index; do
-  fault -32602 'lacks a member' "$overlay.message" "$(struct)" "$envelope"
+  fault -32602 'has a missing or invalid member' "$overlay.message" "$(struct)" "$envelope"
 done
 for method in accept accepted answer change confirm confirmed copied fetch fetched forward lead prepare promise read \
     readable reject renew transfer unchanged; do
-  fault -32602 'lacks a member' "log.$method" "$(struct)" "$envelope"
+  fault -32602 'has a missing or invalid member' "log.$method" "$(struct)" "$envelope"
 done
 for method in eventual.ask eventual.have eventual.spread eventual.tell recovery.inquire recovery.memory \
   recovery.progress recovery.remember recovery.told register.held register.query register.store register.stored \
   tpc.abort tpc.acknowledge tpc.commit tpc.inquire tpc.prepare tpc.vote; do
-  fault -32602 'lacks a member' "$method" "$(struct)" "$envelope"
+  fault -32602 'has a missing or invalid member' "$method" "$(struct)" "$envelope"
 done
-fault 111 'the message is for' recovery.blank "$(struct)" "$(struct from "$(i 1)" to "$(i "$second")" generation "$(i 1)")"
+fault 111 'the message is addressed to' recovery.blank "$(struct)" "$(struct from "$(i 1)" to "$(i "$second")" generation "$(i 1)")"
 call bully.elect
 has "$result" "<name>votes</name><value>$(b 1)</value>" bully.elect
 led
@@ -676,8 +676,8 @@ has "$response" '"kv.get"' 'alice with JSON'
 echo JSON
 
 # --- restart ---
-fault 125 'no member' lab.node.crash "$(i 1)"
-fault 125 'no member' lab.node.start "$(i 1)"
+fault 125 'not a member' lab.node.crash "$(i 1)"
+fault 125 'not a member' lab.node.start "$(i 1)"
 gives "$(b 1)" lab.trace.mark "$(s here)"
 gives "$(b 1)" lab.propose "$(i 1)"
 gives "$(i 1)" lab.reset

@@ -122,7 +122,7 @@ async function learning() {
   same(learned.more, false);
   const known = learned.decided.find((row) => row.instance === "node hand");
   same(known, { instance: "node hand", ballot: "5.0", value: 1.5 });
-  await fault(111, "the message is for", "learn", ask, { ...envelope, to: PORTS[1] });
+  await fault(111, "the message is addressed to", "learn", ask, { ...envelope, to: PORTS[1] });
   return "learn";
 }
 
@@ -139,7 +139,7 @@ async function gates() {
   same(await call("lab.gate.hold", "commit", other, 60_000), { held: 0 });
   same(await call("lab.gate.clear"), { released: 0 });
   same(await call("lab.gate.list"), []);
-  await fault(114, "no member", "lab.gate.hold", "prepare", 1);
+  await fault(114, "not a member", "lab.gate.hold", "prepare", 1);
   return "gates";
 }
 
@@ -156,7 +156,7 @@ async function links() {
   same((await call("lab.trace", 0, 5)).events.length, 5);
   same(await call("lab.trace.switch", true), { on: true });
   same((await call("lab.trace.clear")).next >= 5, true);
-  await fault(150, "hears itself", "lab.link.cut", PORTS[0]);
+  await fault(150, "has no link to itself", "lab.link.cut", PORTS[0]);
   return "links";
 }
 
@@ -173,7 +173,7 @@ async function introspection() {
   const rests = [[], ["string"], ["string", "struct"]];
   const wanted = rests.flatMap((rest) => kinds.map((kind) => ["struct", kind, ...rest]));
   same(await call("system.methodSignature", "propose"), wanted);
-  await fault(-32601, "no method 'nothing'", "system.methodHelp", "nothing");
+  await fault(-32601, "unknown method 'nothing'", "system.methodHelp", "nothing");
   const capabilities = await call("system.getCapabilities");
   const keys = ["faults_interop", "introspect", "introspection", "system.multicall", "xmlrpc"];
   same(Object.keys(capabilities).sort(), keys);
@@ -234,13 +234,13 @@ async function validator1() {
 }
 
 async function faults() {
-  await fault(-32601, "there is no method 'nothing.at.all'", "nothing.at.all");
+  await fault(-32601, "unknown method 'nothing.at.all'", "nothing.at.all");
   await fault(-32602, "is missing", "propose");
   await fault(-32602, "", "propose", 1, "node fault", {}, 4);
   await fault(-32602, "", "decided", 1);
   await fault(-32602, "is not a ballot", "prepare", "five");
-  await fault(114, "deadline_ms is above 60000", "propose", 1, "node fault", { deadline_ms: 60_001 });
-  await fault(114, "the member moe is missing", "validator1.easyStructTest", {});
+  await fault(114, "deadline_ms must be at most 60000", "propose", 1, "node fault", { deadline_ms: 60_001 });
+  await fault(114, "missing member 'moe'", "validator1.easyStructTest", {});
   await fault(111, "ignored: ", "prepare", `18446744073709551615.${PORTS[0]}`, "node fault");
   await fault(113, "larger than 1048576 bytes", "propose", "x".repeat(2 ** 20), "node fault");
   same(await call("decided", "node fault"), { decided: false });
@@ -343,8 +343,8 @@ async function requests() {
   const once = { request: "node/2" };
   const first = await put("kv.put", "node once", 1, once);
   same(await callOn(2, "kv.put", "node once", 1, once), first);
-  await fault(122, "node/2 was another call", "kv.put", "node once", 2, once);
-  await fault(121, "comes after node/2", "kv.put", "node once", 1, { request: "node/1" });
+  await fault(122, "node/2 was already used for a different call", "kv.put", "node once", 2, once);
+  await fault(121, "was superseded by node/2", "kv.put", "node once", 1, { request: "node/1" });
   await fault(114, "client/sequence", "kv.put", "node once", 1, { request: "node" });
   same(await call("synod.outcome", "node/2"), { applied: true, answer: first });
   same(await call("synod.outcome", "node/3"), { applied: false, last: 2 });
@@ -362,7 +362,7 @@ async function watching() {
   const last = await told([event, gone], since, "kv.watch", "node w/");
   const { next, ...quiet } = await call("kv.watch", "node w/", last, 1);
   same([quiet, typeof next], [{ events: [] }, "number"]);
-  await fault(114, "timeout_ms is above 60000", "kv.watch", "node w/", 0, 60_001);
+  await fault(114, "timeout_ms must be at most 60000", "kv.watch", "node w/", 0, 60_001);
   return "watches";
 }
 
@@ -378,7 +378,7 @@ async function board() {
   same(await call("board.strong.list", after), [{ ...modified, epoch: posted.epoch, counter: posted.counter }]);
   const deleted = { ...wrote(await call("board.strong.delete", id), { id }), id, author };
   same(await call("board.strong.list", after), []);
-  await fault(117, `no post ${id}`, "board.strong.delete", id);
+  await fault(117, `post ${id} not found`, "board.strong.delete", id);
   const events = [{ ...row, what: "posted" }, { ...modified, what: "modified" }, { ...deleted, what: "deleted" }];
   await told(events, posted.counter - 1, "board.strong.watch");
   return "the board";
@@ -444,7 +444,7 @@ async function sessions() {
   same(await call("session.renew_all", [id, 0]), { ended: [0] });
   wrote(await call("session.close", id), { released: true });
   same(await call("kv.get", "node session"), { found: false });
-  await fault(133, `there is no session ${id}`, "session.renew", id);
+  await fault(133, `session ${id} not found`, "session.renew", id);
   return "sessions";
 }
 
@@ -476,11 +476,11 @@ async function recipes() {
 async function members() {
   const rows = PORTS.map((port) => ({ node: port, address: `127.0.0.1:${port}` }));
   same(await call("cluster.members"), { members: rows, learners: [], changing: false });
-  await fault(124, "is a member already", "cluster.add", PORTS[1], "127.0.0.1:7");
+  await fault(124, "is already a member", "cluster.add", PORTS[1], "127.0.0.1:7");
   await fault(114, "the address is not HOST:PORT", "cluster.add", 7, "here");
-  await fault(125, "7 is no member", "cluster.remove", 7);
-  await fault(125, "7 is no learner", "cluster.promote", 7);
-  await fault(125, "7 is no member", "cluster.transfer", 7);
+  await fault(125, "7 is not a member", "cluster.remove", 7);
+  await fault(125, "7 is not a learner", "cluster.promote", 7);
+  await fault(125, "7 is not a member", "cluster.transfer", 7);
   same((await call("lock.steal", "node stolen", "eve", 1)).granted, true);
   same((await call("cluster.backup")).rows.length > 0, true);
   return "members";
@@ -553,7 +553,7 @@ async function messages() {
   const names = all.filter((name) => !own.includes(name));
   for (const name of names) {
     await fault(-32602, "is missing", name);
-    if (name !== "recovery.blank") await fault(-32602, "lacks a member", name, {}, envelope);
+    if (name !== "recovery.blank") await fault(-32602, "has a missing or invalid member", name, {}, envelope);
   }
   same((await call("bully.elect")).votes, true);
   await led();
@@ -582,8 +582,8 @@ async function json() {
 }
 
 async function restarting() {
-  await fault(125, "no member", "lab.node.crash", 1);
-  await fault(125, "no member", "lab.node.start", 1);
+  await fault(125, "not a member", "lab.node.crash", 1);
+  await fault(125, "not a member", "lab.node.start", 1);
   same(await call("lab.trace.mark", "here"), true);
   same(await call("lab.propose", 1), true);
   same(await call("lab.reset") > 0, true);

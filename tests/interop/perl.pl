@@ -150,7 +150,7 @@ sub learning {
     same($learned->{more}, boolean(0));
     my $known = record(instance => text('perl hand'), ballot => text('5.0'), value => double(1.5));
     die shown($learned) . "\n" unless grep { shown($_) eq shown($known) } @{ $learned->{decided} };
-    fault(111, 'the message is for', 'learn', $ask, record(@envelope, to => int_($ports[1])));
+    fault(111, 'the message is addressed to', 'learn', $ask, record(@envelope, to => int_($ports[1])));
     return 'learn';
 }
 
@@ -170,7 +170,7 @@ sub gates {
     same(call('lab.gate.hold', text('commit'), $other, int_(60000)), $held->(0));
     same(call('lab.gate.clear'), $released->(0));
     same(call('lab.gate.list'), array());
-    fault(114, 'no member', 'lab.gate.hold', $prepare, int_(1));
+    fault(114, 'not a member', 'lab.gate.hold', $prepare, int_(1));
     return 'gates';
 }
 
@@ -190,7 +190,7 @@ sub links {
     die 'five events' if @{ $trace->{events} } != 5;
     same(call('lab.trace.switch', boolean(1)), record(on => boolean(1)));
     die 'next' if call('lab.trace.clear')->{next}->value < 5;
-    fault(150, 'hears itself', 'lab.link.cut', int_($ports[0]));
+    fault(150, 'has no link to itself', 'lab.link.cut', int_($ports[0]));
     return 'links';
 }
 
@@ -211,7 +211,7 @@ sub introspection {
         }
     }
     same(call('system.methodSignature', text('propose')), array(@rows));
-    fault(-32601, "no method 'nothing'", 'system.methodHelp', text('nothing'));
+    fault(-32601, "unknown method 'nothing'", 'system.methodHelp', text('nothing'));
     my $capabilities = call('system.getCapabilities');
     same(join(' ', sort keys %$capabilities), 'faults_interop introspect introspection system.multicall xmlrpc');
     same($capabilities->{xmlrpc}, record(specUrl => text('http://www.xmlrpc.com/spec'), specVersion => int_(1)));
@@ -283,13 +283,13 @@ sub validator1 {
 
 sub faults {
     my $instance = text('perl fault');
-    fault(-32601, "there is no method 'nothing.at.all'", 'nothing.at.all');
+    fault(-32601, "unknown method 'nothing.at.all'", 'nothing.at.all');
     fault(-32602, 'is missing', 'propose');
     fault(-32602, '', 'propose', int_(1), $instance, record(), int_(4));
     fault(-32602, '', 'decided', int_(1));
     fault(-32602, 'is not a ballot', 'prepare', text('five'));
-    fault(114, 'deadline_ms is above 60000', 'propose', int_(1), $instance, record(deadline_ms => int_(60001)));
-    fault(114, 'the member moe is missing', 'validator1.easyStructTest', record());
+    fault(114, 'deadline_ms must be at most 60000', 'propose', int_(1), $instance, record(deadline_ms => int_(60001)));
+    fault(114, "missing member 'moe'", 'validator1.easyStructTest', record());
     fault(111, 'ignored: ', 'prepare', text("18446744073709551615.$ports[0]"), $instance);
     fault(113, 'larger than 1048576 bytes', 'propose', text('x' x 1048576), $instance);
     same(call('decided', $instance), record(decided => boolean(0)));
@@ -410,8 +410,8 @@ sub requests {
     my ($key, $once) = (text('perl once'), record(request => text('perl/2')));
     my $first = call('kv.put', $key, int_(1), $once);
     same(call_on(2, 'kv.put', $key, int_(1), $once), $first);
-    fault(122, 'perl/2 was another call', 'kv.put', $key, int_(2), $once);
-    fault(121, 'comes after perl/2', 'kv.put', $key, int_(1), record(request => text('perl/1')));
+    fault(122, 'perl/2 was already used for a different call', 'kv.put', $key, int_(2), $once);
+    fault(121, 'was superseded by perl/2', 'kv.put', $key, int_(1), record(request => text('perl/1')));
     fault(114, 'client/sequence', 'kv.put', $key, int_(1), record(request => text('perl')));
     same(call('synod.outcome', text('perl/2')), record(applied => boolean(1), answer => $first));
     same(call('synod.outcome', text('perl/3')), record(applied => boolean(0), last => int_(2)));
@@ -430,7 +430,7 @@ sub watching {
     my $next = told([$event, $gone], $since, 'kv.watch', text('perl w/'));
     my $quiet = call('kv.watch', text('perl w/'), $next, int_(1));
     same($quiet, record(events => array(), next => $quiet->{next}));
-    fault(114, 'timeout_ms is above 60000', 'kv.watch', $one, int_(0), int_(60001));
+    fault(114, 'timeout_ms must be at most 60000', 'kv.watch', $one, int_(0), int_(60001));
     return 'watches';
 }
 
@@ -447,7 +447,7 @@ sub board {
     same(call('board.strong.list', $after)->[0]{text}, text('Ü'));
     push @events, record(wrote(call('board.strong.delete', $id), id => $id), what => text('deleted'), author => $author);
     same(call('board.strong.list', $after), array());
-    fault(117, 'no post', 'board.strong.delete', $id);
+    fault(117, 'post ' . $id->value . ' not found', 'board.strong.delete', $id);
     told(\@events, int_($first{counter}->value - 1), 'board.strong.watch');
     return 'the board';
 }
@@ -512,7 +512,7 @@ sub sessions {
     same(call('session.renew_all', array($id)), record(ended => array()));
     wrote(call('session.close', $id), released => boolean(1));
     same(call('kv.get', $key), record(found => boolean(0)));
-    fault(133, 'there is no session ' . $id->value, 'session.renew', $id);
+    fault(133, 'session ' . $id->value . ' not found', 'session.renew', $id);
     return 'sessions';
 }
 
@@ -549,11 +549,11 @@ sub recipes {
 sub members {
     my @rows = map { record(node => int_($_), address => text("127.0.0.1:$_")) } @ports;
     same(call('cluster.members'), record(members => [@rows], learners => array(), changing => boolean(0)));
-    fault(124, 'is a member already', 'cluster.add', int_($ports[1]), text('127.0.0.1:7'));
+    fault(124, 'is already a member', 'cluster.add', int_($ports[1]), text('127.0.0.1:7'));
     fault(114, 'the address is not HOST:PORT', 'cluster.add', int_(7), text('here'));
-    fault(125, '7 is no member', 'cluster.remove', int_(7));
-    fault(125, '7 is no learner', 'cluster.promote', int_(7));
-    fault(125, '7 is no member', 'cluster.transfer', int_(7));
+    fault(125, '7 is not a member', 'cluster.remove', int_(7));
+    fault(125, '7 is not a learner', 'cluster.promote', int_(7));
+    fault(125, '7 is not a member', 'cluster.transfer', int_(7));
     same(call('lock.steal', text('perl stolen'), text('eve'), int_(1))->{granted}, boolean(1));
     die "an empty backup\n" unless length call('cluster.backup')->{rows}->value;
     return 'members';
@@ -634,7 +634,7 @@ sub messages {
     for my $name (grep { /^(log|recovery|bully|eventual|register)\.|\.message$|^tpc\.(abort|acknowledge|commit|inquire|prepare|vote)$/ && !/^(bully\.(status|elect)|register\.(read|write|quorum))$/ }
         @names) {
         fault(-32602, 'is missing', $name);
-        fault(-32602, 'lacks a member', $name, record(), $envelope) if $name ne 'recovery.blank';
+        fault(-32602, 'has a missing or invalid member', $name, record(), $envelope) if $name ne 'recovery.blank';
     }
     die "no status\n" unless call('bully.elect')->{votes}->value;
     led();
@@ -642,8 +642,8 @@ sub messages {
 }
 
 sub restarting {
-    fault(125, 'no member', 'lab.node.crash', int_(1));
-    fault(125, 'no member', 'lab.node.start', int_(1));
+    fault(125, 'not a member', 'lab.node.crash', int_(1));
+    fault(125, 'not a member', 'lab.node.start', int_(1));
     same(call('lab.trace.mark', text('here')), boolean(1));
     same(call('lab.propose', int_(1)), boolean(1));
     call('lab.reset')->value > 0 or die 'lab.reset counts no reset';

@@ -158,7 +158,7 @@ $parts[] = function () use ($ports): string {
     same($learned['more'], false);
     $known = array_values(array_filter($learned['decided'], fn ($row) => $row['instance'] === 'php hand'));
     same($known[0], ['instance' => 'php hand', 'ballot' => '5.0', 'value' => 1.5]);
-    fault(111, 'the message is for', 'learn', $ask, ['to' => $ports[1]] + $envelope);
+    fault(111, 'the message is addressed to', 'learn', $ask, ['to' => $ports[1]] + $envelope);
     return 'learn';
 };
 
@@ -175,7 +175,7 @@ $parts[] = function () use ($ports): string {
     same(call('lab.gate.hold', 'commit', $other, 60000), ['held' => 0]);
     same(call('lab.gate.clear'), ['released' => 0]);
     same(call('lab.gate.list'), []);
-    fault(114, 'no member', 'lab.gate.hold', 'prepare', 1);
+    fault(114, 'not a member', 'lab.gate.hold', 'prepare', 1);
     return 'gates';
 };
 
@@ -192,7 +192,7 @@ $parts[] = function () use ($ports): string {
     same(count(call('lab.trace', 0, 5)['events']), 5);
     same(call('lab.trace.switch', true), ['on' => true]);
     same(call('lab.trace.clear')['next'] >= 5, true);
-    fault(150, 'hears itself', 'lab.link.cut', $ports[0]);
+    fault(150, 'has no link to itself', 'lab.link.cut', $ports[0]);
     return 'links';
 };
 
@@ -214,7 +214,7 @@ $parts[] = function (): string {
         }
     }
     same(call('system.methodSignature', 'propose'), $wanted);
-    fault(-32601, "no method 'nothing'", 'system.methodHelp', 'nothing');
+    fault(-32601, "unknown method 'nothing'", 'system.methodHelp', 'nothing');
     $capabilities = call('system.getCapabilities');
     ksort($capabilities);
     $wanted = ['faults_interop', 'introspect', 'introspection', 'system.multicall', 'xmlrpc'];
@@ -291,13 +291,13 @@ $parts[] = function (): string {
 };
 
 $parts[] = function () use ($ports, &$called): string {
-    fault(-32601, "there is no method 'nothing.at.all'", 'nothing.at.all');
+    fault(-32601, "unknown method 'nothing.at.all'", 'nothing.at.all');
     fault(-32602, 'is missing', 'propose');
     fault(-32602, '', 'propose', 1, 'php fault', ['deadline_ms' => 5], 4);
     fault(-32602, '', 'decided', 1);
     fault(-32602, 'is not a ballot', 'prepare', 'five');
-    fault(114, 'deadline_ms is above 60000', 'propose', 1, 'php fault', ['deadline_ms' => 60001]);
-    fault(114, 'the member larry is missing', 'validator1.easyStructTest', ['moe' => 1]);
+    fault(114, 'deadline_ms must be at most 60000', 'propose', 1, 'php fault', ['deadline_ms' => 60001]);
+    fault(114, "missing member 'larry'", 'validator1.easyStructTest', ['moe' => 1]);
     fault(111, 'ignored: ', 'prepare', "18446744073709551615.{$ports[0]}", 'php fault');
     fault(113, 'larger than 1048576 bytes', 'propose', str_repeat('x', 1 << 20), 'php fault');
     same(call('decided', 'php fault'), ['decided' => false]);
@@ -408,8 +408,8 @@ $parts[] = function (): string {
     $once = ['request' => 'php/2'];
     $first = put('kv.put', 'php once', 1, $once);
     same(call_on(2, 'kv.put', 'php once', 1, $once), $first);
-    fault(122, 'php/2 was another call', 'kv.put', 'php once', 2, $once);
-    fault(121, 'comes after php/2', 'kv.put', 'php once', 1, ['request' => 'php/1']);
+    fault(122, 'php/2 was already used for a different call', 'kv.put', 'php once', 2, $once);
+    fault(121, 'was superseded by php/2', 'kv.put', 'php once', 1, ['request' => 'php/1']);
     fault(114, 'client/sequence', 'kv.put', 'php once', 1, ['request' => 'php']);
     same(call('synod.outcome', 'php/2'), ['applied' => true, 'answer' => $first]);
     same(call('synod.outcome', 'php/3'), ['applied' => false, 'last' => 2]);
@@ -427,7 +427,7 @@ $parts[] = function (): string {
     $last = told([$event, $gone], $since, 'kv.watch', 'php w/');
     $quiet = call('kv.watch', 'php w/', $last, 1);
     same($quiet, ['events' => [], 'next' => $quiet['next']]);
-    fault(114, 'timeout_ms is above 60000', 'kv.watch', 'php w/', 0, 60001);
+    fault(114, 'timeout_ms must be at most 60000', 'kv.watch', 'php w/', 0, 60001);
     return 'watches';
 };
 
@@ -445,7 +445,7 @@ $parts[] = function () use ($ports): string {
     $events[] = wrote(call('board.strong.delete', $id), ['id' => $id])
         + ['what' => 'deleted', 'id' => $id, 'author' => $ports[0]];
     same(call('board.strong.list', $after), []);
-    fault(117, "no post $id", 'board.strong.delete', $id);
+    fault(117, "post $id not found", 'board.strong.delete', $id);
     told($events, $place['counter'] - 1, 'board.strong.watch');
     return 'the board';
 };
@@ -506,7 +506,7 @@ $parts[] = function (): string {
     same(call('session.renew_all', [$id, 0]), ['ended' => [0]]);
     wrote(call('session.close', $id), ['released' => true]);
     same(call('kv.get', 'php session'), ['found' => false]);
-    fault(133, "there is no session $id", 'session.renew', $id);
+    fault(133, "session $id not found", 'session.renew', $id);
     return 'sessions';
 };
 
@@ -538,11 +538,11 @@ $parts[] = function (): string {
 $parts[] = function () use ($ports): string {
     $row = fn ($port) => ['node' => $port, 'address' => "127.0.0.1:$port"];
     same(call('cluster.members'), ['members' => array_map($row, $ports), 'learners' => [], 'changing' => false]);
-    fault(124, 'is a member already', 'cluster.add', $ports[1], '127.0.0.1:7');
+    fault(124, 'is already a member', 'cluster.add', $ports[1], '127.0.0.1:7');
     fault(114, 'the address is not HOST:PORT', 'cluster.add', 7, 'here');
-    fault(125, '7 is no member', 'cluster.remove', 7);
-    fault(125, '7 is no learner', 'cluster.promote', 7);
-    fault(125, '7 is no member', 'cluster.transfer', 7);
+    fault(125, '7 is not a member', 'cluster.remove', 7);
+    fault(125, '7 is not a learner', 'cluster.promote', 7);
+    fault(125, '7 is not a member', 'cluster.transfer', 7);
     same(call('lock.steal', 'php stolen', 'eve', 1)['granted'], true);
     same(call('cluster.backup')['rows']->scalar !== '', true);
     return 'members';
@@ -614,7 +614,7 @@ $parts[] = function () use ($ports, $led): string {
     ]) as $name) {
         if (preg_match('/^(log|recovery|bully|eventual|register)\.|\.message$|^tpc\.(abort|acknowledge|commit|inquire|prepare|vote)$/', $name)) {
             fault(-32602, 'is missing', $name);
-            $name === 'recovery.blank' || fault(-32602, 'lacks a member', $name, ['none' => 0], $envelope);
+            $name === 'recovery.blank' || fault(-32602, 'has a missing or invalid member', $name, ['none' => 0], $envelope);
         }
     }
     same(call('bully.elect')['votes'], true);
@@ -634,8 +634,8 @@ $parts[] = function () use ($guarded, $secret): string {
 };
 
 $parts[] = function () use ($ports): string {
-    fault(125, 'no member', 'lab.node.crash', 1);
-    fault(125, 'no member', 'lab.node.start', 1);
+    fault(125, 'not a member', 'lab.node.crash', 1);
+    fault(125, 'not a member', 'lab.node.start', 1);
     same(call('lab.trace.mark', 'here'), true);
     same(call('lab.propose', 1), true);
     same(call('lab.reset') > 0, true);

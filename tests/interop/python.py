@@ -129,7 +129,7 @@ def learning():
     learned = call("learn", ask, envelope)["learned"]
     assert {"instance": "python hand", "ballot": "5.0", "value": 1.5} in learned["decided"], learned
     same(type(learned["more"]), bool)
-    fault(111, "the message is for", "learn", ask, envelope | {"to": PORTS[1]})
+    fault(111, "the message is addressed to", "learn", ask, envelope | {"to": PORTS[1]})
     fault(-32602, "after", "learn", {}, envelope)
     return "learn"
 
@@ -148,8 +148,8 @@ def gates():
     same(call("lab.gate.hold", "commit", other, 60000), {"held": 0})
     same(call("lab.gate.clear"), {"released": 0})
     same(call("lab.gate.list"), [])
-    fault(114, "no member", "lab.gate.hold", "prepare", 1)
-    fault(-32602, "a gate holds", "lab.gate.hold", "promise", other)
+    fault(114, "not a member", "lab.gate.hold", "prepare", 1)
+    fault(-32602, "expected prepare, accept, commit", "lab.gate.hold", "promise", other)
     return "gates"
 
 
@@ -168,12 +168,12 @@ def links():
     page = call("lab.trace", 0, 5)
     same((page["node"], page["on"], len(page["events"]), page["next"]), (PORTS[0], True, 5, page["events"][0]["seq"] + 5))
     same(page["events"][0]["clock"].split(":")[0], str(PORTS[0]))
-    fault(114, "above 1000", "lab.trace", 0, 1001)
+    fault(114, "at most 1000;", "lab.trace", 0, 1001)
     same(call("lab.trace.switch", True), {"on": True})
     same(call("lab.trace.clear")["next"] >= page["next"], True)
-    fault(150, "hears itself", "lab.link.cut", PORTS[0])
-    fault(150, "no member", "lab.link.heal", 1)
-    fault(114, "above 100", "lab.link.drop", other, 101)
+    fault(150, "has no link to itself", "lab.link.cut", PORTS[0])
+    fault(150, "not a member", "lab.link.heal", 1)
+    fault(114, "at most 100;", "lab.link.drop", other, 101)
     return "links"
 
 
@@ -187,8 +187,8 @@ def introspection():
     kinds = ["string", "int", "boolean", "double", "dateTime.iso8601", "base64", "array", "struct"]
     wanted = [["struct", kind, *rest] for rest in ([], ["string"], ["string", "struct"]) for kind in kinds]
     same(call("system.methodSignature", "propose"), wanted)
-    fault(-32601, "no method 'nothing'", "system.methodHelp", "nothing")
-    fault(-32601, "no method 'nothing'", "system.methodSignature", "nothing")
+    fault(-32601, "unknown method 'nothing'", "system.methodHelp", "nothing")
+    fault(-32601, "unknown method 'nothing'", "system.methodSignature", "nothing")
     capabilities = call("system.getCapabilities")
     wanted = ["faults_interop", "introspect", "introspection", "system.multicall", "xmlrpc"]
     same(sorted(capabilities), wanted)
@@ -258,15 +258,15 @@ def validator1():
 
 
 def faults():
-    fault(-32601, "there is no method 'nothing.at.all'", "nothing.at.all")
+    fault(-32601, "unknown method 'nothing.at.all'", "nothing.at.all")
     fault(-32602, "is missing", "propose")
     fault(-32602, "", "propose", 1, "python fault", {}, 4)
     fault(-32602, "", "decided", 1)
     fault(-32602, "", "restart", 1)
     fault(-32602, "is not a ballot", "prepare", "five")
     fault(-32602, "parameter 3", "propose", 1, "python fault", {"deadline": 1})
-    fault(114, "deadline_ms is above 60000", "propose", 1, "python fault", {"deadline_ms": 60001})
-    fault(114, "the member moe is missing", "validator1.easyStructTest", {})
+    fault(114, "deadline_ms must be at most 60000", "propose", 1, "python fault", {"deadline_ms": 60001})
+    fault(114, "missing member 'moe'", "validator1.easyStructTest", {})
     fault(111, "ignored: ", "prepare", f"18446744073709551615.{PORTS[0]}", "python fault")
     fault(113, "larger than 1048576 bytes", "propose", "x" * 2**20, "python fault")
     same(call("decided", "python fault"), {"decided": False})
@@ -398,12 +398,12 @@ def versions():
     first = place["version"]
     fault(116, f"has version {first}, not 0", "kv.cas", key, 0, "two")
     fault(116, f"has version {first}, not {first + 7}", "kv.cas", key, first + 7, "two")
-    fault(116, "does not exist", "kv.cas", "python never", 1, "two")
+    fault(116, "not found", "kv.cas", "python never", 1, "two")
     same(call("kv.get", key), {"found": True, "value": "one"} | place)
     same(put(key, first, 2, method="kv.cas", on=NODES[1])["version"], first + 1)
     same([call("kv.incr", "python count", *by)["value"] for by in [(), (2**31 - 1,), (-1,)]], [1, 2**31, 2**31 - 1])
     same(put(key, [3])["version"], first + 2)
-    fault(114, "holds no integer", "kv.incr", key)
+    fault(114, "not an integer", "kv.incr", key)
     then, compare = [{"put": key, "value": 4}, {"incr": "python count"}, {"get": key}], [{"key": key, "value": [3]}]
     answer = call("kv.txn", compare, then, [{"delete": key}])
     got = {"found": True, "value": 4, "version": first + 3, "epoch": answer["epoch"], "counter": answer["counter"]}
@@ -427,7 +427,7 @@ def limits():
     found = {name: int(limit) for name, limit in answer["limits"].items()}
     same(found, {"keys": 9_000_000, "bytes": 2**31, "value_bytes": 2**20})
     assert 0 < answer["used"]["keys"] < answer["used"]["bytes"] < 2**31, answer
-    fault(114, "from 1 to 1048576, not 1048577", "kv.set_limits", {"value_bytes": 2**20 + 1})
+    fault(114, "between 1 and 1048576, got 1048577", "kv.set_limits", {"value_bytes": 2**20 + 1})
     fault(-32602, "", "kv.set_limits", {"posts": 5})
     return "limits of keys and values"
 
@@ -468,16 +468,16 @@ def requests():
     same(call("kv.put", "python once", 1, {"request": "python/2"}, on=NODES[2]), first)
     same(call("kv.put", "python once", 1, {"request": "python/2", "deadline_ms": 20000}), first)
     same(call("kv.get", "python once"), {"found": True, "value": 1} | first)
-    fault(122, "python/2 was another call", "kv.put", "python once", 2, {"request": "python/2"})
+    fault(122, "python/2 was already used for a different call", "kv.put", "python once", 2, {"request": "python/2"})
     same(call("synod.outcome", "python/2"), {"applied": True, "answer": first})
     same(call("synod.outcome", "python/3"), {"applied": False, "last": 2})
     same(call("synod.outcome", "python never/1"), {"applied": False})
-    fault(117, "no post 2000000000", "board.strong.modify", 2000000000, "x", {"request": "python/3"})
+    fault(117, "post 2000000000 not found", "board.strong.modify", 2000000000, "x", {"request": "python/3"})
     refused = call("synod.outcome", "python/3", {"deadline_ms": 20000})
     text = refused.pop("fault_string")
     same(refused, {"applied": True, "fault_code": 117})
-    assert "no post 2000000000" in text, text
-    fault(121, "comes after python/3", "kv.put", "python once", 1, {"request": "python/2"})
+    assert "post 2000000000 not found" in text, text
+    fault(121, "was superseded by python/3", "kv.put", "python once", 1, {"request": "python/2"})
     same(call("synod.outcome", "python/2"), {"applied": True, "last": 3})
     for id in ["", "python", "python/", "/1", "python/-1", "python/x", f"python/{2**64}"]:
         fault(114, "client/sequence", "kv.put", "python once", 3, {"request": id})
@@ -499,8 +499,8 @@ def watching():
     last = told([one, two, three], "kv.watch", "python w/a", since)
     told([two, three], "kv.watch", "python w/a", found["next"])
     quiet(last, "kv.watch", "python w/a", last, 30)
-    fault(114, "timeout_ms is above 60000", "kv.watch", "python w/a", 0, 60001)
-    fault(114, "timeout_ms is above 60000", "board.strong.watch", 0, 60001)
+    fault(114, "timeout_ms must be at most 60000", "kv.watch", "python w/a", 0, 60001)
+    fault(114, "timeout_ms must be at most 60000", "board.strong.watch", 0, 60001)
     return "watches"
 
 
@@ -524,7 +524,7 @@ def history():
     before = {"version": one["version"], "epoch": one["epoch"], "counter": one["counter"], "value": "one"}
     watched = call("kv.watch", "python never", one["counter"], 60000, {"prev": True, "also": ["python h/"]})
     same(watched["events"][0], past[1] | {"previous": before})
-    fault(114, "there is no revision", "kv.get", "python h/a", {"at": gone["counter"] + 1000000})
+    fault(114, "does not exist yet", "kv.get", "python h/a", {"at": gone["counter"] + 1000000})
     fault(-32602, "now", "kv.get", "python h/a", {"at": "then"})
     return "the past of keys"
 
@@ -534,7 +534,7 @@ def forgetting():
     last = call("kv.put", "python large", "x" * 1000000, {"deadline_ms": 60000})
     done = call("kv.compact", last["counter"])
     until("the end of it", lambda: call("bully.status")["applied"] >= done["counter"])
-    fault(123, "list anew", "kv.watch", "", 0, 0)
+    fault(123, "list again", "kv.watch", "", 0, 0)
     gone = {"what": "deleted", "key": "python large"} | call("kv.delete", "python large")
     told([gone], "kv.watch", "python large", last["counter"])
     return "what is not kept"
@@ -553,11 +553,11 @@ def board():
         same([row for row in call("board.strong.list", on=node) if row["id"] >= first], rows)
     same(call("board.strong.list", {"after": str(first)}), rows[1:])
     same(call("board.strong.list", {"after": str(first - 1), "limit": 1}), rows[:1])
-    fault(114, "the id of a post", "board.strong.list", {"after": "first"})
+    fault(114, "must be a post ID", "board.strong.list", {"after": "first"})
     changed = wrote(call("board.strong.modify", first, "changed", on=NODES[2]), id=first)
     gone = wrote(call("board.strong.delete", second), id=second)
-    fault(117, f"no post {second}", "board.strong.delete", second)
-    fault(117, f"no post {second}", "board.strong.modify", second, "x")
+    fault(117, f"post {second} not found", "board.strong.delete", second)
+    fault(117, f"post {second} not found", "board.strong.modify", second, "x")
     (row,) = call("board.strong.list", {"after": str(first - 1)})
     same((row["id"], row["text"], row["author"]), (first, "changed", PORTS[0]))
     assert type(call("board.strong.list", {"read": "local"})) is list
@@ -598,8 +598,8 @@ def files():
         assert found["next"] >= gone["counter"], found
     same(call("files.history")["lines"][-4:], lines)
     for bad in ["", "a\nb"]:
-        fault(114, "the name of a file is empty or has control characters", "files.create", bad)
-    fault(113, "the name of a file of 256 bytes", "files.create", "x" * 256)
+        fault(114, "a file name is empty or contains control characters", "files.create", bad)
+    fault(113, "a file name of 256 bytes", "files.create", "x" * 256)
     # A name is a key of a map: nothing is opened, and none of these is special.
     for odd in ["../../escape", "/etc/passwd", ".."]:
         wrote(call("files.create", odd), message=f"CREATED FILE '{odd}'")
@@ -632,7 +632,7 @@ def locks():
     same(call("lock.renew", name, "ann", token, 50000), held)
     fault(120, f"'bob' does not hold lock '{name}': 'ann' does, with token {token}", "lock.renew", name, "bob", token)
     fault(120, "'ann' does not hold", "lock.release", name, "ann", token + 1)
-    fault(120, "and nobody does", "lock.release", "python never", "ann")
+    fault(120, "which is not held", "lock.release", "python never", "ann")
     found = row()
     left = found.pop("expires_in_ms")
     assert type(left) is int and 0 < left <= 50000, left
@@ -643,9 +643,9 @@ def locks():
     put("python fenced", 2, {"token": token})
     other = fenced | {"lock": "other"}
     fault(119, f"token {token} does not hold lock 'other'", "kv.put", "python fenced", 3, other)
-    fault(114, "lock without a token", "kv.put", "python fenced", 3, {"lock": name})
+    fault(114, "lock requires the option token", "kv.put", "python fenced", 3, {"lock": name})
     for method, *args in [("board.strong.post", "x"), ("lock.release", name, "ann", token)]:
-        fault(114, "the option token is for writes of kv and files", method, *args, fenced)
+        fault(114, "the option token applies only to kv and files writes", method, *args, fenced)
     # Two wait, in the order in which they came; letting go, or leaving the queue, brings on the next.
     bob = meanwhile("lock.acquire", name, "bob", 60000, 60000, {"deadline_ms": 60000})
     until("bob in the queue", lambda: row()["queue"] == ["bob"])
@@ -668,9 +668,9 @@ def locks():
     assert last["granted"] and last["token"] > short > newer["token"], (last, short)
     fault(119, f"token {short} does not hold", "files.create", "python late", {"token": short})
     wrote(call("lock.release", name, "bob"), released=True)
-    fault(114, "a time to live of 0 ms is not between 1 and 86400000", "lock.acquire", name, "ann", 0)
-    fault(114, "a time to wait of 86400001 ms", "lock.acquire", name, "ann", 1, 86400001)
-    fault(114, "the name of an owner is empty", "lock.acquire", name, "", 1)
+    fault(114, "a TTL of 0 ms is not between 1 and 86400000", "lock.acquire", name, "ann", 0)
+    fault(114, "a wait time of 86400001 ms", "lock.acquire", name, "ann", 1, 86400001)
+    fault(114, "an owner name is empty", "lock.acquire", name, "", 1)
     same([row for row in call("lock.list", {"read": "linearizable"}) if row["name"] == name], [])
     return "locks, queues and tokens"
 
@@ -691,13 +691,13 @@ def sessions():
     same(call("kv.get", "python session")["session"], id)
     same(call("session.renew", id), {"ttl_ms": 60000})
     same(call("session.renew_all", [id, 0]), {"ended": [0]})
-    fault(114, "the options session and ttl_ms are for kv.put", "kv.delete", "python session", held)
-    fault(114, "not both", "kv.put", "python session", 2, held | {"ttl_ms": 5})
+    fault(114, "the options session and ttl_ms apply to kv.put", "kv.delete", "python session", held)
+    fault(114, "mutually exclusive", "kv.put", "python session", 2, held | {"ttl_ms": 5})
     wrote(call("session.close", id), released=True)
     same(call("kv.get", "python session"), {"found": False})
     for method, *args in [("session.renew", id), ("session.close", id), ("kv.put", "python session", 3, held)]:
-        fault(133, f"there is no session {id}", method, *args)
-    fault(114, "a time to live of 0 ms", "session.open", 0)
+        fault(133, f"session {id} not found", method, *args)
+    fault(114, "a TTL of 0 ms", "session.open", 0)
     put("python time", 1, {"ttl_ms": 60000})
     same(0 < call("kv.get", "python time")["expires_in_ms"] <= 60000, True)
     put("python time", 1, {"ttl_ms": 1})
@@ -716,13 +716,13 @@ def recipes():
     # Two meet, and neither leaves before the other.
     ann = meanwhile("lock.acquire", name, "ann", 60000, 60000, {"together": 2})
     until("ann at the barrier", lambda: [row["queue"] for row in call("lock.list") if row["name"] == name] == [["ann"]])
-    fault(114, "is used for 2 holders at once now", "lock.acquire", name, "bob", 60000, 0, {"together": 3})
+    fault(114, "is in use for 2 holders at once", "lock.acquire", name, "bob", 60000, 0, {"together": 3})
     bob = call("lock.acquire", name, "bob", 60000, 60000, {"together": 2})["token"]
     waits = meanwhile("lock.release", name, "ann", ann()["token"], {"wait_ms": 60000})
     wrote(call("lock.release", name, "bob", bob), released=True)
     wrote(waits(), released=True)
-    fault(114, "the number of a lock's holders can have a limit from 1 to 4096, not 0", "lock.acquire", name, "a", 1, 0, {"holders": 0})
-    fault(114, "with one of the options shared", "lock.acquire", name, "a", 1, 0, {"holders": 1, "shared": True})
+    fault(114, "the limit on holders of a lock must be between 1 and 4096, got 0", "lock.acquire", name, "a", 1, 0, {"holders": 0})
+    fault(114, "shared, holders and together are mutually exclusive", "lock.acquire", name, "a", 1, 0, {"holders": 1, "shared": True})
     put_ = call("queue.put", name, {"job": 1})
     wrote(put_, id=put_["id"])
     taken = call("queue.take", name, "ann", 60000)
@@ -732,7 +732,7 @@ def recipes():
     same(call("queue.list", name), {"entries": [item | {"owner": "ann", "token": token}], "more": False})
     same(call("queue.take", name, "bob", 60000), {"granted": False})
     wrote(call("queue.ack", name, token), released=True)
-    fault(120, f"token {token} has no item of queue '{name}'", "queue.ack", name, token)
+    fault(120, f"token {token} holds no lease on an item of queue '{name}'", "queue.ack", name, token)
     token = call("election.campaign", name, "host:80", 60000)["token"]
     leads = call("election.leader", name)
     assert type(leads.pop("led_for_ms")) is int, leads
@@ -742,8 +742,8 @@ def recipes():
     same(change(), {})
     at = call("service.register", name, "1", "host:80", {"ttl_ms": 60000})
     wrote(at, version=at["version"])
-    fault(114, "give one of them", "service.register", name, "1", "host:80")
-    fault(-32602, "has no '/'", "service.list", "a/b")
+    fault(114, "requires the option session or ttl_ms", "service.register", name, "1", "host:80")
+    fault(-32602, "must not contain '/'", "service.list", "a/b")
     same(call("service.list", name), {"entries": [{"id": "1", "address": "host:80"}], "more": False})
     (event,) = call("service.watch", name, at["counter"] - 1, 60000)["events"]
     same(event, {"what": "put", "key": f"service/{name}/1", "value": "host:80"} | at)
@@ -754,15 +754,15 @@ def options():
     writes = [("kv.put", 1), ("kv.delete",), ("kv.cas", 0, 1), ("board.strong.post",), ("files.create",), ("files.delete",)]
     writes += [("files.append", "x"), ("lock.acquire", "ann", 1, 0), ("lock.release", "ann", 1), ("lock.renew", "ann", 1, 1)]
     for method, *args in writes + [("kv.get",), ("kv.list",), ("files.read",)]:
-        fault(114, "deadline_ms is above 60000", method, "python option", *args, {"deadline_ms": 60001})
+        fault(114, "deadline_ms must be at most 60000", method, "python option", *args, {"deadline_ms": 60001})
         fault(-32602, "deadline", method, "python option", *args, {"deadline": 1})
     for method in ["board.strong.list", "files.list", "lock.list"]:
-        fault(114, "deadline_ms is above 60000", method, {"deadline_ms": 60001})
+        fault(114, "deadline_ms must be at most 60000", method, {"deadline_ms": 60001})
     fault(113, "a key of 1025 bytes is larger than 1024", "kv.put", "x" * 1025, 1)
     fault(113, "larger than 1048576", "kv.put", "python option", "x" * 2**20)
     for bad in ["", "a\tb"]:
-        fault(114, "a key is empty or has control characters", "kv.put", bad, 1)
-    fault(114, "the name of a client", "kv.put", "python option", 1, {"request": "a\tb/1"})
+        fault(114, "a key is empty or contains control characters", "kv.put", bad, 1)
+    fault(114, "a client name", "kv.put", "python option", 1, {"request": "a\tb/1"})
     same(call("kv.get", "python option"), {"found": False})
     return "options"
 
@@ -775,31 +775,31 @@ def is_silent(*args):
         if found.faultCode in (102, 127):
             return False
         same(found.faultCode, 128, found.faultString)
-        assert "does not answer the leader" in found.faultString, found.faultString
+        assert "the leader cannot reach" in found.faultString, found.faultString
         return True
 
 
 def members():
     rows = [{"node": port, "address": f"127.0.0.1:{port}"} for port in sorted(PORTS)]
     same(call("cluster.members"), {"members": rows, "learners": [], "changing": False})
-    fault(124, "is a member already", "cluster.add", PORTS[1], "127.0.0.1:7")
-    fault(124, "is another member's", "cluster.add", 7, f"127.0.0.1:{PORTS[1]}")
+    fault(124, "is already a member", "cluster.add", PORTS[1], "127.0.0.1:7")
+    fault(124, "another member has the address", "cluster.add", 7, f"127.0.0.1:{PORTS[1]}")
     for bad in ["", "here", "127.0.0.1:", "127.0.0.1:0", "127.0.0.1:65536", "::1:7", "a b:7", "x" * 255 + ":7"]:
         fault(114, "the address is not HOST:PORT", "cluster.add", 7, bad)
-    fault(125, "7 is no member", "cluster.remove", 7)
-    fault(125, "7 is no learner", "cluster.promote", 7)
-    fault(125, "7 is no member", "cluster.transfer", 7)
+    fault(125, "7 is not a member", "cluster.remove", 7)
+    fault(125, "7 is not a learner", "cluster.promote", 7)
+    fault(125, "7 is not a member", "cluster.transfer", 7)
     until("a refusal of a silent learner", lambda: is_silent(7, "127.0.0.1:1", {"learner": True}))
     same(call("lock.steal", "python stolen", "eve", 1)["granted"], True)
     bounded = call("kv.get", "python option", {"read": "local", "max_behind_ms": 60000})
     assert bounded["behind_ms"] <= 60000, bounded
-    fault(114, "max_behind_ms is for local reads", "kv.get", "x", {"max_behind_ms": 1})
-    fault(-32602, "not a node id", "cluster.remove", 0)
+    fault(114, "max_behind_ms requires the option read = 'local'", "kv.get", "x", {"max_behind_ms": 1})
+    fault(-32602, "not a node ID", "cluster.remove", 0)
     until("a refusal of a silent member", lambda: is_silent(7, "127.0.0.1:1"))
     same(call("cluster.members", {"read": "local"})["members"], rows)
     piece = call("cluster.backup")
     assert piece["counter"] > 0 and len(piece["rows"]) > 0, piece
-    fault(117, "begin again", "cluster.backup", Binary(b"x" * 20))
+    fault(117, "start the backup again", "cluster.backup", Binary(b"x" * 20))
     return "members"
 
 
@@ -826,8 +826,8 @@ def eventual():
     fault(114, "clock.server", "board.eventual.delete", "first")
     fault(-32602, "", "board.eventual.delete", 7)
     fault(113, "65537 bytes", "board.eventual.post", "x" * 65537)
-    fault(114, "timeout_ms is above 60000", "board.eventual.watch", 0, 60001)
-    fault(123, "list, and go on", "board.eventual.watch", 10**9, 0)
+    fault(114, "timeout_ms must be at most 60000", "board.eventual.watch", 0, 60001)
+    fault(123, "list again, and resume", "board.eventual.watch", 10**9, 0)
     two = [call("board.eventual.post", text) for text in ("one", "two")]
     same(call("board.eventual.list", {"after": two[0]["id"]}), two[1:])
     same(len(call("board.eventual.list", {"limit": 1})), 1)
@@ -858,7 +858,7 @@ def registers():
     usual = {"read": 2, "write": 2, "nodes": 3, "intersect": True}
     same(call("register.quorum"), usual)
     same(call("register.quorum", 1, 1), {"read": 1, "write": 1, "nodes": 3, "intersect": False})
-    fault(114, "1 to 3 nodes", "register.quorum", 0, 4)
+    fault(114, "size must be 1 to 3", "register.quorum", 0, 4)
     fault(-32602, "both", "register.quorum", 2)
     same(call("register.quorum", 2, 2), usual)
     return "quorum registers"
@@ -880,7 +880,7 @@ def overlays():
         fault(140, "nothing was changed", f"{overlay}.remove", key)
         fault(144, "at most 512 bytes", f"{overlay}.set", "x" * 513, 1)
         fault(113, "larger than 1048576", f"{overlay}.set", "x", "x" * 2**20)
-        fault(114, "above 60000", f"{overlay}.get", "x", {"deadline_ms": 60001})
+        fault(114, "at most 60000", f"{overlay}.get", "x", {"deadline_ms": 60001})
         fault(-32602, "nil", f"{overlay}.set", "x", None)
         call(f"{overlay}.set", "k" * 512, "")
         same(call(f"{overlay}.get", "k" * 512)["value"], "")
@@ -927,8 +927,8 @@ def messages():
             fault(-32602, "expected a struct", name, 5, envelope)
             fault(-32602, "", name, {}, envelope, 1)
             if name != "recovery.blank":
-                fault(-32602, f"{name} lacks a member, or has one that cannot be meant", name, {}, envelope)
-        fault(111, "the message is for", "recovery.blank", {}, envelope | {"to": PORTS[1]})
+                fault(-32602, f"{name} has a missing or invalid member", name, {}, envelope)
+        fault(111, "the message is addressed to", "recovery.blank", {}, envelope | {"to": PORTS[1]})
         try:
             raise AssertionError(f"no fault, but {alice.recovery.blank({}, {'from': 1, 'to': 1, 'generation': 1})}")
         except Fault as found:
@@ -947,8 +947,8 @@ def messages():
 
 
 def restarting():
-    fault(125, "no member", "lab.node.crash", 1)
-    fault(125, "no member", "lab.node.start", 1)
+    fault(125, "not a member", "lab.node.crash", 1)
+    fault(125, "not a member", "lab.node.start", 1)
     same(call("lab.trace.mark", "here"), True)
     same(call("lab.propose", 1), True)
     assert call("lab.reset") > 0

@@ -126,7 +126,7 @@ def learning
   same(learned["more"], false)
   known = { "instance" => "ruby hand", "ballot" => "5.0", "value" => 1.5 }
   raise learned.inspect unless learned["decided"].include?(known)
-  fault(111, "the message is for", "learn", ask, envelope.merge("to" => PORTS[1]))
+  fault(111, "the message is addressed to", "learn", ask, envelope.merge("to" => PORTS[1]))
   "learn"
 end
 
@@ -143,7 +143,7 @@ def gates
   same(call("lab.gate.hold", "commit", other, 60_000), { "held" => 0 })
   same(call("lab.gate.clear"), { "released" => 0 })
   same(call("lab.gate.list"), [])
-  fault(114, "no member", "lab.gate.hold", "prepare", 1)
+  fault(114, "not a member", "lab.gate.hold", "prepare", 1)
   "gates"
 end
 
@@ -160,7 +160,7 @@ def links
   same(call("lab.trace", 0, 5)["events"].length, 5)
   same(call("lab.trace.switch", true), { "on" => true })
   same(call("lab.trace.clear")["next"] >= 5, true)
-  fault(150, "hears itself", "lab.link.cut", PORTS[0])
+  fault(150, "has no link to itself", "lab.link.cut", PORTS[0])
   "links"
 end
 
@@ -174,7 +174,7 @@ def introspection
   kinds = %w[string int boolean double dateTime.iso8601 base64 array struct]
   wanted = [[], %w[string], %w[string struct]].flat_map { |rest| kinds.map { |kind| ["struct", kind, *rest] } }
   same(call("system.methodSignature", "propose"), wanted)
-  fault(-32_601, "no method 'nothing'", "system.methodHelp", "nothing")
+  fault(-32_601, "unknown method 'nothing'", "system.methodHelp", "nothing")
   capabilities = call("system.getCapabilities")
   same(capabilities.keys.sort, %w[faults_interop introspect introspection system.multicall xmlrpc])
   same(capabilities["xmlrpc"], { "specUrl" => "http://www.xmlrpc.com/spec", "specVersion" => 1 })
@@ -235,13 +235,13 @@ def validator1
 end
 
 def faults
-  fault(-32_601, "there is no method 'nothing.at.all'", "nothing.at.all")
+  fault(-32_601, "unknown method 'nothing.at.all'", "nothing.at.all")
   fault(-32_602, "is missing", "propose")
   fault(-32_602, "", "propose", 1, "ruby fault", {}, 4)
   fault(-32_602, "", "decided", 1)
   fault(-32_602, "is not a ballot", "prepare", "five")
-  fault(114, "deadline_ms is above 60000", "propose", 1, "ruby fault", { "deadline_ms" => 60_001 })
-  fault(114, "the member moe is missing", "validator1.easyStructTest", {})
+  fault(114, "deadline_ms must be at most 60000", "propose", 1, "ruby fault", { "deadline_ms" => 60_001 })
+  fault(114, "missing member 'moe'", "validator1.easyStructTest", {})
   fault(111, "ignored: ", "prepare", "18446744073709551615.#{PORTS[0]}", "ruby fault")
   fault(113, "larger than 1048576 bytes", "propose", "x" * 2**20, "ruby fault")
   same(call("decided", "ruby fault"), { "decided" => false })
@@ -354,8 +354,8 @@ def requests
   once = { "request" => "ruby/2" }
   first = put("kv.put", "ruby once", 1, once)
   same(call_on(2, "kv.put", "ruby once", 1, once), first)
-  fault(122, "ruby/2 was another call", "kv.put", "ruby once", 2, once)
-  fault(121, "comes after ruby/2", "kv.put", "ruby once", 1, { "request" => "ruby/1" })
+  fault(122, "ruby/2 was already used for a different call", "kv.put", "ruby once", 2, once)
+  fault(121, "was superseded by ruby/2", "kv.put", "ruby once", 1, { "request" => "ruby/1" })
   fault(114, "client/sequence", "kv.put", "ruby once", 1, { "request" => "ruby" })
   same(call("synod.outcome", "ruby/2"), { "applied" => true, "answer" => first })
   same(call("synod.outcome", "ruby/3"), { "applied" => false, "last" => 2 })
@@ -373,7 +373,7 @@ def watching
   last = told([event, gone], since, "kv.watch", "ruby w/")
   quiet = call("kv.watch", "ruby w/", last, 1)
   same(quiet, { "events" => [], "next" => quiet["next"] })
-  fault(114, "timeout_ms is above 60000", "kv.watch", "ruby w/", 0, 60_001)
+  fault(114, "timeout_ms must be at most 60000", "kv.watch", "ruby w/", 0, 60_001)
   "watches"
 end
 
@@ -390,7 +390,7 @@ def board
   gone = call("board.strong.delete", id)
   wrote(gone, { "id" => id })
   same(call("board.strong.list", after), [])
-  fault(117, "no post #{id}", "board.strong.delete", id)
+  fault(117, "post #{id} not found", "board.strong.delete", id)
   events = [row.merge("what" => "posted"), modified.merge("what" => "modified", "author" => PORTS[0], "text" => "Ü")]
   events << gone.merge("what" => "deleted", "author" => PORTS[0])
   told(events, place["counter"] - 1, "board.strong.watch")
@@ -451,7 +451,7 @@ def sessions
   same(call("session.renew_all", [id, 0]), { "ended" => [0] })
   wrote(call("session.close", id), { "released" => true })
   same(call("kv.get", "ruby session"), { "found" => false })
-  fault(133, "there is no session #{id}", "session.renew", id)
+  fault(133, "session #{id} not found", "session.renew", id)
   "sessions"
 end
 
@@ -483,11 +483,11 @@ end
 def members
   rows = PORTS.sort.map { |port| { "node" => port, "address" => "127.0.0.1:#{port}" } }
   same(call("cluster.members"), { "members" => rows, "learners" => [], "changing" => false })
-  fault(124, "is a member already", "cluster.add", PORTS[1], "127.0.0.1:7")
+  fault(124, "is already a member", "cluster.add", PORTS[1], "127.0.0.1:7")
   fault(114, "the address is not HOST:PORT", "cluster.add", 7, "here")
-  fault(125, "7 is no member", "cluster.remove", 7)
-  fault(125, "7 is no learner", "cluster.promote", 7)
-  fault(125, "7 is no member", "cluster.transfer", 7)
+  fault(125, "7 is not a member", "cluster.remove", 7)
+  fault(125, "7 is not a learner", "cluster.promote", 7)
+  fault(125, "7 is not a member", "cluster.transfer", 7)
   same(call("lock.steal", "ruby stolen", "eve", 1)["granted"], true)
   same(call("cluster.backup")["rows"].empty?, false)
   "members"
@@ -558,7 +558,7 @@ def messages
   names -= %w[bully.status bully.elect register.read register.write register.quorum]
   names.each do |name|
     fault(-32_602, "is missing", name)
-    fault(-32_602, "lacks a member", name, {}, envelope) unless name == "recovery.blank"
+    fault(-32_602, "has a missing or invalid member", name, {}, envelope) unless name == "recovery.blank"
   end
   same(call("bully.elect")["votes"], true)
   led
@@ -566,8 +566,8 @@ def messages
 end
 
 def restarting
-  fault(125, "no member", "lab.node.crash", 1)
-  fault(125, "no member", "lab.node.start", 1)
+  fault(125, "not a member", "lab.node.crash", 1)
+  fault(125, "not a member", "lab.node.start", 1)
   same(call("lab.trace.mark", "here"), true)
   same(call("lab.propose", 1), true)
   same(call("lab.reset").positive?, true)

@@ -321,12 +321,12 @@ class Services(unittest.TestCase):
             claim, count = {"put": "job/owner", "value": "me", "session": session}, {"incr": "job/tries"}
             for wrong, why in [
                 ({**claim, "session": other}, "only one session"),
-                ({**claim, "ttl": 1}, "not both"),
+                ({**claim, "ttl": 1}, "mutually exclusive"),
                 ({**count, "session": session}, "an operation is one of"),
-                ({"put": "job/note", "value": 1, "ttl": 0}, "time to live"),
+                ({"put": "job/note", "value": 1, "ttl": 0}, "a TTL of"),
             ]:
                 self.assertRaisesRegex(DefiniteError, why, kv.txn, [], [count, claim], [wrong])
-            self.assertRaisesRegex(DefiniteError, "members of a put", kv.txn, [], [count], session=session)
+            self.assertRaisesRegex(DefiniteError, "set them on a put", kv.txn, [], [count], session=session)
             note = {"put": "job/note", "value": 1, "ttl": 0.01}
             self.assertTrue(kv.txn([{"key": "job/owner", "exists": False}], [count, claim, note]).succeeded)
             until("the end of a key", lambda: kv.get("job/note") is None)
