@@ -156,7 +156,7 @@ pub(crate) enum Action {
         #[arg(value_enum)]
         shell: Shell,
     },
-    /// Show help for a subcommand or shell command, or a chapter of the manual.
+    /// Show help for a subcommand or shell command, or a chapter of the guide.
     Help {
         /// The subcommand, shell command or chapter [default: general help].
         #[arg(value_name = "TOPIC")]

@@ -1,81 +1,100 @@
-//! Synod: a small cluster that agrees, and shows how.
+//! Synod: Paxos servers that speak XML-RPC, and a replicated coordination store on a Multi-Paxos log.
 //!
-//! Five nodes speak XML-RPC. Each decides named values by Basic Paxos with the others, keeps what it promised in SQLite,
-//! and writes what was decided into a text file. Beside that they elect a leader by Bully, and replicate a log that feeds
-//! files, a board, keys and locks; and keep a board that asks no other node and registers that ask a quorum. A shell starts them,
-//! proposes, breaks them on purpose, and plays the textbook races the same way every time. This page is the architecture;
-//! start here. How to use it all is described in the [`guide`].
-//!
-//! # Bird's-eye view
-//!
-//! ```text
-//!   ServerProxy, shell, curl                      the other nodes
-//!            │  HTTP POST                              ▲ │
-//!            ▼                                         │ ▼
-//!      rpc::http ── a poller and a pool        rpc::peers ── a sender per peer, gates before it
-//!            │  a call, decoded by its method          ▲ │
-//!            ▼                                         │ │ answers come back as messages
-//!      rpc::service ───────────┐       ┌───────────────┘ │
-//!                              ▼       │                 ▼
-//!                        node::driver: one thread, takes all that waits as one batch
-//!                              │  inputs in, effects out
-//!                              ▼
-//!                        protocol::host ── protocol::paxos, eventual, register, and strong: bully, log, service; pure
-//!                              │  Save, Note
-//!                              ▼
-//!                        store::sqlite ── one synced transaction a batch; then what waited is sent
-//! ```
-//!
-//! A proposal on node 8000, without a competitor: the thread of the call hands it to the driver; Paxos picks ballot
-//! `1.8000` and saves its own promise; when that is on disk, Prepare goes to the other four, whose promises come back in
-//! the answers of the very calls; with a majority, Accept goes to all; with a majority again the value is chosen, Commit
-//! goes out, the client is answered, and five text files say so.
-//!
-//! A `kv.put` on node 8000 while 8004 leads: the thread of the call makes a command of it; 8000 forwards it to 8004, whose
-//! log it enters; at the end of the driver's batch Accept leaves for the followers with all that came together, and then
-//! 8004 writes the same to its own disk; with a majority's acceptances it is committed, the services apply it, and their
-//! reply goes back to 8000 and the client. The followers hear with the next Accept that it is committed.
-//!
-//! A `dht.get` needs no leader: 8000 looks into its finger tables, asks who is closer to the key, and that node whom to ask
-//! next, until one knows the three owners; it asks those, and the newest version is the answer.
+//! This crate is the Rust API. The manual is in [`guide`]; [`guide::architecture`] describes the crates, the threads and
+//! the path of a request.
 //!
 //! # Entry points
 //!
-//! Read [`protocol`] for the contract of a protocol, then [`protocol::paxos`] beside Lamport's "Paxos Made Simple", and
-//! [`protocol::log`] after it, [`protocol::eventual`] for the opposite, and [`protocol::overlay::chord`] for what works
-//! without either;
-//! [`node::driver`] for how it meets a disk and a network, and [`sim`] for how it meets much worse ones. `client/` is the
-//! program: arguments and the shell. The races are in [`control::race`].
+//! | to | use |
+//! |---|---|
+//! | call a cluster | [`rpc::client::Client`], with the parameter and result types in [`api`] |
+//! | embed a node | [`server::Node`] and [`server::Settings`] |
+//! | encode and decode XML-RPC | [`xmlrpc`], a serde data format |
+//! | check a history for linearizability | [`history`] |
+//! | run a simulation | [`sim`] |
+//! | study the protocols | [`protocol::paxos`], then [`protocol::log`] and [`node::driver`] |
 //!
-//! # Crates
+//! Items that are hidden from this documentation are public only for a sibling crate, and may change.
 //!
-//! This crate is a facade: it re-exports the crates of the workspace, and `client/` is the program. Items that are
-//! hidden from the documentation are public only for a sibling crate, and may change.
+//! # Calling a cluster
 //!
-//! | crate | path here | contents | depends on |
-//! |---|---|---|---|
-//! | `synod-xmlrpc` | [`xmlrpc`] | the XML-RPC codec, a serde data format | |
-//! | `synod-history` | [`history`] | histories of client operations, and the linearizability checker | |
-//! | `synod-http` | [`rpc::http`] | the HTTP server | |
-//! | `synod-protocol` | [`protocol`], [`mutants`] | pure state machines with their RPC methods; deliberate defects | xmlrpc |
-//! | `synod-store` | [`store`] | persistent state in SQLite, snapshots, backups, migrations | protocol |
-//! | `synod-lab` | [`lab`] | gates, traces, diagrams, explanations | protocol |
-//! | `synod-sim` | [`sim`] | the simulator, explorer and museum | history, lab |
-//! | `synod-server` | [`server`], [`node`], [`rpc`], [`api`], [`control`], [`formats`], [`guide`] | start-up, driver, transport, web pages | http, store, lab, history |
-//! | `synod-grade` | | the grader and the lab kit | lab |
+//! Any node accepts any request. Parameters are a tuple, and [`guide::reference`] lists the methods.
 //!
-//! `synod-base` has their logging macros and a few shared utilities. Log targets are the paths in this crate.
+//! ```
+//! use std::time::Duration;
+//! use synod::api::{Got, Proposed, Whose, Wrote};
+//! use synod::rpc::client::Client;
+//! use synod::xmlrpc::{Value, from_fragment};
+//! # let (data, listener) = (tempfile::tempdir()?, std::net::TcpListener::bind("127.0.0.1:0")?);
+//! # let (id, address) = ("1".parse()?, listener.local_addr()?.to_string());
+//! # let settings = synod::server::Settings::new(id, [(id, address.clone())].into(), data.path().into());
+//! # let _node = synod::server::Node::start(synod::server::Settings { new: true, ..settings }, listener)?;
 //!
-//! # Invariants
+//! let client = Client::new(&address, Duration::from_secs(10));
 //!
-//! - [`protocol`] uses no socket, thread, file, lock, clock or unseeded random number.
-//! - Only the driver touches a protocol or the store, and one thread at a time owns the driver; so neither has a lock.
-//! - No message that depends on a record leaves the node before the record is synced.
-//! - Nothing waits for a peer: what its connection does not take at once waits in a queue that drops its oldest when full.
-//! - Input from the wire or a file is never `unwrap`ped, and no memory grows with it beyond a stated bound.
-//! - In `synod-server`, imports go one way: `startup` → `web` → `control` → `rpc` → `node`.
+//! // Single-decree Paxos: a chosen value never changes.
+//! let first: Proposed = client.call("propose", &("red",))?;
+//! let second: Proposed = client.call("propose", &("blue",))?;
+//! assert_eq!((second.value, second.outcome), (first.value, Whose::Anothers));
 //!
-//! `tests/tidy.rs` checks the first and the last. The threads of a node are listed in [`node`].
+//! // The replicated key-value store. A stored value is kept in its XML-RPC form.
+//! let _: Wrote = client.call("kv.put", &("replicas", 3))?;
+//! let got: Got = client.call("kv.get", &("replicas",))?;
+//! assert_eq!(from_fragment(got.value.ok_or("not found")?.as_str())?, Value::Int(3));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! A failed call is *definite* (it had no effect) or *indefinite* (it may have had one): see [`rpc::client::CallError`].
+//!
+//! # Embedding a node
+//!
+//! A node runs on its own threads until it is stopped or dropped. This one is the only member of a new cluster.
+//!
+//! ```
+//! use std::collections::BTreeMap;
+//! use std::net::TcpListener;
+//! use synod::protocol::types::NodeId;
+//! use synod::server::{Node, Settings};
+//!
+//! let data = tempfile::tempdir()?;
+//! let listener = TcpListener::bind("127.0.0.1:0")?;
+//! let id: NodeId = "1".parse()?;
+//! let members = BTreeMap::from([(id, listener.local_addr()?.to_string())]);
+//!
+//! // Set `new` only at the first start of a cluster.
+//! let settings = Settings { new: true, ..Settings::new(id, members, data.path().to_owned()) };
+//! let node = Node::start(settings, listener)?;
+//! println!("listening on {}", node.address());
+//! node.stop()?;
+//! assert!(data.path().join("node.db").exists());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Using the codec
+//!
+//! ```
+//! use serde::{Deserialize, Serialize};
+//! use synod::xmlrpc::{self, Call, Limits};
+//!
+//! #[derive(Debug, PartialEq, Serialize, Deserialize)]
+//! struct Point {
+//!     x: i32,
+//!     y: i32,
+//! }
+//!
+//! let mut request = Vec::new();
+//! xmlrpc::to_call("mirror", &(Point { x: 1, y: 2 },), &mut request)?;
+//!
+//! let call = Call::parse(str::from_utf8(&request)?, &Limits::default())?;
+//! assert_eq!(call.method(), "mirror");
+//! let (point,): (Point,) = call.params()?;
+//! let mut response = Vec::new();
+//! xmlrpc::to_response(&Point { x: point.y, y: point.x }, &mut response)?;
+//!
+//! // The outer result is the decoder's; the inner one is the server's result or fault.
+//! assert_eq!(xmlrpc::from_response(&response, &Limits::default())?, Ok(Point { x: 2, y: 1 }));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod compat;
 

@@ -61,6 +61,7 @@
 //! - [`compat`]: do the recorded calls of each release still get the same answers?
 //! - [`upgrade`]: does everything that a release has stored open whole, and does a failed migration lose nothing?
 //! - [`tidy`]: is what is pure still pure?
+//! - [`vocabulary`]: do the docs, help and messages use standard terms?
 //!
 //! [`support`] holds what they share: ports, nodes, shells, and waiting for what must happen.
 
@@ -75,6 +76,7 @@ mod services;
 mod shell;
 mod tidy;
 mod upgrade;
+mod vocabulary;
 
 #[cfg(feature = "slow-tests")]
 mod access;

@@ -1,4 +1,4 @@
-//! The rules of `src/lib.rs` that crate boundaries cannot enforce.
+//! The invariants of `docs/internals/architecture.md` that crate boundaries cannot enforce.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -2,11 +2,11 @@
 
 use std::{env, fs};
 
-use crate::root;
+use crate::{markdown_files, root};
 
 /// Begins a part of the README or the guide that is made from definitions. What follows is the path of the definitions
 /// and, behind a colon, what is wanted of them.
-const BEGIN: &str = "<!-- made from ";
+const BEGIN: &str = "\n<!-- made from ";
 const END: &str = "<!-- end -->";
 
 /// Compares with what is recorded in `tests/record/`, or records it if `UPDATE_GOLDENFILES` is set.
@@ -19,9 +19,7 @@ pub fn golden(name: &str, text: &str) {
 /// them anew if `UPDATE_GOLDENFILES` is set. `make` is given the path of the definitions, and what is wanted of them.
 pub fn golden_tables(folder: &str, make: impl Fn(&str, &str) -> String) {
     let root = root();
-    let files = fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().file_name());
-    let chapters = files.filter_map(|name| name.into_string().ok()).filter(|name| name.ends_with(".md"));
-    for file in chapters.map(|name| format!("docs/{name}")).chain(["README.md".to_owned()]) {
+    for file in markdown_files() {
         let recorded = fs::read_to_string(root.join(&file)).unwrap();
         let (mut text, mut rest) = (String::new(), &*recorded);
         while let Some((before, behind)) = rest.split_once(BEGIN) {
@@ -32,7 +30,11 @@ pub fn golden_tables(folder: &str, make: impl Fn(&str, &str) -> String) {
             text.extend([before, BEGIN, what, " -->\n", made.as_deref().unwrap_or(table), END]);
             rest = behind;
         }
-        keep(&file, &(text + rest));
+        text.push_str(rest);
+        // Other tests regenerate other tables at the same time.
+        if text != recorded {
+            keep(&file, &text);
+        }
     }
 }
 

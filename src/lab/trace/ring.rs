@@ -270,10 +270,10 @@ mod tests {
         assert_eq!(
             names(&ring),
             [
-                "log.accept(1.1, up to 4, chosen up to 3)",
-                "log.accept(1.1, up to 4, chosen up to 3)",
+                "log.accept(1.1, up to 4, committed up to 3)",
+                "log.accept(1.1, up to 4, committed up to 3)",
                 "log.accepted(1.1, up to 4)",
-                "log.accept(1.1, up to 4, chosen up to 4)",
+                "log.accept(1.1, up to 4, committed up to 4)",
                 "log.accepted(1.1, up to 5)",
             ]
         );

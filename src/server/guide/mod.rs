@@ -1,23 +1,12 @@
-//! The guide: short chapters about what Synod does and how to use it, written once and shown in three places.
+//! The manual. Its source is `docs/<section>/<name>.md`, and it is shown in three ways:
 //!
-//! | place | how |
+//! | where | how |
 //! |---|---|
 //! | this documentation | the modules below |
 //! | a terminal | `synod help <chapter>`, and `help <chapter>` in the shell |
 //! | every node | `/guide`, and `/guide/<chapter>` |
 //!
-//! # To add a chapter
-//!
-//! Write `docs/<name>.md`, and add it to the list in `src/server/guide/mod.rs` and to `links.txt`. A chapter begins with its
-//! title, and uses headings, paragraphs, lists, tables and marked code blocks (`console`, `python`, `text` ...). It refers to
-//! another one as `[some words][name]`, with `[name]: name.md` at its end. Tests check all of that.
-//!
-//! A table that repeats definitions, such as those of the faults or the commands, is made from them. It stands between
-//! `<!-- made from PATH -->` and `<!-- end -->`, and this writes it anew:
-//!
-//! ```text
-//! UPDATE_GOLDENFILES=1 cargo test --lib --bins record::
-//! ```
+//! The chapter [`contributing`] explains how to add a chapter and how to regenerate its tables.
 
 mod terminal;
 #[cfg(test)]
@@ -25,55 +14,92 @@ mod tests;
 
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
-/// One chapter.
+/// A chapter of the manual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Chapter {
-    /// What it is asked for by: one lower-case word.
+    /// The name in `synod help` and `/guide`: one lower-case word.
     pub name: &'static str,
-    /// What it is about, in one line.
+    /// The chapter's directory in `docs/`.
+    pub section: &'static str,
+    /// A one-line summary.
     pub summary: &'static str,
     /// The text, in Markdown.
     pub markdown: &'static str,
 }
 
-/// Makes of each chapter a row of [`CHAPTERS`], and a module whose documentation is its text.
+/// Declares [`CHAPTERS`], and for each chapter a module whose documentation is its text.
 macro_rules! chapters {
-    ($($name:ident: $summary:literal,)*) => {
-        /// All chapters, in the order in which they are best read.
-        pub const CHAPTERS: &[Chapter] = &[$(Chapter {
+    ($($section:literal { $($name:ident: $summary:literal,)* })*) => {
+        /// All chapters, by section and in reading order.
+        pub const CHAPTERS: &[Chapter] = &[$($(Chapter {
             name: stringify!($name),
+            section: $section,
             summary: $summary,
-            markdown: include_str!(concat!("pages/", stringify!($name), ".md")),
-        }),*];
+            markdown: include_str!(concat!("pages/", $section, "/", stringify!($name), ".md")),
+        },)*)*];
 
-        $(
-            // Of several definitions of a link the first one counts: so links between files become links between modules.
-            #[doc = include_str!("links.txt")]
-            #[doc = include_str!(concat!("pages/", stringify!($name), ".md"))]
+        macro_rules! module_links {
+            () => { concat!($($("[", stringify!($name), "]: crate::guide::", stringify!($name), "\n",)*)*) };
+        }
+
+        $($(
+            // The first definition of a link label wins, so links between files become links between modules.
+            #[doc = module_links!()]
+            #[doc = include_str!(concat!("pages/", $section, "/", stringify!($name), ".md"))]
             pub mod $name {}
-        )*
+        )*)*
     };
 }
 
 chapters! {
-    races: "how Paxos decides, and the four textbook races",
-    walks: "each race step by step, beside the lecture's seven steps",
-    log: "the replicated log: keys, files, a board, locks",
-    consistency: "strong, eventual, quorums, hash tables: what each costs",
-    seeing: "diagrams, explanations, traces, and the page of a node",
-    breaking: "crashes, cut links and held messages, by hand",
-    exploring: "every message by hand, with undo; a museum of mistakes",
-    teaching: "a week with a class: the lab kit, grading, reports",
-    grading: "the lab file, cases and rules of the Paxos grader",
-    scripts: "commands from scripts, and calls from programs",
-    python: "a client that fails over, and does each write once",
-    reference: "every command, method, fault and limit",
-    machines: "three machines in ten minutes, and a year with them",
-    operating: "nodes for service: members, access, disks, monitoring",
-    membership: "bootstrap, membership changes and recovery: the design",
-    upgrading: "releases, formats, migration, and what changed",
-    simulation: "how Synod is tested and measured, and how to do it yourself",
-    protocols: "how a protocol is built, and how to add one",
+    "tutorial" {
+        races: "how Paxos chooses a value, and the four textbook races",
+        breaking: "inject crashes, partitions and message delays",
+        exploring: "deliver each message by hand; the museum of mistakes",
+        machines: "deploy and operate a cluster on three machines",
+    }
+    "concepts" {
+        guarantees: "consistency, the failure model, and how each is tested",
+        walks: "each race, message by message",
+        log: "keys, transactions, locks, sessions and watches",
+        consistency: "eventual consistency, quorum registers and overlays",
+        membership: "bootstrap, membership changes and recovery",
+        security: "the security model",
+        glossary: "the terms of this manual",
+    }
+    "how-to" {
+        seeing: "diagrams, explanations, traces and the web page",
+        scripts: "script the shell; call a node by XML-RPC or JSON",
+        python: "the Python client: failover and exactly-once writes",
+        teaching: "run a lab course: kit, grading and reports",
+        operating: "install Synod and run it in production",
+        configuration: "addresses, contexts and environment variables",
+        access: "credentials, roles, access rules and the audit log",
+        tls: "encrypt connections and rotate certificates",
+        reconfiguration: "add, remove and replace members; transfer leadership",
+        monitoring: "health checks, metrics, logs and support bundles",
+        backups: "back up, restore, export and import",
+        storage: "the data directory, storage limits and full disks",
+        recovery: "recover from corrupt or lost state",
+        upgrading: "compatibility and upgrades",
+    }
+    "reference" {
+        reference: "every command, method, fault and limit",
+        grading: "the lab file, cases and rules of the grader",
+        performance: "throughput and latency, beside etcd and ZooKeeper",
+    }
+    "internals" {
+        architecture: "crates, threads and the path of a request",
+        protocols: "the protocol interface, and how to add a protocol",
+        simulation: "deterministic simulation testing",
+        histories: "check recorded histories for linearizability",
+        contributing: "layout, tests, CI, and how to add a method",
+    }
+}
+
+/// The chapters of each section, with the section's name.
+pub fn sections() -> impl Iterator<Item = (&'static str, &'static [Chapter])> {
+    CHAPTERS.chunk_by(|chapter, next| chapter.section == next.section).map(|chapters| (chapters[0].section, chapters))
 }
 
 /// The chapter of a name, in any case.
@@ -106,7 +132,30 @@ impl Chapter {
     }
 }
 
-/// The chapter that a link leads to, if it leads to one.
+/// The chapter that a link points to, if any.
 pub(crate) fn linked(address: &str) -> Option<&'static Chapter> {
-    address.strip_suffix(".md").and_then(chapter)
+    let path = address.strip_suffix(".md").filter(|path| !path.contains("://"))?;
+    chapter(path.rsplit('/').next()?)
+}
+
+/// The anchor of the element that begins with `tag`; `rest` are the events after it.
+///
+/// A heading has the same anchor as on GitHub. A table row that begins with a fault code has that code, which the `type`
+/// of a problem response points to.
+pub(crate) fn anchor(tag: &Tag<'_>, rest: &[Event<'_>]) -> Option<String> {
+    match (tag, rest) {
+        (Tag::Heading { .. }, _) => {
+            let content = rest.iter().take_while(|event| !matches!(event, Event::End(TagEnd::Heading(_))));
+            let text = content.flat_map(|event| match event {
+                Event::Text(text) | Event::Code(text) => text.chars(),
+                _ => "".chars(),
+            });
+            let kept: String = text.filter(|c| c.is_alphanumeric() || " -_".contains(*c)).collect();
+            Some(kept.to_lowercase().replace(' ', "-"))
+        }
+        (Tag::TableRow, [Event::Start(Tag::TableCell), Event::Code(code), ..]) => {
+            code.parse::<u16>().ok().filter(|code| *code < 1000).map(|code| code.to_string())
+        }
+        _ => None,
+    }
 }

@@ -1,4 +1,4 @@
-//! A chapter as plain text: lines that fit a terminal, and no marks that only a browser needs.
+//! Renders a chapter as plain text that fits a terminal.
 
 use pulldown_cmark::{Event, HeadingLevel, Tag, TagEnd};
 use synod_lab::explain::{WIDTH, wrap};
@@ -76,7 +76,7 @@ impl Renderer {
                 self.is_code = true;
             }
             Tag::TableHead | Tag::TableRow => self.is_row = true,
-            Tag::Link { dest_url, .. } => {
+            Tag::Link { dest_url, .. } if !dest_url.starts_with('#') => {
                 self.link = Some(
                     super::linked(&dest_url)
                         .map_or_else(|| dest_url.to_string(), |chapter| format!("help {}", chapter.name)),

@@ -1,84 +1,119 @@
-//! Whether the chapters, and the README beside them, hold together.
+//! The structure of the manual, and the links in every Markdown file.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use pulldown_cmark::{CodeBlockKind, Event, Tag};
+use pulldown_cmark::{BrokenLink, CodeBlockKind, Event, LinkType, Tag};
+use synod_testkit::{markdown_files, root};
 
 use super::terminal::COLUMNS;
 use super::*;
 
-fn root() -> &'static Path {
-    synod_testkit::root()
+fn path_of(chapter: &Chapter) -> String {
+    format!("docs/{}/{}.md", chapter.section, chapter.name)
 }
 
 #[test]
-fn every_chapter_is_in_the_list_and_says_something() {
-    let files = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let written: BTreeSet<String> = files
-        .filter(|path| path.extension().is_some_and(|ending| ending == "md"))
-        .map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned())
-        .collect();
-    assert_eq!(written, CHAPTERS.iter().map(|chapter| chapter.name.to_owned()).collect());
+fn every_page_is_a_chapter_that_the_readme_lists() {
+    let pages: BTreeSet<String> = markdown_files().into_iter().filter(|file| file.starts_with("docs/")).collect();
+    assert_eq!(pages, CHAPTERS.iter().map(path_of).collect());
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    assert!(readme.lines().count() <= 200);
     for found in CHAPTERS {
         assert!(found.markdown.starts_with("# ") && found.markdown.len() > 500, "{}", found.name);
         assert!(!found.title().is_empty() && found.summary.len() <= 60, "{}", found.name);
         assert_eq!(chapter(&found.name.to_uppercase()), Some(found));
-        let link = format!("[{0}]: crate::guide::{0}", found.name);
-        assert!(include_str!("links.txt").lines().any(|line| line == link), "{link}");
+        assert!(readme.contains(&format!("({})", path_of(found))), "{}", found.name);
     }
 }
 
 #[test]
-fn code_is_marked_and_links_lead_somewhere() {
+fn released_chapter_names_still_resolve() {
+    let names = "breaking consistency exploring grading log machines operating protocols python races reference scripts \
+                 seeing simulation teaching walks";
+    for name in names.split(' ') {
+        assert!(chapter(name).is_some(), "{name}");
+    }
+}
+
+#[test]
+fn chapters_use_only_what_every_renderer_supports() {
     for chapter in CHAPTERS {
         for event in chapter.parse() {
             match event {
                 Event::Start(Tag::CodeBlock(kind)) => {
-                    // Anything else would be compiled, as an example in Rust.
+                    // Anything else would be compiled as a doctest.
                     let marks = ["console", "python", "toml", "text"];
                     let is_marked = matches!(&kind, CodeBlockKind::Fenced(mark) if marks.contains(&&**mark));
                     assert!(is_marked, "{}: {kind:?}", chapter.name);
                 }
-                Event::Start(Tag::Link { dest_url, .. }) => {
-                    let leads = linked(&dest_url).is_some() || dest_url.starts_with("http");
-                    assert!(leads, "{}: {dest_url}", chapter.name);
+                Event::Start(Tag::Link { dest_url, id, .. }) => {
+                    // Rustdoc finds the target by the label.
+                    let is_chapter = linked(&dest_url).is_some_and(|target| target.name == &*id);
+                    let is_supported = is_chapter || dest_url.starts_with("http") || dest_url.starts_with('#');
+                    assert!(is_supported, "{}: write [text][chapter] for {dest_url}", chapter.name);
                 }
                 Event::Html(html) | Event::InlineHtml(html) => panic!("{}: {html}", chapter.name),
                 _ => {}
             }
         }
-        // A link whose end is nowhere defined is only text.
-        let text = chapter.in_terminal();
-        assert!(!text.contains("]["), "{}: {text}", chapter.name);
     }
 }
 
-#[test]
-fn the_readme_is_one_page_whose_links_lead_somewhere() {
-    let text = fs::read_to_string(root().join("README.md")).unwrap();
-    assert!(text.lines().count() <= 200);
-    let mut linked = BTreeSet::new();
-    for event in Parser::new_ext(&text, Options::ENABLE_TABLES) {
+fn anchors(markdown: &str) -> Vec<String> {
+    let events: Vec<_> = Parser::new_ext(markdown, Options::ENABLE_TABLES).collect();
+    let anchor_at = |(at, event): (usize, &Event<'_>)| match event {
+        Event::Start(tag) => anchor(tag, &events[at + 1..]),
+        _ => None,
+    };
+    events.iter().enumerate().filter_map(anchor_at).collect()
+}
+
+/// The links and images of `markdown`, a file in `directory`, whose label, file or anchor does not exist.
+fn broken_links(directory: &Path, markdown: &str) -> Vec<String> {
+    let (mut broken, mut targets) = (Vec::new(), Vec::new());
+    let undefined = |link: BrokenLink<'_>| {
+        // Brackets alone, as in `[port]`, are text.
+        broken.extend((link.link_type == LinkType::Reference).then(|| link.reference.to_string()));
+        None
+    };
+    for event in Parser::new_with_broken_link_callback(markdown, Options::ENABLE_TABLES, Some(undefined)) {
         match event {
             Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
-                linked.insert(dest_url.to_string());
+                targets.push(dest_url.to_string())
             }
-            // Pictures whose size is set.
             Event::Html(html) | Event::InlineHtml(html) => {
-                let sources = html.split("src=\"").skip(1).filter_map(|rest| rest.split('"').next());
-                linked.extend(sources.map(str::to_owned));
+                targets
+                    .extend(html.split("src=\"").skip(1).filter_map(|rest| rest.split('"').next()).map(str::to_owned));
             }
             _ => {}
         }
     }
-    for address in linked.iter().filter(|address| !address.starts_with("http")) {
-        assert!(root().join(address).exists(), "{address}");
+    let exists = |target: &str| match target.split_once('#') {
+        None => directory.join(target).exists(),
+        Some(("", anchor)) => anchors(markdown).iter().any(|found| found == anchor),
+        Some((file, anchor)) => fs::read_to_string(directory.join(file))
+            .is_ok_and(|text| anchors(&text).iter().any(|found| found == anchor)),
+    };
+    broken.extend(targets.into_iter().filter(|target| !target.starts_with("http") && !exists(target)));
+    broken
+}
+
+#[test]
+fn no_link_or_anchor_is_broken() {
+    for file in markdown_files() {
+        let path = root().join(&file);
+        let broken = broken_links(path.parent().unwrap(), &fs::read_to_string(&path).unwrap());
+        assert!(broken.is_empty(), "{file}: {broken:?}");
     }
-    for chapter in CHAPTERS {
-        assert!(linked.contains(&format!("docs/{}.md", chapter.name)), "{}", chapter.name);
-    }
+}
+
+#[test]
+fn broken_links_are_detected() {
+    let markdown =
+        "# A `b`, c\n\n[ok](#a-b-c) [ok](README.md#synod) [x][label] [x](#d) [x](README.md#d) ![x](none.png)";
+    assert_eq!(broken_links(root(), markdown), ["label", "#d", "README.md#d", "none.png"]);
 }
 
 #[test]

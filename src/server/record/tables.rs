@@ -1,4 +1,4 @@
-//! The tables of the README and the guide that repeat definitions of the library.
+//! Generates the tables of the README and the manual from the library's definitions.
 
 use synod_protocol::faults::FAULTS;
 use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
@@ -15,7 +15,7 @@ use synod_protocol::{paxos, register, values};
 use synod_testkit::golden_tables;
 use synod_xmlrpc as xmlrpc;
 
-use crate::guide::CHAPTERS;
+use crate::guide::{self, Chapter};
 use crate::rpc::methods::{METHODS, Method};
 use crate::rpc::node::STATUS_BYTES;
 
@@ -32,9 +32,11 @@ fn tables_say_what_the_definitions_say() {
 }
 
 fn chapters() -> String {
-    let row = |name, summary| format!("| [{name}](docs/{name}.md) | {summary} |\n");
-    let rows: String = CHAPTERS.iter().map(|chapter| row(chapter.name, chapter.summary)).collect();
-    format!("| chapter | what it is about |\n|---|---|\n{rows}")
+    let link = |chapter: &Chapter| format!("[{}](docs/{}/{}.md)", chapter.title(), chapter.section, chapter.name);
+    let row = |(section, chapters): (&str, &[Chapter])| {
+        format!("| {section} | {} |\n", chapters.iter().map(link).collect::<Vec<_>>().join(" · "))
+    };
+    format!("| section | chapters |\n|---|---|\n{}", guide::sections().map(row).collect::<String>())
 }
 
 /// All but the messages that only nodes send, those without a family first.
@@ -44,9 +46,9 @@ fn methods() -> String {
     let row = |method: &&Method| {
         let whose = match (method.role, method.lab) {
             (Role::Reader | Role::Client, false) => "",
-            (Role::Reader | Role::Client, true) => " In a lab.",
-            (_, false) => " For administrators.",
-            (_, true) => " For administrators, in a lab.",
+            (Role::Reader | Role::Client, true) => " Lab nodes only.",
+            (_, false) => " Administrators only.",
+            (_, true) => " Administrators and lab nodes only.",
         };
         format!("| `{}({})` | {}.{whose} |\n", method.name, method.usage, beginning(method.help))
     };
@@ -72,11 +74,11 @@ fn beginning(help: &str) -> &str {
 
 fn faults() -> String {
     let rows = FAULTS.iter().map(|fault| {
-        let effect = if fault.definite { "none" } else { "perhaps" };
+        let outcome = if fault.definite { "definite" } else { "indefinite" };
         let meaning = fault.meaning.split_whitespace().collect::<Vec<_>>().join(" ");
-        format!("| `{}` {} | {effect} | {meaning} |\n", fault.code, fault.name)
+        format!("| `{}` `{}` | {outcome} | {meaning} |\n", fault.code, fault.name)
     });
-    format!("| fault | effect of the call | meaning |\n|---|---|---|\n{}", rows.collect::<String>())
+    format!("| fault | outcome | meaning |\n|---|---|---|\n{}", rows.collect::<String>())
 }
 
 /// Names every field, so that a new limit must be given a row.
@@ -105,34 +107,31 @@ fn limits() -> String {
     let request = xmlrpc::Limits::default();
     let both = |number: u64, of: u64| format!("{}, and {} in all", count(number), bytes(of));
     let rows = [
-        ("a value that is proposed", bytes(values::MAX_VALUE_BYTES)),
-        ("the name of an instance", bytes(Instance::MAX_BYTES)),
+        ("a proposed value", bytes(values::MAX_VALUE_BYTES)),
+        ("an instance name", bytes(Instance::MAX_BYTES)),
         ("instances", count(paxos::Options::default().max_instances)),
         ("a key", bytes(key_bytes)),
         ("the value of a key, unless `kv.set_limits` sets less", bytes(value_bytes)),
         ("keys, unless `kv.set_limits` sets another limit", both(keys, kv_bytes)),
         ("a transaction, and what it reads", format!("{}, and {}", bytes(txn::MOST_BYTES), bytes(Limits::PAGE_BYTES))),
-        ("comparisons of a transaction, and operations in each list", count(txn::MOST)),
-        ("changes of keys that are kept, unless `kv.set_limits` sets another limit", kept(HistoryLimits::default())),
-        ("a post, or what is appended to a file at once", bytes(text_bytes)),
+        ("comparisons in a transaction, and operations in each branch", count(txn::MOST)),
+        ("key history, unless `kv.set_limits` sets another limit", kept(HistoryLimits::default())),
+        ("a post, or one append to a file", bytes(text_bytes)),
         ("posts on the board", both(posts, board_bytes)),
         ("a file", bytes(file_bytes)),
         ("files", both(files, files_bytes)),
         ("the name of a file, a lock, an owner or a client", bytes(name_bytes)),
-        ("locks that are held", count(locks)),
-        ("owners that wait for locks", count(waiters)),
+        ("held locks", count(locks)),
+        ("lock waiters", count(waiters)),
         ("items in queues", both(items, items_bytes)),
-        ("sessions that are open", count(Limits::SESSIONS)),
+        ("open sessions", count(Limits::SESSIONS)),
         ("keys of one session", count(Limits::PAGE as u64)),
-        ("the time to live of a key", format!("{} days", Limits::KEY_MS / 86_400_000)),
-        (
-            "the time for which a lock is taken or waited for, and that of a session",
-            format!("{} hours", lock_ms / 3_600_000),
-        ),
-        ("clients whose last answer is kept", count(clients)),
-        ("results of transactions among these answers", bytes(clients_bytes)),
-        ("earlier clients whose last request is still refused when it is repeated", count(tombstones)),
-        ("changes that a watch can still be told of, for each service", both(events, events_bytes)),
+        ("the TTL of a key", format!("{} days", Limits::KEY_MS / 86_400_000)),
+        ("the TTL of a lock or session, and a wait for a lock", format!("{} hours", lock_ms / 3_600_000)),
+        ("clients whose last response is cached", count(clients)),
+        ("cached transaction results", bytes(clients_bytes)),
+        ("evicted clients whose retries are still detected", count(tombstones)),
+        ("events retained for watches, per service", both(events, events_bytes)),
         ("the name of a register", bytes(register::MAX_NAME_BYTES)),
         ("the value of a register", bytes(register::MAX_VALUE_BYTES)),
         ("a key of an overlay", bytes(overlay::Key::MAX_BYTES)),

@@ -42,7 +42,7 @@ use crate::node::snapshot_writer::SnapshotWriter;
 use crate::node::{NodeError, Transport};
 use crate::rpc::access::Access;
 use crate::rpc::audit::Refusals;
-use crate::rpc::client::Calling;
+use crate::rpc::client::{Calling, PEER_TIMEOUT};
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, Server};
 use crate::rpc::peers::Peers;
@@ -99,6 +99,34 @@ pub struct Settings {
     pub paxos: paxos::Options,
     /// Options of the election, the log and its snapshots.
     pub strong: strong::Options,
+}
+
+impl Settings {
+    /// The settings of a production node without credentials or TLS, which may listen on loopback only.
+    #[must_use]
+    pub fn new(id: NodeId, members: BTreeMap<NodeId, String>, data: PathBuf) -> Self {
+        Self {
+            id,
+            members,
+            join: false,
+            new: false,
+            generation: None,
+            data,
+            seal: None,
+            lab: false,
+            parent: None,
+            trace: true,
+            access: Access::open(),
+            open_metrics: false,
+            tls: None,
+            listen: None,
+            hosts: Vec::new(),
+            local: None,
+            calling: Calling::plain(PEER_TIMEOUT),
+            paxos: paxos::Options::default().for_service(),
+            strong: strong::Options::default().for_service(),
+        }
+    }
 }
 
 /// A running node. Dropping it stops it.

@@ -1,12 +1,14 @@
-//! The guide: a list of its chapters, and a page for each chapter.
+//! The manual as web pages: an index, and one page per chapter.
+
+use std::slice;
 
 use maud::{Markup, html};
 use pulldown_cmark::{Event, HeadingLevel, Tag};
 
 use super::html::static_page;
-use crate::guide::{self, CHAPTERS, Chapter};
+use crate::guide::{self, Chapter};
 
-type Events<'a, 'text> = &'a mut dyn Iterator<Item = Event<'text>>;
+type Events<'a> = slice::Iter<'a, Event<'static>>;
 
 /// The page of the guide with this path, if there is one.
 pub(super) fn page(path: &str) -> Option<Markup> {
@@ -19,37 +21,44 @@ pub(super) fn page(path: &str) -> Option<Markup> {
 fn index() -> Markup {
     let content = html! {
         h1 { "Guide" }
-        ul {
-            @for chapter in CHAPTERS {
-                li { a href={ "/guide/" (chapter.name) } { (chapter.title()) } ": " (chapter.summary) }
+        @for (section, chapters) in guide::sections() {
+            h2 id=(section) { (section[..1].to_uppercase()) (section[1..]) }
+            ul {
+                @for chapter in chapters {
+                    li { a href={ "/guide/" (chapter.name) } { (chapter.title()) } ": " (chapter.summary) }
+                }
             }
         }
-        p { a href="/" { "The page of this node" } " " a href="/RPC2" { "Its methods" } }
+        p { a href="/" { "Home" } " " a href="/RPC2" { "Methods" } }
     };
     static_page("guide", "text guide", content)
 }
 
 fn chapter(chapter: &Chapter) -> Markup {
+    let events: Vec<_> = chapter.parse().collect();
     let content = html! {
-        (children(&mut chapter.parse(), false))
-        p { a href="/guide" { "All chapters" } " " a href="/" { "The page of this node" } }
+        (children(&mut events.iter(), false))
+        p { a href="/guide" { "All chapters" } " " a href="/" { "Home" } }
     };
     static_page(chapter.title(), "text guide", content)
 }
 
 /// Renders the rest of the open element, and consumes its end tag.
-fn children(events: Events<'_, '_>, in_table_head: bool) -> Markup {
+fn children(events: &mut Events<'_>, in_table_head: bool) -> Markup {
     html! { @while let Some(child) = next_child(events, in_table_head) { (child) } }
 }
 
 /// Renders one element or text; `None` at the end of the open element. Raw HTML is shown as text.
-fn next_child(events: Events<'_, '_>, in_table_head: bool) -> Option<Markup> {
+fn next_child(events: &mut Events<'_>, in_table_head: bool) -> Option<Markup> {
     Some(match events.next()? {
         Event::Start(Tag::Table(_)) => {
             let head = next_child(events, false)?;
             html! { div class="scroll" { table { (head) tbody { (children(events, false)) } } } }
         }
-        Event::Start(tag) => element(&tag, children(events, tag == Tag::TableHead), in_table_head),
+        Event::Start(tag) => {
+            let anchor = guide::anchor(tag, events.as_slice());
+            element(tag, anchor, children(events, *tag == Tag::TableHead), in_table_head)
+        }
         Event::End(_) => return None,
         Event::Text(text) | Event::Html(text) | Event::InlineHtml(text) => html! { (text) },
         Event::Code(code) => html! { code { (code) } },
@@ -58,19 +67,19 @@ fn next_child(events: Events<'_, '_>, in_table_head: bool) -> Option<Markup> {
     })
 }
 
-fn element(tag: &Tag<'_>, content: Markup, in_table_head: bool) -> Markup {
+fn element(tag: &Tag<'_>, anchor: Option<String>, content: Markup, in_table_head: bool) -> Markup {
     html! {
         @match tag {
             Tag::Paragraph => p { (content) },
-            Tag::Heading { level: HeadingLevel::H1, .. } => h1 { (content) },
-            Tag::Heading { level: HeadingLevel::H2, .. } => h2 { (content) },
-            Tag::Heading { .. } => h3 { (content) },
+            Tag::Heading { level: HeadingLevel::H1, .. } => h1 id=[anchor] { (content) },
+            Tag::Heading { level: HeadingLevel::H2, .. } => h2 id=[anchor] { (content) },
+            Tag::Heading { .. } => h3 id=[anchor] { (content) },
             Tag::CodeBlock(_) => pre { (content) },
             Tag::List(Some(_)) => ol { (content) },
             Tag::List(None) => ul { (content) },
             Tag::Item => li { (content) },
             Tag::TableHead => thead { tr { (content) } },
-            Tag::TableRow => tr { (content) },
+            Tag::TableRow => tr id=[anchor] { (content) },
             Tag::TableCell if in_table_head => th { (content) },
             Tag::TableCell => td { (content) },
             Tag::Link { dest_url, .. } => @match guide::linked(dest_url) {
@@ -80,6 +89,23 @@ fn element(tag: &Tag<'_>, content: Markup, in_table_head: bool) -> Markup {
             Tag::Emphasis => em { (content) },
             Tag::Strong => strong { (content) },
             _ => span { (content) },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_protocol::faults::FAULTS;
+
+    use crate::rpc::problem::problem;
+
+    #[test]
+    fn each_problem_type_points_to_the_row_of_its_fault() {
+        for kind in FAULTS {
+            let body: serde_json::Value = serde_json::from_slice(&problem(&kind.fault("")).body).unwrap();
+            let (path, anchor) = body["type"].as_str().unwrap().split_once('#').unwrap();
+            let row = format!("<tr id=\"{anchor}\"><td><code>{}</code>", kind.code);
+            assert!(super::page(path).unwrap().into_string().contains(&row), "{row}");
         }
     }
 }

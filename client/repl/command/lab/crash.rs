@@ -10,7 +10,7 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "crash <port>",
     summary: "kill a node without warning",
     help: "\
-Kills the node's process at once, like a power failure. Its promises and
+Kills the node's process at once, with SIGKILL. Its promises and
 accepted values are on disk, and 'start' recovers them. With two of five nodes
 down, the rest can still choose a value; with three down there is no majority,
 and proposals fail.

@@ -1,4 +1,4 @@
-//! `help`: what the shell says about itself, all of it from the definitions and the guide.
+//! `help`: the shell's help, generated from the command definitions and the manual.
 
 use regex::{Captures, Regex};
 use synod::guide::{self, CHAPTERS};
@@ -12,8 +12,8 @@ pub(crate) const COMMAND: Definition = Definition {
     aliases: &["?"],
     summary: "list the commands, or explain one",
     help: "\
-Also shows the chapters of the guide. Every node has them as pages, too, at
-/guide.
+Also shows a chapter of the guide; 'help guide' lists them. Every node serves
+the guide at /guide.
 
 Examples:
   help
@@ -27,7 +27,8 @@ Examples:
         let topics = names(typed)
             .map(|(_, name)| name.to_owned())
             .chain(GROUPS.map(|(name, _)| name.to_owned()))
-            .chain(chapters);
+            .chain(chapters)
+            .chain(["guide".to_owned()]);
         if typed.words.len() == 1 { topics.collect() } else { Vec::new() }
     },
     ..Definition::COMMON
@@ -56,6 +57,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         (Some(definition), ..) => (definition.name(), Work::Help(details(definition))),
         (_, Some((name, commands)), _) => (name, Work::Say(rows(commands))),
         (.., Some(chapter)) => (chapter.name, Work::Say(chapter.in_terminal())),
+        _ if word.is("guide") => ("guide", Work::Say(chapters())),
         _ if word.is("all") => ("all", Work::Say(everything())),
         _ => return Err(unknown_command(word.raw)),
     };
@@ -85,7 +87,7 @@ pub(crate) fn overview() -> String {
     };
     let groups: String =
         groups().map(|(name, commands)| row(name, commands.iter().map(|it| it.name()).collect())).collect();
-    let chapters = row("the guide", CHAPTERS.iter().map(|chapter| chapter.name).collect());
+    let chapters = row("the guide", vec!["races", "guarantees", "glossary", "operating", "('help guide' lists all)"]);
     format!("{INTRODUCTION}\n{groups}{chapters}\n{CONCLUSION}")
 }
 
@@ -115,8 +117,12 @@ pub(crate) fn with_ports(text: &str, ports: &[Port]) -> String {
 
 /// The chapters of the guide, with what they are about. Ends in a line feed.
 pub(crate) fn chapters() -> String {
-    let rows: String = CHAPTERS.iter().map(|chapter| format!("  {:13}{}\n", chapter.name, chapter.summary)).collect();
-    format!("Chapters of the guide, for 'help <chapter>':\n{rows}")
+    let mut text = "Chapters of the guide, for 'help <chapter>':\n".to_owned();
+    for (section, chapters) in guide::sections() {
+        text.push_str(&format!(" {section}:\n"));
+        text.extend(chapters.iter().map(|chapter| format!("  {:17}{}\n", chapter.name, chapter.summary)));
+    }
+    text
 }
 
 /// What `help <command>` says. Ends in a line feed.
@@ -133,9 +139,9 @@ pub(crate) fn details(command: &Definition) -> String {
 }
 
 const INTRODUCTION: &str = "\
-Some nodes, each a process named by its port, agree on one value although any
-of them may be slow or down. The method is called Paxos: what a majority has
-accepted is chosen, for good. Files, keys, a board and locks stand on it.
+Each node is a process, named by its port. The nodes use Paxos to agree on a
+value even if some are slow or down: once a majority accepts a value, it is
+chosen and never changes. A replicated log adds keys, files, boards and locks.
 ";
 
 const CONCLUSION: &str = "\
@@ -145,6 +151,6 @@ Start with 'set value 5 on 8000' and 'explain'; then try a race and
 ";
 
 const SPELLING: &str = "\
-Commands may be typed in any case, values are kept as typed, and a line that
-starts with '#' is a comment.
+Commands are case-insensitive, values keep their case, and a line that starts
+with '#' is a comment.
 ";

@@ -167,7 +167,7 @@ pub enum Refusal {
         by: i64,
     },
     /// A limit of keys and values is out of range.
-    #[error("the limit on {what} must be between 1 and {most}, got {wanted}; nothing was changed")]
+    #[error("{wanted} is out of range for the limit on {what}, whose maximum is {most}; nothing was changed")]
     BadLimit {
         /// What is limited.
         what: Resource,

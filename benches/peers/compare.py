@@ -1,0 +1,194 @@
+#!/usr/bin/env python3
+"""Compare Synod's throughput and latency with etcd's and ZooKeeper's on this machine.
+
+Needs cargo and Debian's etcd-server, zookeeper, protobuf-compiler and libprotobuf-dev.
+
+Each round runs the systems one after another, so that a change in the machine's speed affects all of them. Each has a new
+cluster on loopback with its default durability: a write is acknowledged once a majority has synced it. Clients call the
+leader. The table shows medians over the rounds; a ratio is the median of the rounds' ratios.
+"""
+
+import argparse
+import json
+import os
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+HERE = Path(__file__).resolve().parent
+ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
+ELECTION_TIMEOUT_SECONDS = 60
+# Lets the JVM compile ZooKeeper's hot paths before anything is measured.
+JIT_WARM_UP_SECONDS = 8
+
+
+class Sample(NamedTuple):
+    ops_per_second: float
+    p50_ms: float
+    p99_ms: float
+
+
+class Server(NamedTuple):
+    command: list[str]
+    client_port: int
+
+
+class Peer(NamedTuple):
+    configure: Callable[[Path, int], list[Server]]
+    is_leader: Callable[[int], bool]
+
+
+def free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
+def configure_etcd(directory: Path, nodes: int) -> list[Server]:
+    ports = free_ports(2 * nodes)
+    urls = [f"http://127.0.0.1:{port}" for port in ports]
+    cluster = ",".join(f"node{node}={urls[nodes + node]}" for node in range(nodes))
+    servers = []
+    for node in range(nodes):
+        options = {
+            "name": f"node{node}",
+            "data-dir": str(directory / str(node)),
+            "initial-cluster": cluster,
+            "listen-client-urls": urls[node],
+            "advertise-client-urls": urls[node],
+            "listen-peer-urls": urls[nodes + node],
+            "initial-advertise-peer-urls": urls[nodes + node],
+            "quota-backend-bytes": str(8 << 30),
+        }
+        servers.append(Server(["etcd", *(f"--{name}={value}" for name, value in options.items())], ports[node]))
+    return servers
+
+
+def is_etcd_leader(port: int) -> bool:
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://127.0.0.1:{port}/metrics", timeout=2) as response:
+        return b"\netcd_server_is_leader 1" in response.read()
+
+
+def configure_zookeeper(directory: Path, nodes: int) -> list[Server]:
+    ports = free_ports(3 * nodes)
+    members = [f"server.{node + 1}=127.0.0.1:{ports[nodes + node]}:{ports[2 * nodes + node]}" for node in range(nodes)]
+    servers = []
+    for node in range(nodes):
+        data = directory / str(node)
+        data.mkdir()
+        (data / "myid").write_text(str(node + 1))
+        settings = [f"dataDir={data}", f"clientPort={ports[node]}", "clientPortAddress=127.0.0.1", "tickTime=2000"]
+        settings += ["initLimit=10", "syncLimit=5", "admin.enableServer=false", *members]
+        (data / "zoo.cfg").write_text("\n".join(settings))
+        main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+        command = ["java", "-Xmx1g", "-cp", str(ZOOKEEPER_JAR), main_class, str(data / "zoo.cfg")]
+        servers.append(Server(command, ports[node]))
+    return servers
+
+
+def is_zookeeper_leader(port: int) -> bool:
+    with socket.create_connection(("127.0.0.1", port), timeout=2) as connection:
+        connection.sendall(b"srvr")
+        return b"Mode: leader" in connection.makefile("rb").read()
+
+
+PEERS = {"etcd": Peer(configure_etcd, is_etcd_leader), "zookeeper": Peer(configure_zookeeper, is_zookeeper_leader)}
+
+
+def wait_for_leader(name: str, servers: list[Server]) -> str:
+    deadline = time.monotonic() + ELECTION_TIMEOUT_SECONDS
+    while time.monotonic() < deadline:
+        for server in servers:
+            try:
+                if PEERS[name].is_leader(server.client_port):
+                    return f"127.0.0.1:{server.client_port}"
+            except OSError:
+                pass  # Not listening yet.
+        time.sleep(0.1)
+    sys.exit(f"error: {name} elected no leader in {ELECTION_TIMEOUT_SECONDS} s")
+
+
+@contextmanager
+def cluster(name: str, nodes: int) -> Iterator[str]:
+    """Run a cluster of etcd or ZooKeeper, and yield its leader's address."""
+    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
+        servers = PEERS[name].configure(Path(directory), nodes)
+        for server in servers:
+            process = subprocess.Popen(server.command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            stack.enter_context(process)
+            stack.callback(process.kill)
+        yield wait_for_leader(name, servers)
+
+
+def measure(*command: object) -> Sample:
+    output = subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, check=True).stdout
+    result = json.loads(output)
+    if result.get("errors"):
+        sys.exit(f"error: requests failed: {result}")
+    return Sample(*(result[field] for field in Sample._fields))
+
+
+def build_load_generator() -> Path:
+    target = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parent.parent / "target")).resolve() / "peers"
+    subprocess.run(["cargo", "build", "--release", "--locked", "--quiet", "--target-dir", target], cwd=HERE, check=True)
+    return target / "release" / "peer-load"
+
+
+def cell(samples: list[Sample]) -> str:
+    rate, p50, p99 = (statistics.median(column) for column in zip(*samples))
+    return f"{rate:,.0f} ({p50:.1f} / {p99:.1f})"
+
+
+def print_table(results: dict[tuple[str, int], dict[str, list[Sample]]]) -> None:
+    print("Operations per second (median / 99th percentile latency in ms)\n")
+    print("| workload | clients | Synod | etcd | ZooKeeper | to etcd | to ZooKeeper |\n" + "|---" * 7 + "|")
+    for (workload, clients), samples in results.items():
+        row = [workload, str(clients), *(cell(samples[system]) for system in ["synod", *PEERS])]
+        for peer in PEERS:
+            pairs = zip(samples["synod"], samples[peer])
+            row.append(f"{statistics.median(ours.ops_per_second / theirs.ops_per_second for ours, theirs in pairs):.2f}")
+        print(f"| {' | '.join(row)} |")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("synod", type=Path, help="a release build of synod")
+    workloads = ["put", "get", "propose"]
+    parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads)
+    parser.add_argument("--clients", nargs="+", type=int, default=[1, 16, 64])
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=3, help="the length of each measurement")
+    args = parser.parse_args()
+    if not ZOOKEEPER_JAR.exists():
+        parser.error("install etcd-server, zookeeper, protobuf-compiler and libprotobuf-dev first")
+
+    load = build_load_generator()
+    results: dict[tuple[str, int], dict[str, list[Sample]]] = {
+        (workload, clients): defaultdict(list) for workload in args.workloads for clients in args.clients
+    }
+    for number in range(1, args.rounds + 1):
+        print(f"round {number} of {args.rounds}", file=sys.stderr)
+        for name in PEERS:
+            with cluster(name, args.nodes) as leader:
+                if name == "zookeeper":
+                    measure(load, name, leader, "put", 64, JIT_WARM_UP_SECONDS)
+                for (workload, clients), samples in results.items():
+                    samples[name].append(measure(load, name, leader, workload, clients, args.seconds))
+        for (workload, clients), samples in results.items():
+            options = ["--nodes", args.nodes, "--workload", workload, "--clients", clients, "--seconds", args.seconds]
+            samples["synod"].append(measure(args.synod.resolve(), "bench", "--json", *options))
+    print_table(results)
+
+
+if __name__ == "__main__":
+    main()
