@@ -30,7 +30,7 @@ fn recorded(name: &str) -> String {
 #[test]
 fn each_protocol_serves_its_clients() {
     for (lines, cell, expected) in [
-        ("paxos 3; propose 8000 red; settle", "decided", ["'red'"; 3]),
+        ("paxos 3; propose 8000 red; settle", "learned", ["'red'"; 3]),
         ("bully 3; run 50; cut 8002; run 100", "leader", ["8001", "8001", "none"]),
         ("log 3; write 8000; run 50", "value", ["v1"; 3]),
         ("eventual 3; post 8000 a; settle; cut 8002; edit 8001 b; settle", "posts", ["'b'", "'b'", "'a'"]),
@@ -97,7 +97,7 @@ fn another_choice_after_an_undo_keeps_the_first_branch() {
     session.go_to(0).unwrap();
     session.choose("propose 8000 red".parse().unwrap()).unwrap();
     session.go_to(2).unwrap();
-    assert_eq!(cells(&session, "decided"), ["'red'"; 3]);
+    assert_eq!(cells(&session, "learned"), ["'red'"; 3]);
     assert!(session.go_to(3).is_err());
 }
 
@@ -139,13 +139,13 @@ fn b_wins_becomes_bb_wins_by_the_choices_of_the_guide() {
     assert!(Session::open(&recorded("BB_wins")).unwrap().0.has_reached(Goal::SecondWins));
     let (mut session, notes) = Session::open(&recorded("B_wins").replace("800", "910")).unwrap();
     assert!(notes[0].starts_with("Nodes are renamed: 9100 is 8000"), "{notes:?}");
-    assert_eq!(cells(&session, "decided"), ["'red'"; 5]);
+    assert_eq!(cells(&session, "learned"), ["'red'"; 5]);
     let found = session.find_nearby(Goal::SecondWins).unwrap();
     let lines: Vec<String> = found.choices.iter().map(Choice::to_string).collect();
     let guide = synod::guide::chapter("exploring").unwrap().markdown;
     assert!(lines.len() < 5 && guide.contains(&format!("```text\n{}\n```", lines.join("\n"))), "{lines:?}");
     session.follow(&found).unwrap();
-    assert_eq!(cells(&session, "decided"), ["'blue'"; 5]);
+    assert_eq!(cells(&session, "learned"), ["'blue'"; 5]);
 }
 
 fn open_seed(seed: u64, options: Options) -> Session {
