@@ -144,7 +144,10 @@ fn tighten(dir: &Path) {
         }
     }
     if !failures.is_empty() {
-        warn!("cannot restrict access to {}; use a data directory owned by the node's user", failures.join(", "));
+        let paths = failures.join(", ");
+        warn!(
+            "cannot restrict access to {paths}, so other users can read it; use a directory owned by the node's user"
+        );
     } else if is_changed {
         warn!("{} or files in it were accessible to other users; restricted them to the owner", dir.display());
     }

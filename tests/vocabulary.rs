@@ -76,7 +76,7 @@ fn user_text(source: &str) -> Vec<String> {
     let tokens = TOKEN.find_iter(source).map(|token| token.as_str()).filter(is_read);
     // SQL names tables and columns, which are a stored format.
     let is_sql = |text: &str| ["SELECT ", "INSERT ", "DELETE ", "CREATE "].iter().any(|verb| text.contains(verb));
-    let is_prose = |text: &String| text.split_whitespace().count() > 1 && !is_sql(text);
+    let is_prose = |text: &String| text.trim_matches('"').split_whitespace().count() > 1 && !is_sql(text);
     tokens.map(|token| token.replace("//!", "")).filter(is_prose).collect()
 }
 

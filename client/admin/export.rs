@@ -460,10 +460,10 @@ mod tests {
             (r#"{"key":"k","value":5,"xml":"5"}"#, "expected 'key' and 'value'"),
             (r#"{"file":"f"}"#, "expected 'key' and 'value'"),
             (r#"{"file":"f","lines":[5]}"#, "array of strings"),
-            (r#"{"key":"k","value":{"base64":"?"}}"#, "no base64"),
+            (r#"{"key":"k","value":{"base64":"?"}}"#, "invalid base64"),
             (r#"{"key":"k","xml":"<a/>"}"#, "invalid XML-RPC value"),
             ("5", "expected a JSON object"),
-            ("{", "no JSON"),
+            ("{", "invalid JSON"),
         ] {
             let error = Line::read(wrong).unwrap_err();
             assert!(error.contains(why), "{wrong}: {error}");

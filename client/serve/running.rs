@@ -158,7 +158,7 @@ mod tests {
         let mut look = |minute: u64, room| disk.look(start + Duration::from_secs(60 * minute), || room);
         assert_eq!(look(0, room(50)), None);
         let text = look(1, room(9)).unwrap();
-        assert!(text.contains("9.0 GB left on its disk of 100.0 GB: free disk space"), "{text}");
+        assert!(text.contains("9.0 GB of 100.0 GB free on its disk: free disk space"), "{text}");
         assert_eq!([look(2, room(8)), look(3, None), look(1440, room(8))], [None, None, None]);
         assert!(look(1441, room(8)).is_some(), "a day later");
         assert_eq!(look(1442, room(50)), None);

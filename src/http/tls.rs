@@ -93,7 +93,7 @@ pub enum TlsError {
         key: PathBuf,
     },
     /// The certificates and the key cannot be used together, or one of them cannot be used at all.
-    #[error("{} with the key {}: {source}", certificates.display(), key.display())]
+    #[error("cannot use the certificate {} with the key {}: {source}", certificates.display(), key.display())]
     Unusable {
         /// The file with the certificates.
         certificates: PathBuf,

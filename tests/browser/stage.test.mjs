@@ -38,7 +38,7 @@ async function usePlayer(page) {
   await slide(page, adopted - 1);
   const before = await page.locator('#past').textContent();
   assert.deepEqual(await cells(page, 3), [`2.${b}`, `1.${a}`, 'red']);
-  assert.match(await card(page, 1).textContent(), /proposes blue/);
+  assert.match(await card(page, 1).textContent(), /wants blue/);
   await press(page, 'Step');
   await shows(page, `Accept 2.${b} red`);
   assert.equal(await page.locator('#run .now').getAttribute('data-step'), `${adopted}`);

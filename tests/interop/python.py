@@ -721,7 +721,7 @@ def recipes():
     waits = meanwhile("lock.release", name, "ann", ann()["token"], {"wait_ms": 60000})
     wrote(call("lock.release", name, "bob", bob), released=True)
     wrote(waits(), released=True)
-    fault(114, "the limit on holders of a lock must be between 1 and 4096, got 0", "lock.acquire", name, "a", 1, 0, {"holders": 0})
+    fault(114, "0 is out of range for the limit on holders of a lock, whose maximum is 4096", "lock.acquire", name, "a", 1, 0, {"holders": 0})
     fault(114, "shared, holders and together are mutually exclusive", "lock.acquire", name, "a", 1, 0, {"holders": 1, "shared": True})
     put_ = call("queue.put", name, {"job": 1})
     wrote(put_, id=put_["id"])

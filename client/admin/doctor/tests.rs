@@ -170,7 +170,7 @@ const CASES: &[Case] = &[
     (
         |observation| with(&mut report(observation, 0).metrics, "synod_disk_free_bytes", 9_000_000_000),
         &["disk_low"],
-        "9.0 GB left on its disk of 100.0 GB",
+        "9.0 GB of 100.0 GB free on its disk",
     ),
     (
         |observation| {
@@ -182,7 +182,7 @@ const CASES: &[Case] = &[
     (
         |observation| (0..3).for_each(|node| log(observation, node).kv.used.keys = 8_000_000),
         &["limits"],
-        "take 8000000 of 10000000 keys: delete",
+        "use 8000000 of 10000000 keys: delete",
     ),
     (
         |observation| report(observation, 0).status.certificate_expiry_s = Some(3 * 86_400 + 5),

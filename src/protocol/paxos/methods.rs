@@ -112,7 +112,7 @@ pub fn committed(value: &str) -> String {
 /// The fault of a node that holds no single values and registers.
 pub(crate) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     NO_MEMBER.fault(format!(
-        "{me} is not a member, or it joined later and not all members and initial members are upgraded yet; \
+        "{me} is not a member, or it joined after bootstrap and a current or initial member is not upgraded yet; \
          {outcome}; call a node that status() lists under 'founders', or see 'synod help upgrading'"
     ))
 }

@@ -473,6 +473,6 @@ mod tests {
         let error = read("version-1.pem", "ecdsa.key").unwrap_err();
         assert!(error.contains("-extfile") && error.contains("subjectAltName"), "{error}");
         let error = read("ecdsa.pem", "rsa.key").unwrap_err();
-        assert!(error.contains("belongs to another certificate"), "{error}");
+        assert!(error.contains("does not match the certificate"), "{error}");
     }
 }

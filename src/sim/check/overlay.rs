@@ -46,7 +46,7 @@ mod rule {
         ONE_VALUE = "a stamp identifies one version of a key";
         NEWER = "a copy in the hash table is replaced only by a newer version";
         SAVED_FIRST = "acknowledged data are durable";
-        COPIES = "a hash table set is durable on as many nodes as its response reports";
+        COPIES = "a DHT write is durable on as many replicas as its response reports";
         WRITTEN = "a value found under a key was set there by a client";
         DEFINITE = "a call that failed definitely never takes effect";
         ONCE = "a call gets one response, from the node that received it";

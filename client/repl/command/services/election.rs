@@ -16,10 +16,10 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "election campaign|resign|leader ...",
     summary: "elect a leader among clients",
     forms: &[
-        ("election campaign <name> <who> <s>", "lead for <s> seconds, if vacant"),
+        ("election campaign <name> <who> <s>", "lead for s seconds, if vacant"),
         ("election resign <name> <who>", "give up leadership"),
         ("election leader <name>", "show the leader"),
-        ("election observe <name> <s>", "watch the leader for <s> seconds"),
+        ("election observe <name> <s>", "watch the leader for s seconds"),
     ],
     help: "\
 Lets client programs elect one of themselves. This is unrelated to the leader

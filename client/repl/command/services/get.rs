@@ -15,7 +15,7 @@ pub(crate) const COMMAND: Definition = Definition {
     forms: &[
         ("get <key>", "show a key's value"),
         ("get <key> at <revision>", "show its value at a past revision"),
-        ("get <key> within <s>", "allow a read up to <s> seconds stale"),
+        ("get <key> within <s>", "allow a read up to s seconds stale"),
     ],
     help: "\
 Prints only the value, for use in scripts. Fails if the key does not exist.

@@ -18,7 +18,7 @@ pub(crate) const COMMAND: Definition = Definition {
     summary: "set a key to a value",
     forms: &[
         ("put <key> <v>", "set a key to a value"),
-        ("put --ttl <s> <key> <v>", "set a key that expires after <s> seconds"),
+        ("put --ttl <s> <key> <v>", "set a key that expires after s seconds"),
     ],
     help: "\
 The value is the rest of the line as typed, or one quoted string. As with 'set

@@ -35,8 +35,8 @@ fn check(promised: &str, accepted: &str, asked: &str, expected: &[&str]) {
     assert_eq!(held, durable.instances.remove(&Instance::default()).unwrap_or_default(), "{asked}");
 }
 
-const LEAP: &str = "8000 ignores 8001: the ballot leaps too far above what was promised here";
-const OTHER: &str = "8000 ignores 8001: another value was accepted in this very ballot";
+const LEAP: &str = "8000 ignores 8001: the ballot is too far above this acceptor's promise";
+const OTHER: &str = "8000 ignores 8001: a different value was already accepted in this ballot";
 
 #[test]
 pub(crate) fn prepares() {
@@ -55,8 +55,8 @@ pub(crate) fn prepares() {
     check("3.8000", "-", "prepare 2.8001", &["→ 8001 Reject 2.8001, promised 3.8000"]);
     check("3.8001", "-", "prepare 2.8001", &["→ 8001 Reject 2.8001, promised 3.8001"]);
     // Only its owner may use a ballot.
-    check("-", "-", "prepare 2.8002", &["8000 ignores 8001: the ballot is another node's"]);
-    check("-", "-", "accept 2.8002 A", &["8000 ignores 8001: the ballot is another node's"]);
+    check("-", "-", "prepare 2.8002", &["8000 ignores 8001: the sender does not own the ballot"]);
+    check("-", "-", "accept 2.8002 A", &["8000 ignores 8001: the sender does not own the ballot"]);
     // A promise contains the accepted value; a rejection does not.
     let tells: &[&str] = &["saves promise 2.8001", "→ 8001 Promise 2.8001, accepted 1.8002 'A'"];
     check("1.8002", "1.8002 A", "prepare 2.8001", tells);

@@ -219,7 +219,7 @@ impl Render for Card<'_> {
                     span {
                         @match self.wants {
                             _ if cells.down => "✕ down",
-                            Some(text) => { "proposes " (value(text)) },
+                            Some(text) => { "wants " (value(text)) },
                             None if !note.is_empty() => em { @if cells.leads { "★ " } (note) },
                             None if cells.leads => strong { "★ leader" },
                             None => "up",
