@@ -63,14 +63,14 @@ chapters! {
         walks: "each race, message by message",
         log: "keys, transactions, locks, sessions and watches",
         consistency: "eventual consistency, quorum registers and overlays",
-        membership: "bootstrap, membership changes and recovery",
-        security: "the security model",
+        membership: "how a cluster forms, changes and readmits nodes",
+        security: "what is trusted, and what is not protected",
         glossary: "the terms of this manual",
     }
     "how-to" {
         seeing: "diagrams, explanations, traces and the web page",
         scripts: "script the shell; call a node by XML-RPC or JSON",
-        python: "the Python client: failover and exactly-once writes",
+        python: "a client with failover and exactly-once writes",
         teaching: "run a lab course: kit, grading and reports",
         operating: "install Synod and run it in production",
         configuration: "addresses, contexts and environment variables",
@@ -81,7 +81,7 @@ chapters! {
         backups: "back up, restore, export and import",
         storage: "the data directory, storage limits and full disks",
         recovery: "recover from corrupt or lost state",
-        upgrading: "compatibility and upgrades",
+        upgrading: "rolling upgrades, migrations and downgrades",
     }
     "reference" {
         reference: "every command, method, fault and limit",
