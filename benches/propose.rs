@@ -7,8 +7,8 @@
 //! alternately, each time with fresh processes and an empty directory on the build's disk.
 //!
 //! Every call must return the client's own value as chosen, and at the end every node must have every decided file.
-//! Synod writes most of these files asynchronously, so the backlog at the end of the load and the time to drain it are
-//! printed too.
+//! The nodes that did not propose write theirs asynchronously, so the backlog at the end of the load and the time
+//! to drain it are printed too.
 #![allow(clippy::print_stdout, reason = "a benchmark prints what it found")]
 
 use std::fs::{self, File};

@@ -10,6 +10,7 @@ use synod::protocol::types::{Ballot, Instance};
 use synod::protocol::values::shown;
 use synod::xmlrpc::Value;
 
+use crate::support::files::decided_file;
 use crate::support::nodes::Nodes;
 use crate::support::{until, until_so};
 
@@ -197,12 +198,46 @@ fn the_files_follow_what_is_decided_also_when_they_were_tampered_with() {
     std::fs::write(decided.join("a%2Fb.txt"), "nonsense\n").unwrap();
     std::fs::write(decided.join("never.txt"), "2026-01-01 00:00:00 - Set value to: never\n").unwrap();
     nodes.start_those_down();
+    until_so("the rebuild of the files", || nodes.status(1).counters["files_pending"] == 0);
     nodes.all_files_say("default", "5");
     nodes.all_files_say("a%2Fb", "x");
     assert!(!decided.join("never.txt").exists());
     // The value itself never came from the files.
     let known: Decided = nodes.decided(1, "default");
     assert_eq!(known.value.map(|value| shown(&value)).as_deref(), Some("5"));
+}
+
+#[test]
+fn under_load_each_response_finds_its_decided_file() {
+    let nodes = Nodes::service(3);
+    thread::scope(|scope| {
+        for client in 0..CLIENTS {
+            let nodes = &nodes;
+            scope.spawn(move || {
+                for number in 0..60 {
+                    let instance = format!("{client}-{number}");
+                    nodes.propose(0, number, &instance);
+                    assert_eq!(decided_file(nodes.data(), nodes.ports.at(0), &instance), Some(number.to_string()));
+                }
+            });
+        }
+    });
+    (0..CLIENTS).for_each(|client| nodes.all_files_say(&format!("{client}-59"), "59"));
+}
+
+#[test]
+fn decided_files_can_be_turned_off_and_on() {
+    let mut nodes = Nodes::service(1);
+    nodes.kill(0);
+    nodes.give(0, &["--no-decided-files".into()]);
+    nodes.start(0);
+    nodes.propose(0, 5, "default");
+    assert_eq!(nodes.learned(0, "default"), "5");
+    assert_eq!(decided_file(nodes.data(), nodes.ports.at(0), "default"), None);
+    nodes.kill(0);
+    nodes.give(0, &[]);
+    nodes.start(0);
+    nodes.all_files_say("default", "5");
 }
 
 #[test]

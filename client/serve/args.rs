@@ -75,6 +75,10 @@ pub(crate) struct ServeArgs {
     #[arg(long)]
     pub(crate) no_trace: bool,
 
+    /// Do not write decided/INSTANCE.txt for each chosen value; the next start without this option writes them all.
+    #[arg(long, conflicts_with = "lab")]
+    pub(crate) no_decided_files: bool,
+
     /// The credentials file, from 'synod credentials add'. Required to listen on a non-loopback address.
     #[arg(long, value_name = "FILE", requires = "cluster_secret")]
     pub(crate) credentials: Option<PathBuf>,

@@ -125,6 +125,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
             .transpose()
             .map_err(|error| unavailable(format!("stdout: {error}")))?,
         trace,
+        decided_files: !args.no_decided_files,
         access,
         open_metrics: args.open_metrics,
         tls,

@@ -1,16 +1,17 @@
 //! The decided files: one file per Paxos instance, with its learned value: `data/8000/decided/default.txt` holds the
 //! one line `2026-11-20 09:44:00 - Set value to: 5`.
 //!
-//! The files are output only: a node rebuilds them from the database at startup. It writes each file under a temporary
-//! name, syncs it, renames it, and then syncs the directory. So a reader finds either no file or the complete line.
+//! The files are derived from the database, so they are never synced: a [`Rebuild`] after each start repairs what a
+//! power failure has left. A file is written under a temporary name and renamed, so a reader finds either no file or
+//! the complete line.
 //!
 //! On a case-insensitive file system, the default on macOS, capital letters are escaped too: the instance `Red` has the
 //! file `%52ed.txt` there, and `Red.txt` elsewhere. Names are ASCII, so Unicode normalisation cannot merge them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs::{self, File, ReadDir};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use synod_protocol::types::Instance;
@@ -97,20 +98,19 @@ impl DecidedFiles {
         Ok(Self { dir: dir.to_owned(), case: Case::of(dir) })
     }
 
-    /// Writes these files and syncs the directory once for all of them.
+    /// Writes these files.
     ///
     /// # Errors
-    /// A file could not be written; those before it may have been.
+    /// A file could not be written; those before it were.
     pub fn write(&self, lines: &[Line]) -> io::Result<()> {
-        for line in lines {
-            let name = self.case.file_name(&line.instance);
-            let temporary = self.dir.join(format!(".{name}.new"));
-            let mut file = File::create(&temporary)?;
-            file.write_all(format!("{}\n", line.text).as_bytes())?;
-            file.sync_data()?;
-            fs::rename(&temporary, self.dir.join(name))?;
-        }
-        if lines.is_empty() { Ok(()) } else { self.sync() }
+        lines.iter().try_for_each(|line| self.write_as(&self.case.file_name(&line.instance), line))
+    }
+
+    fn write_as(&self, name: &str, line: &Line) -> io::Result<()> {
+        let temporary = self.dir.join(format!(".{name}.new"));
+        fs::write(&temporary, format!("{}\n", line.text))
+            .and_then(|()| fs::rename(&temporary, self.dir.join(name)))
+            .inspect_err(|_| _ = fs::remove_file(&temporary))
     }
 
     /// Makes the files match `lines`: writes those that differ and removes those that have no line.
@@ -118,21 +118,23 @@ impl DecidedFiles {
     /// # Errors
     /// The directory cannot be read or written.
     pub fn rebuild(&self, lines: Vec<Line>) -> io::Result<()> {
-        let mut wanted: BTreeMap<String, Line> =
-            lines.into_iter().map(|line| (self.case.file_name(&line.instance), line)).collect();
-        for entry in fs::read_dir(&self.dir)? {
-            let entry = entry?;
-            let Ok(name) = entry.file_name().into_string() else { continue };
-            let is_right = wanted.get(&name).is_some_and(|line| {
-                fs::read(entry.path()).is_ok_and(|text| text == format!("{}\n", line.text).into_bytes())
-            });
-            if is_right {
-                wanted.remove(&name);
-            } else if is_ours(&name) && !wanted.contains_key(&name) {
-                fs::remove_file(entry.path())?;
-            }
-        }
-        self.write(&wanted.into_values().collect::<Vec<_>>())
+        let mut rebuild = self.begin_rebuild(lines)?;
+        while rebuild.step()? {}
+        Ok(())
+    }
+
+    /// Begins a [`DecidedFiles::rebuild`] that the caller advances one file at a time.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn begin_rebuild(&self, lines: impl IntoIterator<Item = Line>) -> io::Result<Rebuild> {
+        Ok(Rebuild {
+            files: self.clone(),
+            unchecked: Some(fs::read_dir(&self.dir)?),
+            missing: lines.into_iter().map(|line| (self.case.file_name(&line.instance), line)).collect(),
+            failed: BTreeMap::new(),
+            settled: BTreeSet::new(),
+        })
     }
 
     /// Removes the file of one instance, if it has one.
@@ -140,10 +142,7 @@ impl DecidedFiles {
     /// # Errors
     /// The directory cannot be written.
     pub fn remove(&self, instance: &Instance) -> io::Result<()> {
-        match fs::remove_file(self.dir.join(self.case.file_name(instance))) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed.and_then(|()| self.sync()),
-        }
+        remove_if_present(&self.dir.join(self.case.file_name(instance)))
     }
 
     /// Removes all files.
@@ -151,12 +150,71 @@ impl DecidedFiles {
     /// # Errors
     /// The directory cannot be read or written.
     pub fn clear(&self) -> io::Result<()> {
-        self.rebuild(Vec::new())?;
-        self.sync()
+        self.rebuild(Vec::new())
+    }
+}
+
+/// A rebuild in progress. It first checks the existing files, and then writes the missing ones.
+#[derive(Debug)]
+pub struct Rebuild {
+    files: DecidedFiles,
+    unchecked: Option<ReadDir>,
+    /// The lines without a correct file so far, by file name.
+    missing: BTreeMap<String, Line>,
+    /// Those whose write failed. They are retried after all others.
+    failed: BTreeMap<String, Line>,
+    /// The files that changed after the rebuild began.
+    settled: BTreeSet<String>,
+}
+
+impl Rebuild {
+    /// Checks or writes one file. Returns `false` when nothing is left.
+    ///
+    /// # Errors
+    /// A file could not be written, which a later step retries; or one could not be listed or removed, which it skips.
+    pub fn step(&mut self) -> io::Result<bool> {
+        if let Some(entry) = self.unchecked.as_mut().and_then(Iterator::next) {
+            entry?.file_name().into_string().map_or(Ok(()), |name| self.check(&name))?;
+            return Ok(true);
+        }
+        self.unchecked = None;
+        if self.missing.is_empty() {
+            self.missing = std::mem::take(&mut self.failed);
+        }
+        let Some((name, line)) = self.missing.pop_first() else { return Ok(false) };
+        self.files.write_as(&name, &line).inspect_err(|_| _ = self.failed.insert(name, line))?;
+        Ok(true)
     }
 
-    fn sync(&self) -> io::Result<()> {
-        File::open(&self.dir)?.sync_all()
+    /// Excludes an instance whose file the caller writes or removes in the meantime.
+    pub fn skip(&mut self, instance: &Instance) {
+        let name = self.files.case.file_name(instance);
+        self.missing.remove(&name);
+        self.failed.remove(&name);
+        if self.unchecked.is_some() {
+            self.settled.insert(name);
+        }
+    }
+
+    fn check(&mut self, name: &str) -> io::Result<()> {
+        let path = self.files.dir.join(name);
+        match self.missing.get(name) {
+            Some(line) => {
+                if fs::read(path).is_ok_and(|text| text.strip_suffix(b"\n") == Some(line.text.as_bytes())) {
+                    self.missing.remove(name);
+                }
+                Ok(())
+            }
+            None if is_ours(name) && !self.settled.contains(name) => remove_if_present(&path),
+            None => Ok(()),
+        }
+    }
+}
+
+fn remove_if_present(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
     }
 }
 
@@ -175,8 +233,6 @@ fn is_ours(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     fn line(instance: &str, value: &str) -> Line {
@@ -234,6 +290,33 @@ mod tests {
     fn a_line_stays_one_line() {
         assert_eq!(line("x", "5").text, "2026-11-20 09:44:00 - Set value to: 5");
         assert_eq!(line("x", "a\nb\u{7f}é").text, "2026-11-20 09:44:00 - Set value to: a\\nb\\u{7f}é");
+    }
+
+    #[test]
+    fn a_rebuild_keeps_changes_that_are_made_at_any_of_its_steps() {
+        for steps_before in 0..8 {
+            let dir = tempfile::TempDir::new().unwrap();
+            let files = DecidedFiles::open(dir.path()).unwrap();
+            files.write(&[line("right", "1"), line("wrong", "0"), line("stale", "0"), line("new", "0")]).unwrap();
+            let stored = [line("right", "1"), line("wrong", "2"), line("missing", "3"), line("reset", "4")];
+            let mut rebuild = files.begin_rebuild(stored).unwrap();
+            (0..steps_before).for_each(|_| _ = rebuild.step().unwrap());
+
+            let (new, reset) = (line("new", "5"), "reset".parse().unwrap());
+            rebuild.skip(&new.instance);
+            files.write(&[new]).unwrap();
+            rebuild.skip(&reset);
+            files.remove(&reset).unwrap();
+            while rebuild.step().unwrap() {}
+
+            let value = |entry: io::Result<fs::DirEntry>| {
+                let (name, text) = entry.map(|entry| (entry.file_name(), fs::read_to_string(entry.path()))).unwrap();
+                format!("{} {}", name.display(), text.unwrap().rsplit(' ').next().unwrap().trim_end())
+            };
+            let found: BTreeSet<String> = fs::read_dir(&dir).unwrap().map(value).collect();
+            let expected = ["missing.txt 3", "new.txt 5", "right.txt 1", "wrong.txt 2"];
+            assert_eq!(Vec::from_iter(found), expected, "after {steps_before} steps");
+        }
     }
 
     #[test]

@@ -38,7 +38,7 @@ pub struct Snapshot {
     pub ballots_running: usize,
     /// `reserve` if only the store's reserve is left on the disk, `full` if a save has failed.
     pub disk: Option<&'static str>,
-    /// The number of decided files that still have to be written.
+    /// The number of decided files that still have to be written; an unfinished rebuild counts as one.
     pub files_pending: usize,
     /// What the node has counted since its process started.
     pub counters: Counters,

@@ -108,7 +108,14 @@ impl Alone {
         let inputs = Arc::new(CombiningQueue::default());
         let ring = Arc::new(Ring::new(false));
         let peers = Peers::start(id, &BTreeMap::new(), &Calling::plain(PATIENCE), inputs.clone(), (1, ring.clone()));
-        let file_writer = FileWriter::start(DecidedFiles::open(dir.path()).unwrap(), "files".to_owned()).unwrap();
+        let file_writer =
+            FileWriter::start(DecidedFiles::open(dir.path()).unwrap(), Vec::new(), "files".to_owned()).unwrap();
+        // The rebuild of an empty directory counts as a pending file.
+        let deadline = Instant::now() + PATIENCE;
+        while file_writer.pending() > 0 {
+            assert!(Instant::now() < deadline, "the rebuild did not finish");
+            thread::sleep(Duration::from_millis(1));
+        }
         let batch_queues = Arc::new(BatchQueues::default());
         let helpers = (file_writer, SnapshotWriter::new(id, inputs.clone()));
         let ways: (_, Arc<dyn Transport>) = (batch_queues.clone(), Arc::new(peers.unwrap()));

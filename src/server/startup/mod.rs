@@ -26,9 +26,8 @@ use synod_protocol::recovery::StartContext;
 use synod_protocol::registry;
 use synod_protocol::strong::{self, Strong};
 use synod_protocol::types::NodeId;
-use synod_protocol::values::shown;
 use synod_store::Store;
-use synod_store::decided_files::{DecidedFiles, Line};
+use synod_store::decided_files::DecidedFiles;
 use synod_store::sqlite::Sqlite;
 
 pub use self::local::LocalSocket;
@@ -81,6 +80,8 @@ pub struct Settings {
     pub parent: Option<Parent>,
     /// Whether the node keeps a trace of its last events.
     pub trace: bool,
+    /// Whether the node writes `decided/<instance>.txt` for each value that it learns.
+    pub decided_files: bool,
     /// Which callers may call which methods.
     pub access: Access,
     /// Whether callers without credentials may read the metrics.
@@ -116,6 +117,7 @@ impl Settings {
             lab: false,
             parent: None,
             trace: true,
+            decided_files: true,
             access: Access::open(),
             open_metrics: false,
             tls: None,
@@ -155,6 +157,7 @@ impl Node {
             lab,
             parent,
             trace,
+            decided_files,
             access,
             open_metrics,
             tls,
@@ -203,12 +206,14 @@ impl Node {
         store.write(&begun, "", true)?;
         let contacts = identity::without_claim(id, contacts, &durable);
         debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
-        let files = DecidedFiles::open(&data.join("decided")).map_err(io("creating the directory of decided files"))?;
-        let line =
-            |decision: synod_store::Decision| Line::new(decision.instance, &decision.at, &shown(&decision.value));
-        files
-            .rebuild(store.decisions()?.into_iter().map(line).collect())
-            .map_err(io("rebuilding the decided files"))?;
+        let file_writer = if decided_files {
+            let files =
+                DecidedFiles::open(&data.join("decided")).map_err(io("creating the directory of decided files"))?;
+            FileWriter::start(files, store.decisions()?, format!("{id} files"))
+                .map_err(io("starting the writer of the decided files"))?
+        } else {
+            FileWriter::default()
+        };
 
         let seed = random()?;
         let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
@@ -217,8 +222,6 @@ impl Node {
         let ring = Arc::new(Ring::new(trace));
         let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()));
         let peers = Arc::new(peers.map_err(io("starting the peer connection threads"))?);
-        let file_writer =
-            FileWriter::start(files, format!("{id} files")).map_err(io("starting the writer of the decided files"))?;
         let helpers = (file_writer, SnapshotWriter::new(id, inputs.clone()));
         let batch_queues = Arc::new(BatchQueues::default());
         let ways: (_, Arc<dyn Transport>) = (batch_queues.clone(), peers.clone());
