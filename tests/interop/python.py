@@ -427,7 +427,7 @@ def limits():
     found = {name: int(limit) for name, limit in answer["limits"].items()}
     same(found, {"keys": 9_000_000, "bytes": 2**31, "value_bytes": 2**20})
     assert 0 < answer["used"]["keys"] < answer["used"]["bytes"] < 2**31, answer
-    fault(114, "between 1 and 1048576, got 1048577", "kv.set_limits", {"value_bytes": 2**20 + 1})
+    fault(114, "1048577 is out of range for the limit on a value, whose maximum is 1048576", "kv.set_limits", {"value_bytes": 2**20 + 1})
     fault(-32602, "", "kv.set_limits", {"posts": 5})
     return "limits of keys and values"
 
