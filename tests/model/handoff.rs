@@ -201,9 +201,7 @@ impl Scenario {
     }
 
     fn configuration(&self, view: u8) -> Configuration {
-        let view = usize::from(view);
-        let alone = (1..=view).rev().find(|&view| self.views[view] == self.views[view - 1]).unwrap_or(0);
-        Configuration { old: Set::of(self.views[alone]), new: Set::of(self.views[view]) }
+        Configuration::of_view(self.views, view)
     }
 
     /// Returns `None` if the action is not possible.

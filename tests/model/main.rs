@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | [`membership`] | bootstrap, joint quorums, readmission, repair | agreement, durability, unique epochs, progress |
 //! | [`handoff`] | handoff of the acceptors of a Paxos instance | agreement, durability, progress |
+//! | [`fast_ballot`] | fast ballots and acceptors that have learned, across recovery and handoff | agreement, durability |
 //! | [`transfer`] | state transfer and timeouts | progress |
 //!
 //! The models share no code with the library: they check the design, and the simulator checks the code. Each model
@@ -12,6 +13,7 @@
 //! `cargo test -p synod-model-tests -- --nocapture` prints the state counts and the counterexamples; `--ignored` runs the
 //! larger bounds.
 
+mod fast_ballot;
 mod handoff;
 mod membership;
 mod quorum;

@@ -121,6 +121,14 @@ pub(crate) struct Configuration {
 }
 
 impl Configuration {
+    /// The first view stands alone, and so does one that repeats its predecessor. Any other is joint with the last set
+    /// that stood alone.
+    pub(crate) fn of_view(views: &[&[NodeId]], view: u8) -> Self {
+        let view = usize::from(view);
+        let alone = (1..=view).rev().find(|&view| views[view] == views[view - 1]).unwrap_or(0);
+        Self { old: Set::of(views[alone]), new: Set::of(views[view]) }
+    }
+
     pub(crate) fn is_joint(self) -> bool {
         self.old != self.new
     }

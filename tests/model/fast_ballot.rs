@@ -1,0 +1,924 @@
+//! Fast ballots, and acceptors that have learned the value, in one Paxos instance across recoveries and handoffs.
+//!
+//! Views, classic ballots, recovery and handoff are those of [`crate::handoff`]. This model adds the following rules.
+//!
+//! 1. View n has the *fast ballot* `0.n`, below every classic ballot and ordered by view. It has no phase 1 and no
+//!    owner, so it may carry several values. Phase 1 adopts any of them on a tie; a node that inherits keeps its own.
+//! 2. An acceptor of a view that is not joint may offer a value if it has no state and is *complete*: the view is the
+//!    first, or it has copied in this view from enough acceptors, itself included, to intersect every majority.
+//! 3. An acceptor accepts an offer of its own view if it has no state, or if it has itself accepted the same proposal
+//!    and promised nothing higher.
+//! 4. The value is chosen when all acceptors of the view have accepted it. An offer ends when its proposer learns of a
+//!    new incarnation of one of them.
+//! 5. A node inherits a fast acceptance only if it is an acceptor in the view of the answer.
+//! 6. A node that has learned v in ballot b keeps nothing else. It reports (b, v) to a Prepare above b, accepts v in a
+//!    classic ballot from b on, refuses offers, and passes the decision on to nodes that recover or copy.
+//! 7. A decision need not be durable, until the node takes an answer for a recovery or for copying.
+//!
+//! A wiped acceptor may accept a second value in one fast ballot. Rules 4 and 5 ensure that the second is not chosen
+//! while a copy of the first survives and ties with it.
+//!
+//! | action | meaning |
+//! |---|---|
+//! | `Propose`, `Offer` | a proposer sends an offer, and an acceptor receives it |
+//! | `Prepare`, `Accept` | the two phases of a classic ballot |
+//! | `Commit` | a node learns the value of a ballot that has succeeded |
+//! | `NextView` | the leader commits a joint view, or retires the old acceptors |
+//! | `Ask` | a node recovers, copies for a handoff, or copies to become complete |
+//! | `DelayAnswer`, `DeliverAnswer`, `Crash`, `Wipe` | faults; a wiped node outside the view is also one that joins |
+//!
+//! # Abstractions
+//!
+//! The first five of [`crate::handoff`] apply, and:
+//!
+//! - Each offer has its own tally, which stands for the tag of its votes. Even offers carry one value, odd ones another.
+//! - An offer outlives its proposer, whose own acceptor receives it like any other. So only a crash that loses a
+//!   decision needs an action; any other just makes a node incomplete.
+//! - An offer starts with the true incarnations. Instead of ending, it does not count a vote that brings a newer one.
+//!   A real proposer knows no more at the start, and so counts no more.
+//! - A node discards its promise and acceptance atomically with learning, so a crash that loses the decision restores
+//!   them. Nodes learn only from a Commit or an answer, never by counting the acceptances of their peers.
+//! - Progress is not checked, because a proposer falls back to classic ballots.
+
+use stateright::{Model, Property};
+
+use crate::quorum::{Configuration, Incarnations, NodeId, PerNode, Set};
+use crate::{refute, verify};
+
+/// At most one value is chosen.
+const AGREEMENT: &str = "agreement";
+/// Every quorum of the newest view would make a proposer adopt the chosen value, however it breaks a tie.
+const DURABILITY: &str = "durability";
+
+/// A wrong rule that replaces one of the design.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Defect {
+    /// A majority chooses a value in a fast ballot.
+    MajoritySuffices,
+    /// An acceptor that has only promised accepts an offer.
+    OfferIgnoresPromise,
+    /// A proposer offers without being complete.
+    IncompleteProposer,
+    /// A proposer offers although it has state.
+    ProposerIgnoresState,
+    /// An acceptor votes for an offer of an older view.
+    OfferIgnoresNewView,
+    /// The fast ballots of all views are equal.
+    BallotLacksView,
+    /// A joint view has a fast ballot among its new acceptors.
+    OffersToNewAcceptors,
+    /// An offer ignores incarnations.
+    WipedVotesCount,
+    /// Like a classic ballot, an offer only discards the votes of earlier incarnations, and goes on.
+    OfferSurvivesWipe,
+    /// A node outside the view inherits fast acceptances.
+    NonMemberInherits,
+    /// An acceptor that has learned promises without reporting the value.
+    LearnedReportsNothing,
+    /// An acceptor that has learned accepts the value also below the ballot that chose it.
+    LearnedAcceptsLowerBallot,
+    /// A node that recovers or copies does not sync the decision.
+    InheritsWithoutSync,
+}
+
+/// A weaker rule than that of the design, which is also safe.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Relaxation {
+    /// A joint view has a fast ballot. It needs all old and new acceptors, and completeness in both sets.
+    OffersInJointView,
+    /// An acceptor votes for an offer whose proposal it has inherited.
+    InheritedVotes,
+}
+
+#[derive(Clone, Copy)]
+struct Scenario {
+    views: &'static [&'static [NodeId]],
+    /// At most 5.
+    offers: u8,
+    /// Classic ballots: at most 5. Durability needs none.
+    ballots: u8,
+    wipes: u8,
+    /// How many crashes may lose a decision.
+    crashes: u8,
+    /// How many answers may be delayed: 0 or 1.
+    delays: u8,
+    /// The nodes that may be wiped.
+    faulty: &'static [NodeId],
+    /// The nodes that may receive a Commit.
+    learners: &'static [NodeId],
+    relaxation: Option<Relaxation>,
+    defect: Option<Defect>,
+    /// The property that the defect violates.
+    violated: &'static str,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct State {
+    acceptors: PerNode<Acceptor>,
+    /// By number, from 1.
+    offers: PerNode<Option<Offer>>,
+    /// By number, from 1.
+    ballots: PerNode<Option<Classic>>,
+    /// The newest committed view.
+    view: u8,
+    /// The new acceptors that have reported the end of their copying. A wipe does not withdraw a report.
+    done: Set,
+    delayed: Option<Answer>,
+    delays: u8,
+    wipes: u8,
+    crashes: u8,
+    chosen: Option<bool>,
+    has_conflict: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Ballot {
+    /// By view.
+    Fast(u8),
+    /// By number.
+    Classic(u8),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Proposal {
+    ballot: Ballot,
+    value: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct Acceptor {
+    view: u8,
+    incarnations: Incarnations,
+    votes: Votes,
+    /// The durable votes, while a crash could lose the decision.
+    synced: Option<Votes>,
+    is_recovering: bool,
+    /// Whether it has copied enough in this view to offer.
+    is_complete: bool,
+    /// The acceptors that have answered in this view, for a recovery or for copying.
+    answered: Set,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Votes {
+    Open { promised: Option<Ballot>, accepted: Option<Proposal>, is_inherited: bool },
+    Learned(Proposal),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Answer {
+    from: NodeId,
+    to: NodeId,
+    view: u8,
+    /// Includes the incarnation that asked.
+    incarnations: Incarnations,
+    votes: Votes,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct Offer {
+    view: u8,
+    incarnations: Incarnations,
+    voters: Set,
+    has_succeeded: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct Classic {
+    view: u8,
+    incarnations: Incarnations,
+    /// The acceptors whose responses count in the present phase.
+    voters: Set,
+    /// What each of them reported when it promised.
+    reported: PerNode<Option<Proposal>>,
+    /// `None` in phase 1.
+    value: Option<bool>,
+    has_succeeded: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Action {
+    Propose { offer: u8, view: u8, by: NodeId },
+    Offer { offer: u8, to: NodeId },
+    Prepare { ballot: u8, view: u8, to: NodeId, on_tie: bool },
+    Accept { ballot: u8, to: NodeId },
+    Commit { proposal: Proposal, to: NodeId },
+    NextView,
+    Ask { node: NodeId, view: u8, source: NodeId },
+    DelayAnswer { node: NodeId, view: u8, source: NodeId },
+    DeliverAnswer,
+    Crash(NodeId),
+    Wipe(NodeId),
+}
+
+impl Model for Scenario {
+    type State = State;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<State> {
+        vec![State::default()]
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        self.proposer_actions(state, actions);
+        actions.extend((state.view < self.last_view()).then_some(Action::NextView));
+        actions.extend(state.delayed.map(|_| Action::DeliverAnswer));
+        for node in self.nodes() {
+            for view in state.acceptors[node].view..=state.view {
+                for source in self.sources(state, node, view) {
+                    actions.push(Action::Ask { node, view, source });
+                    let may_delay = state.delays < self.delays && source != node;
+                    actions.extend(may_delay.then_some(Action::DelayAnswer { node, view, source }));
+                }
+            }
+            actions.extend(state.acceptors[node].synced.map(|_| Action::Crash(node)));
+            actions.extend((state.wipes < self.wipes && self.faulty.contains(&node)).then_some(Action::Wipe(node)));
+        }
+    }
+
+    fn next_state(&self, state: &State, action: Action) -> Option<State> {
+        let mut next = *state;
+        self.apply(&mut next, action)?;
+        (next != *state).then_some(next)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        let mut properties = vec![
+            Property::always(AGREEMENT, |_, state: &State| !state.has_conflict),
+            Property::always(DURABILITY, Self::is_durable),
+            Property::sometimes(
+                "a value is chosen after all wipes and recoveries",
+                |scenario: &Self, state: &State| {
+                    (state.view, state.wipes) == (scenario.last_view(), scenario.wipes)
+                        && state.chosen.is_some()
+                        && state.acceptors.values().all(|acceptor| !acceptor.is_recovering)
+                },
+            ),
+        ];
+        let mut expect = |applies: bool, name, condition: fn(&Self, &State) -> bool| {
+            properties.extend(applies.then(|| Property::sometimes(name, condition)));
+        };
+        expect(self.offers > 0, "the first view chooses in its fast ballot", |_, state| state.has_chosen_fast_in(0));
+        expect(
+            self.offers > 0 && self.last_view() > 0,
+            "the last view chooses in its fast ballot",
+            |scenario, state| state.has_chosen_fast_in(scenario.last_view()),
+        );
+        let is_joint_fast = self.relaxation == Some(Relaxation::OffersInJointView);
+        expect(is_joint_fast, "a joint view chooses in its fast ballot", |_, state| state.has_chosen_fast_in(1));
+        // The first offer and the first classic ballot have different values of their own.
+        expect(self.offers > 0 && self.ballots > 0, "a classic ballot adopts a fast choice", |_, state| {
+            state.offers[1].is_some_and(|offer| offer.has_succeeded)
+                && state.ballots[1].is_some_and(|ballot| ballot.value == Some(offered_value(1)))
+        });
+        expect(!self.learners.is_empty(), "an acceptor has learned", |_, state| {
+            state.acceptors.values().any(|acceptor| matches!(acceptor.votes, Votes::Learned(_)))
+        });
+        properties.retain(|property| self.defect.is_none() || property.name == self.violated);
+        properties
+    }
+}
+
+impl Scenario {
+    fn nodes(&self) -> Set {
+        self.views.iter().fold(Set::EMPTY, |all, set| all | Set::of(set))
+    }
+
+    fn last_view(&self) -> u8 {
+        self.views.len() as u8 - 1
+    }
+
+    fn has(&self, defect: Defect) -> bool {
+        self.defect == Some(defect)
+    }
+
+    fn configuration(&self, view: u8) -> Configuration {
+        Configuration::of_view(self.views, view)
+    }
+
+    /// The acceptors of a view's fast ballot, if it has one.
+    fn fast_configuration(&self, view: u8) -> Option<Configuration> {
+        let configuration = self.configuration(view);
+        if self.has(Defect::OffersToNewAcceptors) {
+            return Some(Configuration { old: configuration.new, ..configuration });
+        }
+        (!configuration.is_joint() || self.relaxation == Some(Relaxation::OffersInJointView)).then_some(configuration)
+    }
+
+    fn fast_proposal(&self, offer: u8, view: u8) -> Proposal {
+        let ballot = Ballot::Fast(if self.has(Defect::BallotLacksView) { 0 } else { view });
+        Proposal { ballot, value: offered_value(offer) }
+    }
+
+    fn proposer_actions(&self, state: &State, actions: &mut Vec<Action>) {
+        let commits = |proposal| self.learners.iter().map(move |&to| Action::Commit { proposal, to });
+        for offer in 1..=self.offers {
+            let running = state.offers[offer];
+            for view in running.map_or(0..=state.view, |running| running.view..=running.view) {
+                let step = |to| {
+                    if running.is_some() {
+                        Action::Offer { offer, to }
+                    } else {
+                        Action::Propose { offer, view, by: to }
+                    }
+                };
+                actions.extend(self.fast_configuration(view).map_or(Set::EMPTY, Configuration::nodes).iter().map(step));
+            }
+            if let Some(Offer { view, has_succeeded: true, .. }) = running {
+                actions.extend(commits(self.fast_proposal(offer, view)));
+            }
+        }
+        let ties: &[bool] = if state.offers.values().flatten().count() > 1 { &[false, true] } else { &[false] };
+        for ballot in 1..=self.ballots {
+            let running = state.ballots[ballot];
+            for view in running.map_or(0..=state.view, |running| running.view..=running.view) {
+                for to in self.configuration(view).nodes() {
+                    if running.is_some_and(|running| running.value.is_some()) {
+                        actions.push(Action::Accept { ballot, to });
+                    } else {
+                        actions.extend(ties.iter().map(|&on_tie| Action::Prepare { ballot, view, to, on_tie }));
+                    }
+                }
+            }
+            if let Some(Classic { value: Some(value), has_succeeded: true, .. }) = running {
+                actions.extend(commits(Proposal { ballot: Ballot::Classic(ballot), value }));
+            }
+        }
+    }
+
+    /// Returns `None` if the action is not possible.
+    fn apply(&self, state: &mut State, action: Action) -> Option<()> {
+        match action {
+            Action::Propose { offer, view, by } => self.propose(state, offer, view, by)?,
+            Action::Offer { offer, to } => self.vote_fast(state, offer, to)?,
+            Action::Prepare { ballot, view, to, on_tie } => {
+                state.ballots[ballot].get_or_insert_with(|| Classic { view, ..Classic::default() });
+                self.vote_classic(state, ballot, to, on_tie)?;
+            }
+            Action::Accept { ballot, to } => self.vote_classic(state, ballot, to, false)?,
+            Action::Commit { proposal, to } => {
+                state.acceptors[to].inherit(Votes::Learned(proposal), state.crashes < self.crashes);
+            }
+            Action::NextView => {
+                let next = self.configuration(state.view + 1);
+                if !next.is_joint() && !state.done.is_majority_of(next.new) {
+                    return None;
+                }
+                (state.view, state.done) = (state.view + 1, Set::EMPTY);
+            }
+            Action::Crash(node) => {
+                let acceptor = Some(&mut state.acceptors[node]).filter(|_| state.crashes < self.crashes)?;
+                (acceptor.votes, acceptor.is_complete, acceptor.answered) =
+                    (acceptor.synced.take()?, false, Set::EMPTY);
+                state.crashes += 1;
+            }
+            Action::Wipe(node) => {
+                let mut wiped = Acceptor { view: state.view, is_recovering: true, ..Acceptor::default() };
+                wiped.incarnations[node] = state.acceptors[node].incarnations[node] + 1;
+                state.acceptors[node] = wiped;
+                state.wipes += 1;
+            }
+            Action::Ask { node, view, source } => {
+                let answer = state.ask(node, view, source)?;
+                self.take_answer(state, answer);
+            }
+            Action::DelayAnswer { node, view, source } => {
+                state.delayed = Some(state.ask(node, view, source)?);
+                state.delays += 1;
+            }
+            Action::DeliverAnswer => {
+                let answer = state.delayed.take()?;
+                self.take_answer(state, answer);
+            }
+        }
+        Some(())
+    }
+
+    /// Rule 2.
+    fn propose(&self, state: &mut State, number: u8, view: u8, by: NodeId) -> Option<()> {
+        let proposer = &mut state.acceptors[by];
+        proposer.adopt(view);
+        let is_complete = view == 0 || proposer.is_complete || self.has(Defect::IncompleteProposer);
+        let is_blank = proposer.votes == Votes::NONE || self.has(Defect::ProposerIgnoresState);
+        if proposer.is_recovering || proposer.view != view || !is_blank || !is_complete {
+            return None;
+        }
+        let mut offer = Offer { view, ..Offer::default() };
+        for node in self.configuration(view).nodes() {
+            offer.incarnations[node] = state.acceptors[node].incarnations[node];
+        }
+        state.offers[number] = Some(offer);
+        Some(())
+    }
+
+    /// Rules 3 and 4: an acceptor handles an offer, and the proposer counts the vote.
+    fn vote_fast(&self, state: &mut State, number: u8, to: NodeId) -> Option<()> {
+        let (offer, acceptor) = (state.offers[number].as_mut()?, &mut state.acceptors[to]);
+        let (proposal, members) =
+            (self.fast_proposal(number, offer.view), self.fast_configuration(offer.view)?.nodes());
+        let Votes::Open { promised, accepted, is_inherited } = acceptor.votes else { return None };
+        let is_blank = accepted.is_none() && (promised.is_none() || self.has(Defect::OfferIgnoresPromise));
+        let is_repeated = (promised, accepted) == (Some(proposal.ballot), Some(proposal))
+            && (!is_inherited || self.relaxation == Some(Relaxation::InheritedVotes));
+        let is_stale = acceptor.view > offer.view && !self.has(Defect::OfferIgnoresNewView);
+        if acceptor.is_recovering || is_stale || !(is_blank || is_repeated) {
+            return None;
+        }
+        acceptor.adopt(offer.view);
+        acceptor.votes.accept(proposal);
+        if offer.has_succeeded {
+            return Some(());
+        }
+        if self.has(Defect::OfferSurvivesWipe) {
+            let renewed = offer.incarnations.merge(&acceptor.incarnations);
+            offer.voters = offer.voters.select(|node| !renewed.contains(node));
+        }
+        let is_renewed = |node: NodeId| acceptor.incarnations[node] > offer.incarnations[node];
+        if members.iter().any(is_renewed) && !self.has(Defect::WipedVotesCount) {
+            return Some(());
+        }
+        offer.voters = offer.voters.with(to);
+        if offer.voters == members || (self.has(Defect::MajoritySuffices) && offer.voters.is_majority_of(members)) {
+            *offer = Offer { view: offer.view, has_succeeded: true, ..Offer::default() };
+            state.choose(proposal.value);
+        }
+        Some(())
+    }
+
+    /// An acceptor handles the request of a classic ballot's present phase, and the proposer counts the response.
+    fn vote_classic(&self, state: &mut State, number: u8, to: NodeId, on_tie: bool) -> Option<()> {
+        let (ballot, acceptor) = (state.ballots[number].as_mut()?, &mut state.acceptors[to]);
+        if acceptor.is_recovering || !self.grant(&mut acceptor.votes, Ballot::Classic(number), ballot.value) {
+            return None;
+        }
+        acceptor.adopt(ballot.view);
+        if ballot.has_succeeded || acceptor.view > ballot.view {
+            return Some(());
+        }
+        for renewed in ballot.incarnations.merge(&acceptor.incarnations) {
+            (ballot.voters, ballot.reported[renewed]) = (ballot.voters.without(renewed), None);
+        }
+        ballot.voters = ballot.voters.with(to);
+        // A later vote brings its own incarnation. Clearing these merges states that differ in nothing else.
+        for node in self.nodes().select(|node| !ballot.voters.contains(node)) {
+            ballot.incarnations[node] = 0;
+        }
+        if ballot.value.is_none() {
+            ballot.reported[to] = self.report(acceptor.votes);
+        }
+        if self.configuration(ballot.view).is_quorum(ballot.voters) {
+            let highest = ballot.reported.values().flatten().max_by_key(|seen| (seen.ballot, seen.value == on_tie));
+            let value = ballot.value.or(highest.map(|seen| seen.value)).unwrap_or(number % 2 == 1);
+            let has_succeeded = ballot.value.is_some();
+            *ballot = Classic { view: ballot.view, value: Some(value), has_succeeded, ..Classic::default() };
+            if has_succeeded {
+                state.choose(value);
+            }
+        }
+        Some(())
+    }
+
+    /// Promises a classic ballot, or accepts its value if there is one. Returns false if the acceptor refuses.
+    fn grant(&self, votes: &mut Votes, ballot: Ballot, value: Option<bool>) -> bool {
+        match (&mut *votes, value) {
+            (Votes::Learned(learned), None) => return ballot > learned.ballot,
+            (Votes::Learned(learned), Some(value)) => {
+                return value == learned.value
+                    && (ballot >= learned.ballot || self.has(Defect::LearnedAcceptsLowerBallot));
+            }
+            (Votes::Open { promised, .. }, _) if *promised > Some(ballot) => return false,
+            (Votes::Open { promised, .. }, None) => *promised = Some(ballot),
+            (Votes::Open { .. }, Some(value)) => votes.accept(Proposal { ballot, value }),
+        }
+        true
+    }
+
+    /// The proposal that a promise reports.
+    fn report(&self, votes: Votes) -> Option<Proposal> {
+        match votes {
+            Votes::Open { accepted, .. } => accepted,
+            Votes::Learned(learned) => (!self.has(Defect::LearnedReportsNothing)).then_some(learned),
+        }
+    }
+
+    /// The acceptors that a node still asks, if it is in `view` or enters it.
+    fn sources(&self, state: &State, node: NodeId, view: u8) -> Set {
+        let (acceptor, configuration) = (&state.acceptors[node], self.configuration(view));
+        if acceptor.is_recovering {
+            return if view == acceptor.view { configuration.nodes().without(node) } else { Set::EMPTY };
+        }
+        let (mut sources, alone) = (Set::EMPTY, Set::of(&[node]));
+        let mut is_enough_alone = false;
+        if self.is_taking_over(state, node, view) {
+            sources = configuration.old;
+            is_enough_alone = alone.intersects_every_majority_of(configuration.old);
+        }
+        if let Some(fast) = self.incomplete_in(state, node, view) {
+            sources = sources | fast.nodes();
+            is_enough_alone |= fast.is_covered_by(alone);
+        }
+        // A node that copies counts itself with any answer.
+        if is_enough_alone { sources } else { sources.without(node) }
+    }
+
+    /// Whether a node still has to copy for the handoff of this view.
+    fn is_taking_over(&self, state: &State, node: NodeId, view: u8) -> bool {
+        let configuration = self.configuration(view);
+        view == state.view && configuration.is_joint() && configuration.new.contains(node) && !state.done.contains(node)
+    }
+
+    /// The acceptors from which a node still has to copy before it may offer in this view.
+    fn incomplete_in(&self, state: &State, node: NodeId, view: u8) -> Option<Configuration> {
+        let acceptor = &state.acceptors[node];
+        let is_complete =
+            view == 0 || (acceptor.view == view && acceptor.is_complete) || self.has(Defect::IncompleteProposer);
+        self.fast_configuration(view).filter(|fast| !is_complete && fast.nodes().contains(node))
+    }
+
+    fn take_answer(&self, state: &mut State, mut answer: Answer) {
+        let (node, view, configuration) = (answer.to, answer.view, self.configuration(answer.view));
+        let acceptor = &mut state.acceptors[node];
+        if [answer.from, node].iter().any(|&end| answer.incarnations[end] < acceptor.incarnations[end]) {
+            return;
+        }
+        acceptor.read_header(view, &answer.incarnations);
+        // Rule 5.
+        if let Votes::Open { accepted, .. } = &mut answer.votes
+            && !configuration.nodes().contains(node)
+            && !self.has(Defect::NonMemberInherits)
+        {
+            accepted.take_if(|accepted| matches!(accepted.ballot, Ballot::Fast(_)));
+        }
+        // An answer from an older view is inherited too, but does not count.
+        acceptor.inherit(answer.votes, self.has(Defect::InheritsWithoutSync));
+        if view < acceptor.view {
+            return;
+        }
+        acceptor.answered = acceptor.answered.with(answer.from);
+        if acceptor.is_recovering {
+            if configuration.is_covered_by(acceptor.answered) {
+                (acceptor.is_recovering, acceptor.answered) = (false, Set::EMPTY);
+            }
+            return;
+        }
+        let copied = acceptor.answered.with(node);
+        if self.is_taking_over(state, node, view) && copied.intersects_every_majority_of(configuration.old) {
+            state.done = state.done.with(node);
+        }
+        if self.incomplete_in(state, node, view).is_some_and(|fast| fast.is_covered_by(copied)) {
+            state.acceptors[node].is_complete = true;
+        }
+        if self.sources(state, node, view) == Set::EMPTY {
+            state.acceptors[node].answered = Set::EMPTY;
+        }
+    }
+
+    fn is_durable(&self, state: &State) -> bool {
+        let Some(chosen) = state.chosen else { return true };
+        let configuration = self.configuration(state.view);
+        let intact = configuration.nodes().select(|node| !state.acceptors[node].is_recovering);
+        let report = |node: NodeId| self.report(state.acceptors[node].votes);
+        let ballot = |node: NodeId| report(node).map(|reported| reported.ballot);
+        intact.iter().all(|highest| {
+            report(highest).is_some_and(|reported| reported.value == chosen)
+                || !configuration.is_quorum(intact.select(|node| ballot(node) <= ballot(highest)))
+        })
+    }
+}
+
+fn offered_value(offer: u8) -> bool {
+    offer.is_multiple_of(2)
+}
+
+impl State {
+    /// Delivers the request of `node`, which carries its view and incarnations, and returns the answer.
+    fn ask(&mut self, node: NodeId, view: u8, source: NodeId) -> Option<Answer> {
+        self.acceptors[node].adopt(view);
+        let asking = self.acceptors[node];
+        let acceptor = Some(&mut self.acceptors[source]).filter(|acceptor| !acceptor.is_recovering)?;
+        acceptor.read_header(asking.view, &asking.incarnations);
+        let Acceptor { view, incarnations, votes, .. } = *acceptor;
+        Some(Answer { from: source, to: node, view, incarnations, votes })
+    }
+
+    fn choose(&mut self, value: bool) {
+        self.has_conflict |= *self.chosen.get_or_insert(value) != value;
+    }
+
+    fn has_chosen_fast_in(&self, view: u8) -> bool {
+        self.offers.values().flatten().any(|offer| offer.has_succeeded && offer.view == view)
+    }
+}
+
+impl Acceptor {
+    /// Rule 7: the result is durable, unless it is a decision that `may_be_lost`.
+    fn inherit(&mut self, peer: Votes, may_be_lost: bool) {
+        if !may_be_lost {
+            self.synced = None;
+        } else if let (Votes::Open { .. }, Votes::Learned(_)) = (self.votes, peer) {
+            self.synced = Some(self.votes);
+        }
+        self.votes.inherit(peer);
+    }
+
+    fn read_header(&mut self, view: u8, incarnations: &Incarnations) {
+        self.adopt(view);
+        for renewed in self.incarnations.merge(incarnations) {
+            self.answered = self.answered.without(renewed);
+        }
+    }
+
+    /// A newer view restarts copying and recovery.
+    fn adopt(&mut self, view: u8) {
+        if view > self.view {
+            (self.view, self.answered, self.is_complete) = (view, Set::EMPTY, false);
+        }
+    }
+}
+
+impl Votes {
+    const NONE: Self = Self::Open { promised: None, accepted: None, is_inherited: false };
+
+    fn accept(&mut self, proposal: Proposal) {
+        if let Self::Open { promised, accepted, is_inherited } = self {
+            (*promised, *accepted, *is_inherited) = ((*promised).max(Some(proposal.ballot)), Some(proposal), false);
+        }
+    }
+
+    fn inherit(&mut self, peer: Self) {
+        let Self::Open { promised, accepted, is_inherited } = self else { return };
+        let Self::Open { promised: peer_promised, accepted: peer_accepted, .. } = peer else { return *self = peer };
+        *promised = peer_promised.max(*promised);
+        let ballot = peer_accepted.map(|proposal| proposal.ballot);
+        if ballot > accepted.map(|proposal| proposal.ballot) {
+            // Only offers depend on the flag. Leaving it unset otherwise merges states.
+            (*accepted, *is_inherited) = (peer_accepted, matches!(ballot, Some(Ballot::Fast(_))));
+        }
+    }
+}
+
+impl Default for Votes {
+    fn default() -> Self {
+        Self::NONE
+    }
+}
+
+// Scenarios.
+
+const fn fast(views: &'static [&'static [NodeId]]) -> Scenario {
+    Scenario {
+        views,
+        offers: 2,
+        ballots: 1,
+        wipes: 0,
+        crashes: 0,
+        delays: 0,
+        faulty: &[1, 2, 3, 4, 5],
+        learners: &[],
+        relaxation: None,
+        defect: None,
+        violated: AGREEMENT,
+    }
+}
+
+const THREE: Scenario = fast(&[&[1, 2, 3]]);
+const FOUR_WITH_TWO_WIPES: Scenario = Scenario { ballots: 0, wipes: 2, faulty: &[1, 2], ..fast(&[&[1, 2, 3, 4]]) };
+const CLASSIC_WITH_LEARNERS: Scenario = Scenario { offers: 0, ballots: 3, learners: &[1, 2], ..THREE };
+const GROW: Scenario = fast(&[&[1, 2], &[1, 2, 3], &[1, 2, 3]]);
+const JOIN_AND_WIPE: Scenario = Scenario { ballots: 0, wipes: 2, faulty: &[1, 3], ..GROW };
+const JUMP: Scenario = Scenario { crashes: 1, learners: &[1, 3], ..fast(&[&[1, 2], &[3], &[3]]) };
+const SHRINK: Scenario = fast(&[&[1, 2, 3], &[1, 2], &[1, 2]]);
+const ONE_OF_TWO_RETURNS: Scenario = fast(&[&[1, 2], &[1], &[1], &[1, 2], &[1, 2]]);
+const ONE_OF_THREE_RETURNS: Scenario = fast(&[&[1, 2, 3], &[1, 2], &[1, 2], &[1, 2, 3], &[1, 2, 3]]);
+
+#[test]
+fn three_acceptors_with_a_wipe_and_learners() {
+    verify(Scenario { wipes: 1, crashes: 1, faulty: &[1], learners: &[1, 2], ..THREE });
+}
+
+#[test]
+fn three_acceptors_with_two_wipes_and_a_late_answer() {
+    verify(Scenario { ballots: 0, wipes: 2, delays: 1, faulty: &[1, 2], ..THREE });
+}
+
+#[test]
+fn four_acceptors_with_two_wipes() {
+    verify(FOUR_WITH_TWO_WIPES);
+}
+
+#[test]
+fn three_classic_ballots_with_learners() {
+    verify(Scenario { wipes: 1, crashes: 1, faulty: &[1], ..CLASSIC_WITH_LEARNERS });
+}
+
+#[test]
+fn two_acceptors_grow_to_three() {
+    verify(Scenario { learners: &[1], ..GROW });
+}
+
+#[test]
+fn node_joins_while_an_acceptor_is_wiped() {
+    verify(JOIN_AND_WIPE);
+}
+
+#[test]
+fn three_acceptors_shrink_to_two() {
+    verify(Scenario { learners: &[1], ..SHRINK });
+}
+
+#[test]
+fn one_of_two_acceptors_is_removed_and_added_again() {
+    verify(Scenario { wipes: 1, learners: &[1], ..ONE_OF_TWO_RETURNS });
+}
+
+#[test]
+fn one_of_three_acceptors_is_removed_and_added_again() {
+    verify(ONE_OF_THREE_RETURNS);
+}
+
+#[test]
+fn acceptors_jump_to_a_disjoint_set() {
+    verify(Scenario { ballots: 2, offers: 1, ..JUMP });
+}
+
+#[test]
+#[ignore = "large"]
+fn return_to_three_acceptors_with_a_wipe() {
+    verify(Scenario { ballots: 0, wipes: 1, ..ONE_OF_THREE_RETURNS });
+}
+
+#[test]
+#[ignore = "large"]
+fn return_to_two_acceptors_with_two_wipes_and_a_late_answer() {
+    verify(Scenario { ballots: 0, wipes: 2, delays: 1, ..ONE_OF_TWO_RETURNS });
+}
+
+#[test]
+#[ignore = "large"]
+fn join_with_a_late_answer() {
+    verify(Scenario { delays: 1, ..JOIN_AND_WIPE });
+}
+
+#[test]
+#[ignore = "large"]
+fn growth_with_a_wipe_and_a_classic_ballot() {
+    verify(Scenario { wipes: 1, faulty: &[1], ..GROW });
+}
+
+#[test]
+#[ignore = "large"]
+fn three_acceptors_with_two_classic_ballots_and_a_wipe() {
+    verify(Scenario { ballots: 2, wipes: 1, faulty: &[1], learners: &[1], ..THREE });
+}
+
+#[test]
+fn offers_to_all_acceptors_of_a_joint_view_are_safe() {
+    verify(Scenario { relaxation: Some(Relaxation::OffersInJointView), ..ONE_OF_TWO_RETURNS });
+}
+
+#[test]
+fn votes_for_an_inherited_proposal_are_safe() {
+    verify(Scenario {
+        relaxation: Some(Relaxation::InheritedVotes),
+        offers: 3,
+        ballots: 0,
+        wipes: 2,
+        faulty: &[1, 2],
+        ..THREE
+    });
+}
+
+#[test]
+fn majority_in_a_fast_ballot_chooses_two_values() {
+    refute(Scenario { defect: Some(Defect::MajoritySuffices), ..THREE });
+}
+
+#[test]
+fn offer_accepted_after_a_promise_chooses_two_values() {
+    refute(Scenario { defect: Some(Defect::OfferIgnoresPromise), ..THREE });
+}
+
+#[test]
+fn incomplete_proposer_chooses_a_second_value() {
+    refute(Scenario { defect: Some(Defect::IncompleteProposer), ..GROW });
+}
+
+#[test]
+fn proposer_with_state_chooses_a_second_value() {
+    refute(Scenario { defect: Some(Defect::ProposerIgnoresState), ..GROW });
+}
+
+#[test]
+fn vote_for_an_offer_of_an_older_view_chooses_two_values() {
+    refute(Scenario { defect: Some(Defect::OfferIgnoresNewView), ..JUMP });
+}
+
+#[test]
+fn fast_ballot_without_its_view_chooses_two_values() {
+    refute(Scenario { defect: Some(Defect::BallotLacksView), ..ONE_OF_TWO_RETURNS });
+}
+
+#[test]
+fn offer_to_the_new_acceptors_of_a_joint_view_chooses_a_second_value() {
+    refute(Scenario { defect: Some(Defect::OffersToNewAcceptors), ..fast(&[&[1], &[1, 2], &[1, 2]]) });
+}
+
+#[test]
+fn vote_of_a_wiped_acceptor_chooses_two_values() {
+    refute(Scenario { defect: Some(Defect::WipedVotesCount), wipes: 1, faulty: &[1], ..THREE });
+}
+
+#[test]
+fn offer_that_survives_a_wipe_loses_the_chosen_value() {
+    refute(Scenario { defect: Some(Defect::OfferSurvivesWipe), violated: DURABILITY, ..FOUR_WITH_TWO_WIPES });
+}
+
+#[test]
+fn non_member_that_inherits_a_fast_acceptance_loses_the_chosen_value() {
+    refute(Scenario { defect: Some(Defect::NonMemberInherits), violated: DURABILITY, ..JOIN_AND_WIPE });
+}
+
+#[test]
+fn learned_acceptor_that_reports_nothing_chooses_a_second_value() {
+    refute(Scenario { defect: Some(Defect::LearnedReportsNothing), ballots: 2, ..CLASSIC_WITH_LEARNERS });
+}
+
+#[test]
+fn learned_acceptor_that_accepts_a_lower_ballot_loses_the_chosen_value() {
+    refute(Scenario { defect: Some(Defect::LearnedAcceptsLowerBallot), violated: DURABILITY, ..CLASSIC_WITH_LEARNERS });
+}
+
+#[test]
+fn decision_inherited_without_a_sync_chooses_a_second_value() {
+    refute(Scenario { defect: Some(Defect::InheritsWithoutSync), ..JUMP });
+}
+
+// Counterexamples to agreement that are too deep for a quick search.
+
+/// Panics unless the actions choose two values with the defect, and at most one without it.
+fn replay(scenario: Scenario, defect: Defect, steps: &[&[Action]]) {
+    let has_conflict = |scenario: Scenario| {
+        let end = steps.concat().into_iter().try_fold(State::default(), |state, action| {
+            let mut possible = Vec::new();
+            scenario.actions(&state, &mut possible);
+            possible.contains(&action).then(|| scenario.next_state(&state, action))?
+        });
+        end.is_some_and(|state| state.has_conflict)
+    };
+    assert!(has_conflict(Scenario { defect: Some(defect), ..scenario }));
+    assert!(!has_conflict(scenario));
+}
+
+#[test]
+fn offer_that_survives_a_wipe_chooses_two_values() {
+    let ask = |node, source| Action::Ask { node, view: 0, source };
+    let steps: &[&[Action]] = &[
+        &[Action::Propose { offer: 1, view: 0, by: 3 }, Action::Offer { offer: 1, to: 1 }],
+        &[Action::Propose { offer: 2, view: 0, by: 2 }, Action::Offer { offer: 2, to: 2 }],
+        // Node 1 inherits the second value, and node 2 loses both that value and the new incarnation of node 1.
+        &[Action::Wipe(1), ask(1, 2), Action::Wipe(2), ask(2, 3), ask(2, 4)],
+        &[2, 3, 4].map(|to| Action::Offer { offer: 1, to }),
+        &[ask(1, 3), ask(1, 4)],
+        &[1, 2, 3].map(|to| Action::Prepare { ballot: 1, view: 0, to, on_tie: true }),
+        &[1, 2, 3].map(|to| Action::Accept { ballot: 1, to }),
+    ];
+    replay(Scenario { ballots: 1, ..FOUR_WITH_TWO_WIPES }, Defect::OfferSurvivesWipe, steps);
+}
+
+#[test]
+fn non_member_that_inherits_a_fast_acceptance_chooses_two_values() {
+    let ask = |node, view, source| Action::Ask { node, view, source };
+    let steps: &[&[Action]] = &[
+        &[Action::Propose { offer: 2, view: 0, by: 1 }, Action::Offer { offer: 2, to: 1 }],
+        // Node 3 joins and inherits the value, which node 1 then loses.
+        &[Action::Wipe(3), ask(3, 0, 1), Action::Wipe(1), ask(1, 0, 2)],
+        &[Action::Propose { offer: 1, view: 0, by: 2 }],
+        &[1, 2].map(|to| Action::Offer { offer: 1, to }),
+        &[Action::NextView, ask(1, 1, 2), ask(3, 1, 2), Action::NextView],
+        &[2, 3].map(|to| Action::Prepare { ballot: 1, view: 2, to, on_tie: true }),
+        &[2, 3].map(|to| Action::Accept { ballot: 1, to }),
+    ];
+    replay(Scenario { ballots: 1, ..JOIN_AND_WIPE }, Defect::NonMemberInherits, steps);
+}
+
+#[test]
+fn learned_acceptor_that_accepts_a_lower_ballot_chooses_two_values() {
+    let prepare = |ballot, nodes: [NodeId; 3]| nodes.map(|to| Action::Prepare { ballot, view: 0, to, on_tie: false });
+    let accept = |ballot, to| Action::Accept { ballot, to };
+    let commit =
+        |number, to| Action::Commit { proposal: Proposal { ballot: Ballot::Classic(number), value: true }, to };
+    let steps: &[&[Action]] = &[
+        &prepare(1, [1, 2, 3]),
+        &[accept(1, 2), accept(1, 3)],
+        &prepare(2, [1, 4, 5]),
+        &[accept(2, 5)],
+        &prepare(3, [1, 2, 3]),
+        &[1, 2, 3].map(|to| accept(3, to)),
+        // Ballot 1 succeeds late. Node 2 learns from it, and so replaces its acceptance with one below ballot 2.
+        &[commit(3, 1), accept(1, 1), commit(1, 2)],
+        &prepare(4, [2, 4, 5]),
+        &[3, 4, 5].map(|to| accept(4, to)),
+    ];
+    let five = Scenario { views: &[&[1, 2, 3, 4, 5]], ballots: 4, ..CLASSIC_WITH_LEARNERS };
+    replay(five, Defect::LearnedAcceptsLowerBallot, steps);
+}
