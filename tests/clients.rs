@@ -135,7 +135,13 @@ fn our_own_clients_read_long_numbers_in_every_place() {
     is_read_back(&Watched { events: vec![], next: LONG, position: None });
     let limits = KvLimits { keys: LONG, bytes: LONG, value_bytes: LONG };
     let history = Some(HistoryRow { history_ms: LONG, history_bytes: LONG, used: LONG, oldest: LONG });
-    is_read_back(&LimitsAnswer { limits, used: KvUsed { keys: LONG, bytes: LONG }, history, freshness });
+    is_read_back(&LimitsAnswer {
+        limits,
+        used: KvUsed { keys: LONG, bytes: LONG },
+        history,
+        instance_limit: Some(LONG),
+        freshness,
+    });
     let previous = Some(PreviousRow { value: None, version: LONG, epoch: LONG, counter: LONG });
     let (what, key) = ("deleted".to_owned(), "x".to_owned());
     let change = EventRow { what, epoch: LONG, counter: LONG, key, value: None, version: LONG, previous };

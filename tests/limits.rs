@@ -1,6 +1,6 @@
-//! The limits of keys and values, which the cluster sets: on real nodes, by calls and from the shell.
+//! The limits of keys, values and Paxos instances, which the cluster sets: on real nodes, by calls and from the shell.
 
-use synod::api::{KvLimitsChange, LimitsAnswer, Wrote};
+use synod::api::{KvLimitsChange, LimitsAnswer, LimitsChange, Proposed, Wrote};
 use synod::protocol::faults::FULL;
 use synod::rpc::client::CallError;
 
@@ -84,4 +84,49 @@ fn a_node_warns_once_until_there_is_room_again() {
     put(&nodes, 0, 7);
     until_so("another warning", || warnings() > 1);
     assert_eq!(warnings(), 2, "{}", nodes.logged(0));
+}
+
+#[test]
+fn instance_limit_applies_on_all_nodes_and_survives_a_restart() {
+    let mut nodes = Nodes::service(3);
+    let change = LimitsChange { instances: Some(2), keys: Some(9), history_ms: Some(1234), ..LimitsChange::default() };
+    until("a leader", || nodes.client(0).call::<_, Wrote>("kv.set_limits", &(&change,)).ok());
+    let LimitsAnswer { limits, history, instance_limit, .. } = nodes.call(1, "kv.limits", &());
+    assert_eq!((instance_limit, limits.keys, history.unwrap().history_ms), (Some(2), 9, 1234));
+    let propose =
+        |nodes: &Nodes, node, instance: &str| nodes.client(node).call::<_, Proposed>("propose", &(5, instance));
+    let await_usage = |nodes: &Nodes, used, limit| {
+        for node in nodes.all() {
+            let usage = || nodes.status(node).instance_usage().map(|usage| (usage.used, usage.limit));
+            until_so("the count and the limit", || usage() == Some((used, limit)));
+        }
+    };
+    let assert_full = |nodes: &Nodes| {
+        await_usage(nodes, 2, 2);
+        for node in nodes.all() {
+            until("a proposal in an existing instance", || propose(nodes, node, "a").ok());
+            let full = fault(propose(nodes, node, "c"));
+            assert!(full.code == FULL.code && full.string.contains("kv.set_limits({instances: ...})"), "{full}");
+        }
+    };
+    for instance in ["a", "b"] {
+        until("a decision", || propose(&nodes, 0, instance).ok());
+    }
+    assert_full(&nodes);
+    nodes.kill_all();
+    nodes.start_those_down();
+    assert_full(&nodes);
+
+    let port = nodes.ports.at(0);
+    assert!(get(port, "/metrics", &[]).body.contains("synod_paxos_instances_limit 2\n"));
+    let alarm = "2 of 2 Paxos instances are in use;";
+    assert!(get(port, "/", &["Accept: text/html"]).body.contains(alarm));
+    for command in ["status", "limits"] {
+        let ran = Shell::connect(port).commands(&[command]);
+        assert!(ran.stdout.contains(alarm), "{}", ran.stdout);
+    }
+    let ran = Shell::connect(port).commands(&["limits instances 10", "limits"]);
+    assert!(ran.good().contains(&"Paxos instances: 2 of 10."), "{}", ran.stdout);
+    await_usage(&nodes, 2, 10);
+    until("a decision beyond the old limit", || propose(&nodes, 2, "c").ok());
 }

@@ -395,6 +395,7 @@ impl Host {
             strong.flush(out);
         }
         self.follow_log(out);
+        self.update_instance_limit();
         self.check();
     }
 

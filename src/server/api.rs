@@ -4,6 +4,7 @@
 pub use synod_protocol::eventual::methods::{BoardStatus, ChangeRow, Changes, EntryRow, ListOptions};
 pub use synod_protocol::method::AnswerOptions;
 pub use synod_protocol::overlay::methods::{FingerRow, KeyAnswer, OverlayOptions, OwnRow, PointRow, RingAnswer};
+pub use synod_protocol::paxos::limit::InstanceUsage;
 pub use synod_protocol::paxos::methods::{Decided, ProposeOptions, Proposed, Whose};
 pub use synod_protocol::register::methods::{Quorum, ReadAnswer, RegisterOptions, Written};
 pub use synod_protocol::service::board::methods::{BoardRow, BoardWatched, PostRow};

@@ -79,7 +79,7 @@ const SLOW_PART: f64 = 0.01;
 const REFUSED_A_SECOND: f64 = 0.1;
 
 /// All that can be wrong.
-pub(crate) const RULES: [Rule; 22] = [
+pub(crate) const RULES: [Rule; 23] = [
     Rule {
         name: "no_leader",
         severity: Severity::Error,
@@ -205,6 +205,13 @@ pub(crate) const RULES: [Rule; 22] = [
         meaning: "80 % of a storage limit is used",
         check: limits,
         advice: "delete keys, or raise the limit with 'limits' in the shell, before writes are rejected",
+    },
+    Rule {
+        name: "instances",
+        severity: Severity::Warning,
+        meaning: "80 % of the limit on Paxos instances is used",
+        check: instances,
+        advice: "raise the limit with 'limits instances' in the shell, before proposals are rejected",
     },
     Rule {
         name: "certificate",
@@ -417,6 +424,10 @@ fn slow_syncs(metrics: &Metrics) -> Option<String> {
 fn limits(observation: &Observation) -> Vec<String> {
     let newest = logs(observation).max_by_key(|(_, log)| log.applied);
     newest.and_then(|(_, log)| log.kv.nearly_full()).into_iter().collect()
+}
+
+fn instances(observation: &Observation) -> Vec<String> {
+    each(observation, |report| Some(format!("reports that {}", report.status.instance_usage()?.nearly_full()?)))
 }
 
 fn certificate(report: &NodeReport) -> Option<String> {

@@ -33,6 +33,7 @@ fn healthy() -> Observation {
 
 fn node(number: u32) -> Node {
     let log = StrongStatus {
+        instance_limit: Some(10),
         leader: Some(id(3)),
         epoch: None,
         state: "following".to_owned(),
@@ -183,6 +184,11 @@ const CASES: &[Case] = &[
         |observation| (0..3).for_each(|node| log(observation, node).kv.used.keys = 8_000_000),
         &["limits"],
         "use 8000000 of 10000000 keys: delete",
+    ),
+    (
+        |observation| _ = report(observation, 0).status.counters.insert("instances".to_owned(), 8),
+        &["instances"],
+        "8 of 10 Paxos instances are in use: raise",
     ),
     (
         |observation| report(observation, 0).status.certificate_expiry_s = Some(3 * 86_400 + 5),

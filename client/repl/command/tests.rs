@@ -171,6 +171,7 @@ const PATTERNS: &[&str] = &[
     "del T",
     "list T",
     "limits keys N",
+    "limits instances N",
     "watch T",
     "watch T S",
     "unwatch T",

@@ -251,7 +251,14 @@ impl Host {
         let has_moved = view.is_some();
         let acceptors = view.map_or_else(|| self.members().clone().into(), |view| view.acceptors);
         self.paxos.set_latency(self.latency_ticks);
+        self.update_instance_limit();
         self.paxos.set_acceptors(acceptors, has_moved, out);
+    }
+
+    /// Passes the applied limit on instances to Paxos.
+    pub(super) fn update_instance_limit(&mut self) {
+        let limit = self.strong.as_ref().and_then(|strong| strong.services().instance_limit());
+        self.paxos.set_instance_limit(limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX)));
     }
 
     /// Tells the log the identity, and the addresses that it must keep beside those of its members.

@@ -152,8 +152,8 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
         Outcome::NoRoom => Err(disk_full(me, &format!("your value '{wanted}' was not written"))),
         Outcome::NoMember => Err(no_acceptor(me, &format!("your value '{wanted}' was not written"))),
         Outcome::Full => Err(FULL.fault(format!(
-            "{me} has reached its instance limit; your value '{wanted}' was not written; use an existing instance, \
-             or restart the lab"
+            "{me} has reached its instance limit; your value '{wanted}' was not written; use an existing instance; \
+             an administrator can raise the limit: kv.set_limits({{instances: ...}})"
         ))),
     }
 }

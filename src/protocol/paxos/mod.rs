@@ -63,6 +63,7 @@
 
 mod acceptor;
 pub mod learner;
+pub mod limit;
 pub(super) mod message;
 pub mod methods;
 pub(super) mod proposal;
@@ -95,7 +96,7 @@ pub struct Options {
     pub max_pause_ticks: u64,
     /// The interval in which the node asks a peer for missed decisions, in ticks.
     pub learn_ticks: u64,
-    /// The most instances on a node.
+    /// The most instances on a node, unless the cluster sets a [limit].
     pub max_instances: usize,
     /// Whether the first ballot asks only as many acceptors as it needs for a majority, and the others when these are
     /// late. Phases 1 and 2 need no more (2.2: "a majority of acceptors"). The lab sends to all, like the figures of a
@@ -113,7 +114,7 @@ impl Default for Options {
             ballot_ticks: 40,
             max_pause_ticks: 64,
             learn_ticks: 100,
-            max_instances: 1_000_000,
+            max_instances: limit::DEFAULT_INSTANCES,
             thrifty: false,
             finish_ticks: None,
         }
@@ -140,6 +141,8 @@ pub struct Paxos {
     /// The measured latency, in ticks.
     latency_ticks: u64,
     options: Options,
+    /// The limit that the cluster has set; it replaces [`Options::max_instances`].
+    instance_limit: Option<usize>,
     rng: Pcg64Mcg,
     /// Ticks since the start; never saved, because only differences matter.
     now_ticks: u64,
@@ -172,6 +175,7 @@ impl Paxos {
             has_moved: false,
             latency_ticks: 0,
             options,
+            instance_limit: None,
             rng,
             now_ticks: 0,
             instances: durable.instances,
@@ -247,6 +251,11 @@ impl Paxos {
         self.disk_low = disk_low;
     }
 
+    /// Sets the cluster's [limit] on instances; with `None`, [`Options::max_instances`] applies.
+    pub const fn set_instance_limit(&mut self, limit: Option<usize>) {
+        self.instance_limit = limit;
+    }
+
     /// The acceptors.
     #[must_use]
     pub const fn acceptors(&self) -> &Configuration {
@@ -300,7 +309,8 @@ impl Paxos {
 
     /// Whether an instance exists here, or may be created.
     fn has_capacity_for(&self, instance: &Instance) -> bool {
-        self.instances.len() < self.options.max_instances || self.instances.contains_key(instance)
+        self.instances.len() < self.instance_limit.unwrap_or(self.options.max_instances)
+            || self.instances.contains_key(instance)
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.

@@ -28,12 +28,13 @@ use super::limits::Limits;
 use super::locks::Share;
 use super::reply::{Refusal, Resource};
 pub use super::request::RequestKey;
+use crate::paxos;
 use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
 pub const VERSION: u8 = 7;
-/// The version in which clusters have an ID, and acceptors follow the members.
+/// The version in which clusters have an ID, acceptors follow the members, and the limit on instances can be set.
 #[doc(hidden)]
 pub const V7: u8 = 7;
 /// The version that adds tombstones of clients, idle marks of sessions and gaps of restores to the state, keeps history
@@ -361,6 +362,15 @@ pub enum Action<'a> {
         #[serde(borrow, with = "serde_bytes")]
         previous: &'a [u8],
     },
+    /// Sets the limit on Paxos instances, atomically with the other limits of the same call.
+    InstanceLimit {
+        /// The most instances on a node.
+        instances: u64,
+        /// The new limits of keys and values.
+        limits: KvLimitsChange,
+        /// Those of the key history, if they change.
+        history: Option<HistoryChange>,
+    },
 }
 
 /// Why bytes are not a command of this version.
@@ -509,7 +519,7 @@ impl<'a> Action<'a> {
             | Self::LockTakeFor { .. } => 3,
             Self::LockShare { .. } | Self::QueuePut { .. } | Self::QueueAck { .. } => 4,
             Self::TxnFor { .. } => 5,
-            Self::Acceptors { .. } => V7,
+            Self::Acceptors { .. } | Self::InstanceLimit { .. } => V7,
         }
     }
 
@@ -534,6 +544,7 @@ impl<'a> Action<'a> {
             | Self::SessionsIdle
             | Self::SessionsRenewed { .. }
             | Self::Acceptors { .. }
+            | Self::InstanceLimit { .. }
             | Self::SessionExpire { .. } => (None, None, None),
             Self::Txn { fence, .. } | Self::TxnFor { fence, .. } => (None, None, fence),
             Self::FileCreate { name, fence } | Self::FileDelete { name, fence } => {
@@ -585,6 +596,11 @@ impl<'a> Action<'a> {
             }
             Self::KvLimit { change } => change.check(),
             Self::KvHistory { limits, history } => limits.check().and_then(|()| history.check()),
+            Self::InstanceLimit { instances, limits, history } => {
+                paxos::limit::check(instances)?;
+                limits.check()?;
+                history.map_or(Ok(()), |history| history.check())
+            }
             Self::Txn { body, .. } | Self::TxnFor { body, .. } if body.len() > MAX_TXN_BYTES => {
                 Err(Refusal::TooLarge { what: Resource::Txn, bytes: body.len() as u64, most: MAX_TXN_BYTES as u64 })
             }

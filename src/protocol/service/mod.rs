@@ -139,6 +139,9 @@ struct Later {
     /// Encoded after the parts of version 6.
     #[serde(skip)]
     acceptors: Acceptors,
+    /// The limit on Paxos instances. Encoded last, and only once it is set.
+    #[serde(skip)]
+    instance_limit: Option<u64>,
 }
 
 impl State {
@@ -345,6 +348,14 @@ impl Services {
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
             Action::Learner { node, address } => later.learners.set(at, node, address),
             Action::Acceptors { members, previous } => later.acceptors.assign(at, members, previous),
+            Action::InstanceLimit { instances, limits, history } => {
+                let reply = match history {
+                    Some(history) => kv.keep(at, &limits, &history)?,
+                    None => kv.limit(at, &limits),
+                };
+                later.instance_limit = Some(instances);
+                Ok(reply)
+            }
         }
     }
 
@@ -389,6 +400,17 @@ impl Services {
     #[must_use]
     pub fn acceptors(&self) -> &Acceptors {
         &self.state.later.acceptors
+    }
+
+    /// The [limit on Paxos instances](crate::paxos::limit), if the cluster has set one.
+    #[must_use]
+    pub fn instance_limit(&self) -> Option<u64> {
+        self.state.later.instance_limit
+    }
+
+    /// The limit on Paxos instances: the one that was set, or the default.
+    pub(crate) fn instance_limit_or_default(&self) -> u64 {
+        self.instance_limit().unwrap_or(crate::paxos::limit::DEFAULT_INSTANCES as u64)
     }
 
     /// The log time.

@@ -79,6 +79,7 @@ enum Trailer<'a> {
     Common(KvLimits, Parts<'a>, &'a Common),
     V6(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap])),
     V7(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap]), &'a Acceptors),
+    InstanceLimit(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap]), &'a Acceptors, u64),
 }
 
 /// What version 3 of the commands has added.
@@ -125,7 +126,13 @@ impl State {
                     ..WITH_COMMON => Trailer::Parts(limits, parts),
                     WITH_COMMON..V6 => Trailer::Common(limits, parts, &self.locks.common),
                     V6 => Trailer::V6(limits, parts, &self.locks.common, added),
-                    V7.. => Trailer::V7(limits, parts, &self.locks.common, added, &self.later.acceptors),
+                    V7.. => {
+                        let (common, acceptors) = (&self.locks.common, &self.later.acceptors);
+                        match self.later.instance_limit {
+                            None => Trailer::V7(limits, parts, common, added, acceptors),
+                            Some(limit) => Trailer::InstanceLimit(limits, parts, common, added, acceptors, limit),
+                        }
+                    }
                 }
             }
         }
@@ -202,6 +209,9 @@ impl Services {
         }
         if later.version >= V7 {
             later.acceptors.digest(&mut hash);
+        }
+        if let Some(limit) = later.instance_limit {
+            hash.update(&limit.to_le_bytes());
         }
         hash.digest()
     }
@@ -348,6 +358,11 @@ impl Services {
                 }
                 if later.version >= V7 {
                     (later.acceptors, rest) = postcard::take_from_bytes(rest)?;
+                    if !rest.is_empty() {
+                        let limit;
+                        (limit, rest) = postcard::take_from_bytes(rest)?;
+                        later.instance_limit = Some(limit);
+                    }
                 }
                 if !rest.is_empty() {
                     return Err(postcard::Error::DeserializeBadEncoding.into());

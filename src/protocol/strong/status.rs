@@ -43,6 +43,9 @@ pub struct StrongStatus {
     /// The limits of keys and values, and what is used of them here.
     #[serde(default)]
     pub kv: KvUsage,
+    /// The limit on Paxos instances. Absent before version 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance_limit: Option<u64>,
 }
 
 impl StrongStatus {
@@ -66,6 +69,7 @@ impl StrongStatus {
             state_hash: format!("{:016x}", strong.services().state_hash()),
             waiting: strong.waiting() as u64,
             kv: strong.services().kv_usage(),
+            instance_limit: Some(strong.services().instance_limit_or_default()),
         }
     }
 }

@@ -109,7 +109,7 @@ fn limits() -> String {
     let rows = [
         ("a proposed value", bytes(values::MAX_VALUE_BYTES)),
         ("an instance name", bytes(Instance::MAX_BYTES)),
-        ("instances", count(paxos::Options::default().max_instances)),
+        ("instances, unless `kv.set_limits` sets another limit", count(paxos::Options::default().max_instances)),
         ("a key", bytes(key_bytes)),
         ("the value of a key, unless `kv.set_limits` sets less", bytes(value_bytes)),
         ("keys, unless `kv.set_limits` sets another limit", both(keys, kv_bytes)),

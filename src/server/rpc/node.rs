@@ -12,6 +12,7 @@ use synod_protocol::clock::Stamp;
 use synod_protocol::durable::InstanceState;
 use synod_protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod_protocol::method::{AnswerOptions, Caller, Method, Options, Plan, disk_full, method, methods};
+use synod_protocol::paxos::limit::InstanceUsage;
 use synod_protocol::strong::methods::Member;
 use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::{Ballot, Instance, NodeId, Value};
@@ -185,6 +186,12 @@ impl Method for AskStatus {
 }
 
 impl Status {
+    /// The node's number of Paxos instances and the limit on it; `None` if the node reports no limit.
+    #[must_use]
+    pub fn instance_usage(&self) -> Option<InstanceUsage> {
+        Some(InstanceUsage { used: *self.counters.get("instances")?, limit: self.log.as_ref()?.instance_limit? })
+    }
+
     /// As much of it as a caller with these rules may see.
     fn within(mut self, rules: &[Rule]) -> Self {
         let may_see = |name: &str| {

@@ -168,6 +168,9 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
     ] {
         out.one(&format!("synod_paxos_{name}"), kind, help, &[], value);
     }
+    if let Some(limit) = snapshot.strong.as_ref().and_then(|log| log.instance_limit) {
+        out.one("synod_paxos_instances_limit", GAUGE, "Maximum number of instances.", &[], limit);
+    }
 }
 
 /// The metrics of the process. Those read from `/proc` are left out where it does not exist, as on macOS.

@@ -202,6 +202,10 @@ fn show_logs(console: &mut Console, statuses: &[Answer]) {
     if let Some(alarm) = newest.and_then(|log| log.kv.alarm()) {
         console.say_bad(format!("Nearly full: {alarm}."));
     }
+    let usages = statuses.iter().filter_map(|(_, status)| status.as_ref().ok()?.instance_usage());
+    if let Some(alarm) = usages.max_by_key(|usage| usage.used).and_then(|usage| usage.alarm()) {
+        console.say_bad(format!("Nearly full: {alarm}."));
+    }
     for (port, _) in logs.iter().filter(|(_, log)| log.is_some_and(|log| !log.votes)) {
         console.say_bad(format!(
             "Node {port} does not vote: its persistent state is wiped, corrupt or not yet verified. Its peers \

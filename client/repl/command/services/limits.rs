@@ -1,12 +1,13 @@
-//! `limits`: shows or sets the limits of the key-value store and its key history.
+//! `limits`: shows or sets the limits of the key-value store, its key history, and Paxos instances.
 
 use serde_json::json;
-use synod::api::{HistoryRow, KvUsage, LimitsAnswer, LimitsChange, Wrote};
+use synod::api::{HistoryRow, InstanceUsage, KvUsage, LimitsAnswer, LimitsChange, Status as NodeStatus, Wrote};
+use synod::protocol::types::Instance;
 
 use super::{log_position, put_wrote};
-use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Status, UsageError};
+use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError};
 
-const NAMES: [&str; 5] = ["keys", "bytes", "value", "history_ms", "history_bytes"];
+const NAMES: [&str; 6] = ["keys", "bytes", "value", "history_ms", "history_bytes", "instances"];
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "limits [keys|bytes|value <n>]",
@@ -18,6 +19,7 @@ pub(crate) const COMMAND: Definition = Definition {
         ("limits value <n>", "set the maximum size of one value"),
         ("limits history_ms <n>", "set how long key history is retained"),
         ("limits history_bytes <n>", "set the maximum size of the key history"),
+        ("limits instances <n>", "set the maximum number of Paxos instances"),
     ],
     help: "\
 Limits are cluster-wide: a change goes through the replicated log, so all nodes
@@ -25,13 +27,17 @@ reject the same writes. At 80% of a limit, 'status' and the diagnostic logs
 show a warning. Writes beyond the limit are rejected, and no data is lost. If
 you set a limit below current usage, only writes that increase usage fail.
 
+Each node checks 'instances' against its own count, so concurrent proposals on
+several nodes can exceed that limit slightly.
+
 Watch for: the nodes keep all keys in memory.
 
 Examples:
   limits
-  limits keys 20000000",
+  limits keys 20000000
+  limits instances 5000000",
     parse,
-    complete: |typed| typed.first(&["keys ", "bytes ", "value ", "history_ms ", "history_bytes "]),
+    complete: |typed| typed.first(&["keys ", "bytes ", "value ", "history_ms ", "history_bytes ", "instances "]),
     missing: |definition, words| definition.missing_after_verb(words, &NAMES.map(|name| (name, "<n>"))),
     ..Definition::COMMON
 };
@@ -48,13 +54,15 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         "bytes" => &mut change.bytes,
         "value" => &mut change.value_bytes,
         "history_ms" => &mut change.history_ms,
-        _ => &mut change.history_bytes,
+        "history_bytes" => &mut change.history_bytes,
+        _ => &mut change.instances,
     } = Some(number);
     Ok(Command::new(format!("limits {name} {number}"), change, set).beginning_a_run())
 }
 
 fn list(lab: &mut Lab, (): &()) -> Ended {
-    let LimitsAnswer { limits, used, history, .. } = lab.caller.read("kv.limits", |options| (options,))?.answer;
+    let LimitsAnswer { limits, used, history, instance_limit, .. } =
+        lab.caller.read("kv.limits", |options| (options,))?.answer;
     lab.console.put_all(json!({ "limits": limits, "used": used }));
     let rows = [
         ["keys".to_owned(), used.keys.to_string(), limits.keys.to_string()],
@@ -68,10 +76,21 @@ fn list(lab: &mut Lab, (): &()) -> Ended {
             "Key history starts at revision {oldest}: {used} of {history_bytes} bytes, retained for {history_ms} ms."
         ));
     }
-    if let Some(alarm) = (KvUsage { limits, used }).alarm() {
+    let instances = instance_limit.map(|limit| instance_usage(lab, limit)).transpose()?;
+    if let Some(InstanceUsage { used, limit }) = instances {
+        lab.console.put("instances", json!({ "used": used, "limit": limit }));
+        lab.console.say(format!("Paxos instances: {used} of {limit}."));
+    }
+    for alarm in [KvUsage { limits, used }.alarm(), instances.and_then(InstanceUsage::alarm)].into_iter().flatten() {
         lab.console.say_bad(format!("Nearly full: {alarm}."));
     }
     Ok(Status::Done)
+}
+
+/// The count is not replicated, so it comes from the status of the node that responds.
+fn instance_usage(lab: &mut Lab, limit: u64) -> Result<InstanceUsage, Failed> {
+    let status: NodeStatus = lab.caller.ask("status", &(Instance::DEFAULT,))?.answer;
+    Ok(InstanceUsage { used: status.instance_usage().map_or(0, |usage| usage.used), limit })
 }
 
 fn set(lab: &mut Lab, change: &LimitsChange) -> Ended {

@@ -394,7 +394,7 @@ method! {
     /// Returns the storage limits and usage of the key-value store: limits (a struct of keys, bytes and value_bytes:
     /// the maximum number of keys, total size of keys and values, and size of one value encoded as XML-RPC) and used (a
     /// struct of keys and bytes); and, if key history is enabled, history (a struct of history_ms, history_bytes, used
-    /// and oldest, the oldest retained revision).
+    /// and oldest, the oldest retained revision). instance_limit is the maximum number of Paxos instances.
     public "kv.limits" as AskLimits(; options: ReadOptions) -> LimitsAnswer
 }
 
@@ -407,6 +407,8 @@ flattened! {
         pub used: KvUsed,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub history: Option<HistoryRow>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub instance_limit: Option<u64>,
         flat freshness: Freshness,
     }
 }
@@ -418,12 +420,13 @@ impl Method for AskLimits {
         self.options.read(node_info, |strong, options| {
             let KvUsage { limits, used } = strong.services().kv_usage();
             let history = strong.services().kv_history_usage().map(HistoryRow::from);
-            Ok(LimitsAnswer { limits, used, history, freshness: options.freshness(strong) })
+            let instance_limit = Some(strong.services().instance_limit_or_default());
+            Ok(LimitsAnswer { limits, used, history, instance_limit, freshness: options.freshness(strong) })
         })
     }
 }
 
-/// New limits of keys and values, and of their history; one that is absent stays as it is.
+/// New limits of keys and values, their history, and Paxos instances; one that is absent stays as it is.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
@@ -438,6 +441,8 @@ pub struct LimitsChange {
     pub history_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub instances: Option<u64>,
 }
 
 typed! { "struct" => LimitsChange; }
@@ -446,7 +451,9 @@ method! {
     /// Sets the storage limits on all nodes. The struct may contain keys (1 to 1000000000), bytes (1 to 1099511627776)
     /// and value_bytes (1 to 1048576). A limit may be below the current usage: nothing is deleted, and writes that need
     /// more space are rejected. history_ms (1 to 316224000000) and history_bytes (0 to 1099511627776) set the retention
-    /// of key history for kv.history, kv.watch and the option at; 0 bytes disables it. Returns epoch and `counter`.
+    /// of key history for kv.history, kv.watch and the option at; 0 bytes disables it. instances (1 to 1000000000)
+    /// limits the Paxos instances; each node checks its own count, so concurrent proposals can exceed it slightly.
+    /// Returns epoch and `counter`.
     admin "kv.set_limits" as SetLimits(limits: LimitsChange; options: WriteOptions) -> Wrote
 }
 
@@ -454,12 +461,14 @@ impl Method for SetLimits {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        let LimitsChange { keys, bytes, value_bytes, history_ms, history_bytes } = self.limits;
-        let change = KvLimitsChange { keys, bytes, value_bytes };
-        let action = if history_ms.or(history_bytes).is_none() {
-            Action::KvLimit { change }
-        } else {
-            Action::KvHistory { limits: change, history: HistoryChange { history_ms, history_bytes, compact: None } }
+        let LimitsChange { keys, bytes, value_bytes, history_ms, history_bytes, instances } = self.limits;
+        let limits = KvLimitsChange { keys, bytes, value_bytes };
+        let history = history_ms.or(history_bytes).map(|_| HistoryChange { history_ms, history_bytes, compact: None });
+        // The oldest command that expresses the change, so that it waits for no upgrade that it does not need.
+        let action = match (instances, history) {
+            (None, None) => Action::KvLimit { change: limits },
+            (None, Some(history)) => Action::KvHistory { limits, history },
+            (Some(instances), history) => Action::InstanceLimit { instances, limits, history },
         };
         self.options.write(node_info, caller, action, Reply::wrote)
     }

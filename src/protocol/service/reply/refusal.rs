@@ -166,7 +166,7 @@ pub enum Refusal {
         /// The number.
         by: i64,
     },
-    /// A limit of keys and values is out of range.
+    /// A limit that the cluster sets is out of range.
     #[error("{wanted} is out of range for the limit on {what}, whose maximum is {most}; nothing was changed")]
     BadLimit {
         /// What is limited.
@@ -305,6 +305,7 @@ pub enum Resource {
     Holders,
     Items,
     ItemsBytes,
+    Instances,
 }
 
 impl Resource {
@@ -351,6 +352,7 @@ impl fmt::Display for Resource {
             Self::Holders => "holders of a lock",
             Self::Items => "items in queues",
             Self::ItemsBytes => "bytes of items in queues",
+            Self::Instances => "instances",
         })
     }
 }

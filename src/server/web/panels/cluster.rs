@@ -103,6 +103,9 @@ fn summary(view: &View) -> Markup {
         @if let Some(alarm) = log.and_then(|log| log.kv.alarm()) {
             p class="verdict bad" { strong { (icon("▲")) " Nearly full:" } " " (alarm) }
         }
+        @if let Some(alarm) = view.here.instance_usage().and_then(|usage| usage.alarm()) {
+            p class="verdict bad" { strong { (icon("▲")) " Nearly full:" } " " (alarm) }
+        }
     }
 }
 

@@ -463,6 +463,7 @@ impl Clients {
                         Action::Expire
                         | Action::Learner { .. }
                         | Action::Acceptors { .. }
+                        | Action::InstanceLimit { .. }
                         | Action::SessionsIdle
                         | Action::SessionsRenewed { .. },
                     ..

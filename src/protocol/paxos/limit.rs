@@ -1,0 +1,114 @@
+//! The cluster-wide limit on the number of Paxos instances.
+//!
+//! `kv.set_limits` changes it through the replicated log, and the host passes the applied value to
+//! [`Paxos`](super::Paxos). A node at the limit refuses new instances and keeps serving those that it has.
+//!
+//! # Caveats
+//!
+//! Proposals do not pass through the log. Each node checks the limit that it has applied against its own count, so
+//! concurrent proposals on several nodes can exceed the limit slightly.
+
+use crate::service::reply::{Refusal, Resource};
+
+/// The limit of a cluster that has set none.
+pub const DEFAULT_INSTANCES: usize = 2_000_000;
+/// The highest limit that can be set.
+const MAX_INSTANCES: u64 = 1_000_000_000;
+/// The share of the limit at which there is an alarm.
+const ALARM_PERCENT: u128 = 80;
+
+/// Checks that a new limit is within its range.
+pub(crate) fn check(wanted: u64) -> Result<(), Refusal> {
+    if (1..=MAX_INSTANCES).contains(&wanted) {
+        return Ok(());
+    }
+    Err(Refusal::BadLimit { what: Resource::Instances, wanted, most: MAX_INSTANCES })
+}
+
+/// A node's number of instances, and the limit on it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct InstanceUsage {
+    /// The instances on the node, decided or not.
+    pub used: u64,
+    /// The limit.
+    pub limit: u64,
+}
+
+impl InstanceUsage {
+    /// Describes the usage if it is at least 80 % of the limit.
+    #[must_use]
+    pub fn nearly_full(self) -> Option<String> {
+        let Self { used, limit } = self;
+        (u128::from(used) * 100 >= u128::from(limit) * ALARM_PERCENT)
+            .then(|| format!("{used} of {limit} Paxos instances are in use"))
+    }
+
+    /// The same for an operator, with what to do.
+    #[must_use]
+    pub fn alarm(self) -> Option<String> {
+        self.nearly_full().map(|what| {
+            format!("{what}; new instances beyond the limit are rejected: raise the limit with kv.set_limits")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::Services;
+    use crate::service::chunks::FilePosition;
+    use crate::service::command::{Action, Command, V7, raise, version};
+    use crate::service::kv::limits::KvLimitsChange;
+    use crate::service::reply::{Position, Reply};
+
+    fn command(instances: u64, keys: Option<u64>) -> Vec<u8> {
+        let limits = KvLimitsChange { keys, ..KvLimitsChange::default() };
+        let action = Action::InstanceLimit { instances, limits, history: None };
+        Command { request: None, time_ms: 0, author: 1, action }.encode()
+    }
+
+    fn applied(command: &[u8]) -> (Services, Reply) {
+        let mut services = Services::default();
+        let reply = services.apply(Position { epoch: 1, counter: 1 }, command, &mut Vec::new());
+        (services, reply)
+    }
+
+    #[test]
+    fn limit_waits_for_members_that_support_it() {
+        assert_eq!(version(&command(5, None)), V7);
+    }
+
+    #[test]
+    fn limit_is_hashed_and_survives_snapshots_and_restores() {
+        let (services, _) = applied(&command(5, Some(7)));
+        assert_ne!(services.state_hash(), applied(&command(6, Some(7))).0.state_hash());
+        let mut file = Vec::new();
+        let end = services.write(&Services::default(), FilePosition::default(), &mut file).unwrap();
+        let mut restored = services.clone();
+        restored.start_new_cluster(0);
+        for copy in
+            [Services::restore(&services.snapshot()).unwrap(), Services::read(&file[..], end).unwrap(), restored]
+        {
+            assert_eq!((copy.instance_limit(), copy.kv_usage().limits.keys), (Some(5), 7));
+        }
+    }
+
+    #[test]
+    fn refused_change_sets_no_limit_and_unset_limit_takes_no_bytes() {
+        let mut expire = Command { request: None, time_ms: 0, author: 1, action: Action::Expire }.encode();
+        raise(&mut expire);
+        let unset = applied(&expire).0.snapshot();
+        for (instances, keys) in [(0, Some(7)), (MAX_INSTANCES + 1, None), (5, Some(0))] {
+            let (services, reply) = applied(&command(instances, keys));
+            assert!(matches!(reply, Reply::Refused(Refusal::BadLimit { .. })), "{reply:?}");
+            assert_eq!(services.snapshot(), unset);
+        }
+        assert_eq!(applied(&command(5, None)).0.snapshot().len(), unset.len() + 1);
+    }
+
+    #[test]
+    fn alarm_starts_at_four_fifths() {
+        assert_eq!(InstanceUsage { used: 7, limit: 10 }.alarm(), None);
+        assert!(InstanceUsage { used: 8, limit: 10 }.alarm().unwrap().starts_with("8 of 10 Paxos instances"));
+    }
+}
