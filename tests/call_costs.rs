@@ -107,6 +107,7 @@ fn multicalls_of_large_reads_stay_within_the_memory_cap() {
         ("board.eventual.list", json!([])),
         ("register.read", json!(["large"])),
         ("propose", json!([1, "large"])),
+        ("decisions", json!(["large"])),
         ("status", json!([])),
     ] {
         assert_truncated(method, &multicall(&nodes, method, vec![params; 1000]));

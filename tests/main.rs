@@ -9,6 +9,7 @@
 //! - [`shell_startup`]: does the shell start no more than it needs, refuse options that do not hold, and name a line that fails?
 //! - [`services`]: files, board, keys and locks from the shell: is anything lost or done twice when the leader dies?
 //! - [`limits`]: do all nodes keep to the limits that the cluster sets, and say when they are nearly reached?
+//! - [`decisions`]: are decided instances listed by prefix and in bounded pages, by calls and from the shell?
 //! - [`call_costs`]: is every parameter limited, and does a node survive any one call within a memory cap?
 //! - [`locks`]: who holds a lock, and for how long: equal names, signals, processes behind processes, waiters that die.
 //! - [`readback`]: can every accepted value, and state at its limits, be read through every interface?
@@ -92,6 +93,8 @@ mod call_costs;
 mod certificates;
 #[cfg(feature = "slow-tests")]
 mod clients;
+#[cfg(feature = "slow-tests")]
+mod decisions;
 #[cfg(feature = "slow-tests")]
 mod diagnostic_log;
 #[cfg(feature = "slow-tests")]

@@ -170,6 +170,7 @@ _TAKING = {"lock.acquire", "lock.steal", "queue.take", "election.campaign"}
 # By their last word, the others that change nothing.
 _ASKING = {"status", "decided", "watch", "history", "list", "get", "read", "members", "version", "faults", "outcome", "observe"}
 _ASKING |= {"ring", "fingers", "balance", "accounts", "backup", "listMethods", "methodHelp", "methodSignature", "getCapabilities"}
+_ASKING |= {"decisions"}
 
 _NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
@@ -610,6 +611,19 @@ class Cluster:
     def decided(self, instance: str = "default") -> Any:
         """The value that was chosen, or None as long as the node that is asked has not heard of one."""
         return self.call("decided", instance).get("value")
+
+    def decisions(self, prefix: str = "") -> Iterator[dict[str, Any]]:
+        """The decided instances with this prefix, in name order: `instance`, `value` and `ballot`. Fetched as needed.
+
+        Each page holds what the responding node has learned, so the latest decisions may be missing.
+        """
+        after: dict[str, Any] = {}
+        while True:
+            page = self.call("decisions", prefix, after)
+            yield from page["entries"]
+            if not page["more"]:
+                return
+            after = {"after": page["entries"][-1]["instance"]}
 
     def lock(
         self,

@@ -138,6 +138,9 @@ board:eventual w | board.eventual.delete [$id] | "id"
 
 instance:app w | propose ["mine", "app"] | mine
 instance:app r | decided ["app"] | mine
+instance:app/x w | propose ["listed", "app/x"] | listed
+instance:app/* r | decisions ["app/"] | listed
+instance:app/* r | decisions ["app/", {"after": "a", "limit": 1}] | "more":false
 instance:default w | propose ["usual"] | usual
 instance:default r | decided [] | usual
 register:app w | register.write ["app", "mine"] | {

@@ -75,6 +75,7 @@ const METHODS_FOR: &[(For, &[&str])] = &[
             "board.strong.list",
             "board.strong.watch",
             "decided",
+            "decisions",
             "dht.get",
             "election.leader",
             "election.observe",

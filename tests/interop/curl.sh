@@ -393,6 +393,7 @@ has "$result" '<name>behind</name><value><int>' 'a local read'
 writes kv.delete "$key"
 gives "$(struct found "$(b 0)")" kv.get "$key"
 writes kv.set_limits "$(struct keys "$(i 9000000)")"
+call decisions "$(s 'curl never')"
 call kv.limits
 has "$result" "<name>limits</name><value><struct><member><name>keys</name><value>$(i 9000000)</value>" 'the limits'
 writes kv.compact "$(i 0)"

@@ -84,6 +84,7 @@ async function values() {
   same((await callOn(1, "propose", "late", "node 0")).outcome, "another's");
   same((await call("propose", 7, "node option", { deadline_ms: 20_000 })).value, 7);
   same(await call("decided", "node never"), { decided: false });
+  same(await call("decisions", "node never", { limit: 1 }), { entries: [], more: false });
   return `${values.length} values of all types, there and back`;
 }
 

@@ -116,6 +116,7 @@ sub values_ {
     same(call_on(1, 'propose', text('late'), text('perl 0'))->{outcome}, text("another's"));
     same(call('propose', int_(7), text('perl option'), record(deadline_ms => int_(20000)))->{value}, int_(7));
     same(call('decided', text('perl never')), record(decided => boolean(0)));
+    same(call('decisions', text('perl never'))->{more}, boolean(0));
     return scalar(@values) . ' values of all types, i8 among them, there and back';
 }
 

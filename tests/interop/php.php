@@ -135,6 +135,7 @@ $parts[] = function () use ($ports): string {
     same(call_on(1, 'propose', 'late', 'php 0')['outcome'], "another's");
     same(call('propose', 7, 'php option', ['deadline_ms' => 20000])['value'], 7);
     same(call('decided', 'php never'), ['decided' => false]);
+    same(call('decisions', 'php never', ['limit' => 1])['more'], false);
     return count($values) + 1 . ' values of all types, there and back';
 };
 

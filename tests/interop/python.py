@@ -83,6 +83,7 @@ def values():
     same(call("propose", "late", "python 0", on=NODES[1])["outcome"], "another's")
     same(call("propose", 7, "python option", {"deadline_ms": 20000})["value"], 7)
     same(call("decided", "python never"), {"decided": False})
+    same(call("decisions", "python never", {"limit": 1}), {"entries": [], "more": False})
     return f"{len(values)} values of all types, there and back"
 
 

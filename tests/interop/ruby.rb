@@ -91,6 +91,7 @@ def values
   same(call_on(1, "propose", "late", "ruby 0")["outcome"], "another's")
   same(call("propose", 7, "ruby option", { "deadline_ms" => 20_000 })["value"], 7)
   same(call("decided", "ruby never"), { "decided" => false })
+  same(call("decisions", "ruby never", { "limit" => 1 }), { "entries" => [], "more" => false })
   "#{pairs.size} values of all types, there and back"
 end
 

@@ -133,6 +133,14 @@ class Services(unittest.TestCase):
         self.assertEqual((later.value, later.outcome), ("red", "another's"))
         self.assertEqual((self.cluster.decided("colour"), self.cluster.decided("none")), ("red", None))
 
+    def test_decisions_are_listed_across_pages(self):
+        names, value = [f"listed/{number}" for number in range(3)], "x" * 900_000
+        for name in names:
+            self.cluster.propose(value, name)
+        rows = list(self.cluster.decisions("listed/"))
+        self.assertEqual([row["instance"] for row in rows], names)
+        self.assertTrue(all(row["value"] == value for row in rows))
+
     def test_any_other_method(self):
         self.cluster.call("register.write", "r", 5)
         self.assertEqual(self.cluster.call("register.read", "r")["value"], 5)

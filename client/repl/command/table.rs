@@ -17,6 +17,7 @@ pub(crate) const COMMANDS: &[&Definition] = &[
     &races::livelock::COMMAND,
     &lab::restart::COMMAND,
     &lab::status::COMMAND,
+    &lab::decisions::COMMAND,
     &lab::crash::COMMAND,
     &lab::start::COMMAND,
     // What happened.

@@ -170,6 +170,7 @@ const PATTERNS: &[&str] = &[
     "cas T N V",
     "del T",
     "list T",
+    "decisions T after T on P",
     "limits keys N",
     "limits instances N",
     "watch T",

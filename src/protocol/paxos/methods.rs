@@ -1,17 +1,22 @@
 //! Client methods for Paxos instances.
 
+use std::ops::Bound;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
 
-use super::{Outcome, Proposal};
+use super::message::Known;
+use super::{Outcome, Paxos, Proposal};
 use crate::ask::{Ask, Done};
 use crate::durable::InstanceState;
 use crate::faults::{BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, UNAVAILABLE, UNKNOWN};
+use crate::method::limits::Checker;
 use crate::method::{
     AnswerOptions, Caller, Method, NodeInfo, Options, Plan, deadline, disk_full, method, methods, ticks,
 };
+use crate::service::kv::{Page, page};
+use crate::service::limits::Limits;
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::values::{check_size, shown};
 
@@ -19,7 +24,7 @@ const MAX_IMPATIENT: u32 = 1000;
 
 methods! {
     /// The methods of single decisions.
-    DecisionMethods for NodeInfo: Propose, AskDecided
+    DecisionMethods for NodeInfo: Propose, AskDecided, ListDecisions
 }
 
 method! {
@@ -196,6 +201,93 @@ impl Method for AskDecided {
             disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
                 Ok(Decided::of(host.paxos().remembered(&asked).cloned()))
             }))),
+        })
+    }
+}
+
+method! {
+    /// Lists the decided instances with a prefix that this node has learned, in name order. Returns entries (an array of
+    /// structs of instance, value and ballot) and more (boolean: pass the last instance as after for the next page). A
+    /// page has at most 1000 entries and about 2 MiB. Options: after (string: start after this name), limit (int: the
+    /// most entries), i8 (boolean: false for a response without i8, even in values).
+    lists(Instance prefix) "decisions" as ListDecisions(prefix: String; options: DecisionOptions) -> ListedDecisions
+}
+
+/// The last argument of `decisions`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct DecisionOptions {
+    /// The cursor: the page starts after this name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+    /// The most entries in the page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit: Option<u32>,
+    /// Whether the values in the response may contain `<i8>`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub i8: Option<bool>,
+}
+
+impl Options for DecisionOptions {
+    fn check(&self, checker: Checker) -> Result<(), Fault> {
+        checker.strings(&[("after", &self.after)])
+    }
+
+    fn i8(&self) -> Option<bool> {
+        self.i8
+    }
+}
+
+/// The result of `decisions`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedDecisions {
+    /// The decisions, in name order.
+    pub entries: Vec<DecisionRow>,
+    /// Whether more decisions with the prefix follow.
+    pub more: bool,
+}
+
+/// A decided instance in a list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DecisionRow {
+    /// The name of the instance.
+    pub instance: Instance,
+    /// The chosen value.
+    pub value: Value,
+    /// The ballot in which the node learned it.
+    pub ballot: Ballot,
+}
+
+impl ListedDecisions {
+    fn of(paxos: &Paxos, prefix: &str, options: &DecisionOptions) -> Self {
+        let after = options.after.as_deref().filter(|after| *after >= prefix);
+        let rows = paxos
+            .decisions_from(after.map_or(Bound::Included(prefix), Bound::Excluded))
+            .take_while(|known| known.instance.as_str().starts_with(prefix))
+            .map(|Known { instance, ballot, value }| DecisionRow { instance, value, ballot });
+        let limit = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
+        let Page { entries, more } = page(rows, |row| row.instance.as_str().len() + row.value.as_str().len(), limit);
+        Self { entries, more }
+    }
+}
+
+impl Method for ListDecisions {
+    type Node = NodeInfo;
+
+    fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedDecisions>, Fault> {
+        let Self { prefix, options } = self;
+        let list = move |paxos: &Paxos| ListedDecisions::of(paxos, &prefix, &options);
+        let list_saved = list.clone();
+        Ok(Plan::Act {
+            act: Box::new(move |host, out| {
+                let listed = list(host.paxos());
+                for row in &listed.entries {
+                    host.tell(&row.instance, out);
+                }
+                Ok(listed)
+            }),
+            // After a failed save the node holds only what is on its disk.
+            disk_full_result: Box::new(Plan::Look(Box::new(move |host| Ok(list_saved(host.paxos()))))),
         })
     }
 }

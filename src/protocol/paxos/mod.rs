@@ -64,6 +64,7 @@
 mod acceptor;
 pub mod learner;
 pub mod limit;
+mod listing;
 pub(super) mod message;
 pub mod methods;
 pub(super) mod proposal;

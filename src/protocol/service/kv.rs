@@ -342,7 +342,7 @@ impl Kv {
 }
 
 /// As many rows as one answer may contain, and at least one.
-pub(super) fn page<T>(rows: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> usize, limit: usize) -> Page<T> {
+pub(crate) fn page<T>(rows: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> usize, limit: usize) -> Page<T> {
     let mut entries = Vec::new();
     let mut bytes = 0;
     for row in rows {

@@ -1,6 +1,7 @@
 //! Commands that control the nodes and propose values in a Paxos instance.
 
 pub(super) mod crash;
+pub(super) mod decisions;
 pub(super) mod restart;
 pub(super) mod set;
 pub(super) mod start;

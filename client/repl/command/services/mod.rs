@@ -96,7 +96,7 @@ fn log_position(wrote: &Wrote) -> String {
 }
 
 /// How a value is shown in a sentence.
-fn value_line(value: &Value) -> String {
+pub(super) fn value_line(value: &Value) -> String {
     one_line(&shown(value))
 }
 

@@ -1,0 +1,60 @@
+//! The listing of decided instances: on real nodes, by calls and from the shell.
+
+use serde_json::{Value as Json, json};
+use synod::api::{DecisionOptions, ListedDecisions, Proposed};
+
+use crate::support::nodes::Nodes;
+use crate::support::shell::Shell;
+use crate::support::{until, until_so};
+
+fn decide(nodes: &Nodes, instance: &str, value: &str) -> Proposed {
+    until("a decision", || nodes.client(0).call("propose", &(value, instance)).ok())
+}
+
+/// The names in a page, and whether more follow.
+fn page(nodes: &Nodes, node: usize, prefix: &str, after: Option<&str>, limit: Option<u32>) -> (String, bool) {
+    let options = DecisionOptions { after: after.map(str::to_owned), limit, ..DecisionOptions::default() };
+    let ListedDecisions { entries, more } = nodes.call(node, "decisions", &(prefix, options));
+    (entries.iter().map(|row| row.instance.as_str()).collect::<Vec<_>>().join(" "), more)
+}
+
+#[test]
+fn decisions_are_listed_by_prefix_and_page() {
+    let nodes = Nodes::service(3);
+    let proposed = ["b/2", "c", "b/", "a", "b/1"].map(|instance| decide(&nodes, instance, "x"));
+    until_so("all decisions on another node", || page(&nodes, 1, "", None, None).0 == "a b/ b/1 b/2 c");
+    for (prefix, after, limit, names, more) in [
+        ("b/", None, None, "b/ b/1 b/2", false),
+        ("b/", None, Some(2), "b/ b/1", true),
+        ("b/", None, Some(3), "b/ b/1 b/2", false),
+        ("b/", Some("b/"), None, "b/1 b/2", false),
+        ("b/", Some("b/10"), None, "b/2", false),
+        ("b/", Some(""), Some(1), "b/", true),
+        ("b/", Some("b0"), None, "", false),
+        ("d", None, None, "", false),
+    ] {
+        assert_eq!(page(&nodes, 1, prefix, after, limit), (names.to_owned(), more), "{prefix} {after:?} {limit:?}");
+    }
+    let ListedDecisions { entries, .. } = nodes.call(0, "decisions", &("c",));
+    assert_eq!((&entries[0].value, entries[0].ballot), (&proposed[1].value, proposed[1].ballot));
+
+    let ran = Shell::connect(nodes.ports.at(0)).commands(&["decisions b/ limit 2", "decisions d"]);
+    let lines = ran.good();
+    assert!(lines.contains(&"There are more; continue with: after b/1"), "{lines:?}");
+    assert!(lines.last().unwrap().ends_with("has learned no matching decisions."), "{lines:?}");
+    assert!(!ran.stdout.contains("b/2"), "{lines:?}");
+}
+
+#[test]
+fn pages_are_bounded_in_bytes_and_the_shell_joins_them() {
+    let nodes = Nodes::service(1);
+    let value = "x".repeat(900_000);
+    for instance in ["a", "b", "c"] {
+        decide(&nodes, instance, &value);
+    }
+    assert_eq!(page(&nodes, 0, "", None, None), ("a b".to_owned(), true));
+    let ran = Shell::connect(nodes.ports.at(0)).with(&["--output", "json"]).commands(&["decisions"]);
+    let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
+    let names: Vec<&Json> = printed["entries"].as_array().unwrap().iter().map(|row| &row["instance"]).collect();
+    assert_eq!((json!(names), &printed["more"]), (json!(["a", "b", "c"]), &json!(false)));
+}
