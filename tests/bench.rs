@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use serde_json::Value as Json;
-use synod::api::{Decided, FileRow, KvLimitsChange, Listed, Wrote};
+use synod::api::{Decided, DecisionOptions, FileRow, KvLimitsChange, Listed, ListedDecisions, Wrote};
 use synod::rpc::client::Client;
 use tempfile::TempDir;
 
@@ -100,6 +100,29 @@ fn every_operation_that_is_counted_has_been_done() {
         Some((0..4).map(count).sum::<usize>() as u64).filter(|known| *known >= acknowledged(&printed))
     });
     assert_eq!(known, acknowledged(&printed), "{printed}");
+}
+
+#[test]
+fn contenders_share_their_instances_and_use_different_nodes() {
+    let nodes = Nodes::service(3);
+    let (printed, _) = load(&nodes, "--workload propose --contenders 2", puts);
+    assert_eq!((&printed["contenders"], &printed["at"]), (&2.into(), &"any".into()));
+    let prefix = format!("bench-{}-", printed["run"].as_str().unwrap());
+    let count = || {
+        let (mut count, mut options) = (0, DecisionOptions::default());
+        loop {
+            let page: ListedDecisions = nodes.call(0, "decisions", &(&prefix, &options));
+            count += page.entries.len() as u64;
+            options.after = page.entries.last().map(|row| row.instance.to_string());
+            if !page.more {
+                return count;
+            }
+        }
+    };
+    let known =
+        until("all decisions to be known", || Some(count()).filter(|known| 2 * known >= acknowledged(&printed)));
+    assert_eq!(2 * known, acknowledged(&printed), "{printed}");
+    assert!(nodes.all().all(|node| nodes.status(node).counters["proposals"] > 0));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use clap::builder::ArgPredicate;
 use clap::{Subcommand, ValueEnum};
 
 use crate::connection::ConnectArgs;
@@ -95,8 +96,14 @@ pub(crate) struct LoadArgs {
     #[arg(long, value_name = "CALLS", default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) batch: u32,
 
+    /// For propose: N clients, each at another node, propose different values in every instance. Each proposal counts
+    /// as an operation, and a disagreement as an error. Implies --at any.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=9))]
+    pub(crate) contenders: Option<u32>,
+
     /// The nodes that clients send requests to.
     #[arg(long, value_enum, default_value_t = Target::Leader)]
+    #[arg(default_value_if("contenders", ArgPredicate::IsPresent, "any"))]
     pub(crate) at: Target,
 
     /// Size of the key space, accessed uniformly; must fit the cluster's storage limits.
@@ -110,6 +117,13 @@ pub(crate) struct LoadArgs {
     /// Print the result as one line of JSON.
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+impl LoadArgs {
+    /// The number of consecutive clients that share their instances.
+    pub(super) fn group_size(&self) -> usize {
+        self.contenders.unwrap_or(1) as usize
+    }
 }
 
 /// Losing leaders.
@@ -261,6 +275,7 @@ Examples:
   synod bench                                        puts on three temporary nodes, 16 clients, 5 seconds
   synod bench --workload get --clients 64 --nodes 5 --json
   synod bench --workload multicall --batch 100 --data /mnt/disk
+  synod bench --workload propose --contenders 2      two proposers contend for each instance
   synod bench --connect 127.0.0.1:8000 --at any      a running cluster; the written data is not removed
   synod bench --clients 64 --trace-cost              the overhead of tracing
   synod bench failover --rounds 5 --how stop         stop the leader five times

@@ -4,11 +4,13 @@ use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use synod::api::Proposed;
+
 use super::failure::Failure;
 use super::measured::{Measurements, Window};
 use super::template::Template;
 use super::testbed::{Caller, Nodes};
-use super::workload::{Expected, Plan, Verdict, Work};
+use super::workload::{Expected, Plan, Verdict, Work, decision, disagreement};
 
 /// Longer than a node lets a call wait.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,6 +28,8 @@ pub(super) struct Client<'a> {
     asked: Option<(Expected, Instant)>,
     /// Of every kind of reply, the first is read as a whole.
     seen: [bool; 2],
+    /// Whether other clients propose in the same instances.
+    contends: bool,
 }
 
 impl<'a> Client<'a> {
@@ -38,6 +42,7 @@ impl<'a> Client<'a> {
             measured: Measurements::new()?,
             asked: None,
             seen: [false; 2],
+            contends: plan.args.contenders.is_some(),
         })
     }
 
@@ -82,15 +87,30 @@ impl<'a> Client<'a> {
                 Ok(()) => self.asked = Some((expected, now)),
                 Err(error) => self.no_answer(&error),
             }
+        } else if self.contends {
+            self.work.skip();
         }
         Ok(())
     }
 
-    /// Waits for the reply to its call, if one is under way, and counts it.
-    pub(super) fn receive(&mut self, window: Window) {
-        let Some((expected, since)) = self.asked.take() else { return };
+    /// Receives the responses of the clients that share an instance, and counts an error if they disagree.
+    pub(super) fn receive_all(group: &mut [Self], window: Window) {
+        let decisions: Vec<Proposed> = group.iter_mut().filter_map(|client| client.receive(window)).collect();
+        if let Some(verdict) = disagreement(&decisions) {
+            group[0].measured.count(verdict, None);
+        }
+    }
+
+    /// Waits for the reply to its call, if one is under way, and counts it. A contender returns the decision.
+    fn receive(&mut self, window: Window) -> Option<Proposed> {
+        let (expected, since) = self.asked.take()?;
         let seen = &mut self.seen[usize::from(expected == Expected::Got)];
-        let answer = self.caller.receive().map(|body| expected.judge(body, !*seen));
+        let mut decided = None;
+        let answer = self.caller.receive().map(|body| {
+            decided = self.contends.then(|| decision(body)).flatten();
+            // A response that cannot be compared must count as an error.
+            expected.judge(body, !*seen || self.contends && decided.is_none())
+        });
         let now = Instant::now();
         match answer {
             Ok(verdict) => {
@@ -99,6 +119,7 @@ impl<'a> Client<'a> {
             }
             Err(error) => self.no_answer(&error),
         }
+        decided
     }
 
     /// A call came to nothing, or nobody knows to what: it counts as an error, and the next goes elsewhere.

@@ -89,7 +89,8 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
         done: (0..clients).map(|_| Count::default()).collect(),
         interrupted,
     };
-    let each = clients.div_ceil(MAX_THREADS).max(1);
+    // Contenders share a thread, which sends their proposals together.
+    let each = clients.div_ceil(MAX_THREADS).max(1).next_multiple_of(plan.args.group_size());
     let prepared: Vec<Vec<Client<'_>>> = (0..clients)
         .step_by(each)
         .map(|first| (first..clients.min(first + each)).map(|client| Client::new(nodes, plan, client)).collect())
@@ -131,20 +132,23 @@ impl Run<'_> {
                 None => thread::sleep(POLL),
             }
         };
+        let group_size = self.plan.args.group_size();
         while let Some(window) = window
             && Instant::now() < window.end
             && !self.interrupted.load(Ordering::Relaxed)
             && !clients.iter().all(Client::is_done)
         {
-            for client in &mut clients {
-                client.receive(window);
-                self.done[client.number].0.store(client.measured.acknowledged, Ordering::Relaxed);
-                client.send()?;
+            for group in clients.chunks_mut(group_size) {
+                Client::receive_all(group, window);
+                for client in group {
+                    self.done[client.number].0.store(client.measured.acknowledged, Ordering::Relaxed);
+                    client.send()?;
+                }
             }
         }
         // What is still under way is waited for, so that it is known what was acknowledged.
         if let Some(window) = window {
-            clients.iter_mut().for_each(|client| client.receive(window));
+            clients.chunks_mut(group_size).for_each(|group| Client::receive_all(group, window));
         }
         Ok(clients.into_iter().map(|client| client.measured).collect())
     }

@@ -88,6 +88,7 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     };
     testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let plan = Plan { args, run: run_name() };
+    plan.check_contenders(testbed.nodes.count())?;
     plan.check(testbed.nodes.limits()?)?;
     if args.trace_cost {
         return trace::run(&testbed, args, interrupted);

@@ -36,6 +36,7 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measurem
             "seconds": args.seconds,
             "value_bytes": args.value_bytes,
             "batch": if args.workload == Workload::Multicall { args.batch } else { 1 },
+            "contenders": args.group_size(),
             "keys": args.keys,
             "at": name_of(args.at),
             "run": run,
@@ -60,6 +61,7 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measurem
 fn described(args: &LoadArgs) -> String {
     match args.workload {
         Workload::Multicall => format!("multicalls of {} puts", args.batch),
+        Workload::Propose if args.contenders.is_some() => format!("'propose' with {} contenders", args.group_size()),
         workload => format!("'{}'", name_of(workload)),
     }
 }

@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 
 use clap::Parser;
 use serde::Serialize;
-use synod::api::{Freshness, Got, KvLimits, Wrote};
+use synod::api::{Freshness, Got, KvLimits, Proposed, Whose, Wrote};
+use synod::protocol::types::{Instance, Value};
 use synod::xmlrpc::{Call, Fault, Limits, to_fault, to_response};
 
 use super::args::LoadArgs;
 use super::template::Template;
-use super::workload::{Expected, Plan, Verdict, Work, letters};
+use super::workload::{Expected, Plan, Verdict, Work, disagreement, letters};
 
 #[derive(Parser)]
 struct Words {
@@ -207,4 +208,44 @@ fn what_the_cluster_has_no_room_for_is_refused_before_it_is_written() {
 #[test]
 fn letters_are_as_many_as_wanted() {
     assert_eq!((letters(0).as_str(), letters(28).as_str()), ("", "abcdefghijklmnopqrstuvwxyzab"));
+}
+
+#[test]
+fn contenders_propose_different_values_in_the_same_instance() {
+    let args = args("--workload propose --contenders 2 --value-bytes 2");
+    let plan = Plan { args: &args, run: "r".to_owned() };
+    let first = |client| said(addressed(&mut plan.work(client).unwrap()).next().0).1.join(" ");
+    assert_eq!([0, 1, 2].map(first), ["ab bench-r-0-00000001", "bc bench-r-0-00000001", "ab bench-r-1-00000001"]);
+}
+
+#[test]
+fn different_chosen_values_count_as_an_error() {
+    let chosen = |value| Proposed {
+        instance: Instance::default(),
+        value: Value::new(value),
+        outcome: Whose::Yours,
+        ballot: "1.8000".parse().unwrap(),
+        attempts: 1,
+        message: String::new(),
+    };
+    assert_eq!(disagreement(&["a", "a"].map(chosen)), None);
+    assert_eq!(disagreement(&["a", "a", "b"].map(chosen)).unwrap().failed, 1);
+}
+
+#[test]
+fn impossible_contention_is_refused() {
+    let check = |line: &str| {
+        let args = args(&format!("--contenders {line}"));
+        Plan { args: &args, run: "r".to_owned() }.check_contenders(3).map_err(|failure| failure.to_string())
+    };
+    assert_eq!(check("2 --workload propose"), Ok(()));
+    for (line, needed) in [
+        ("2", "--workload propose"),
+        ("2 --workload propose --at leader", "--at any"),
+        ("2 --workload propose --value-bytes 0", "--value-bytes"),
+        ("3 --workload propose", "a multiple of 3"),
+        ("4 --workload propose", "at least 4 nodes"),
+    ] {
+        assert!(check(line).unwrap_err().contains(needed), "{line}");
+    }
 }

@@ -13,7 +13,7 @@ use synod::protocol::service::limits::Limits as ServiceLimits;
 use synod::protocol::types;
 use synod::xmlrpc::{EncodeError, Fault, Limits, Value, from_response, to_fragment};
 
-use super::args::{LoadArgs, Workload};
+use super::args::{LoadArgs, Target, Workload};
 use super::failure::Failure;
 use super::template::{BLANK, NUMBERS, Template};
 
@@ -140,6 +140,25 @@ impl Plan<'_> {
         Ok(())
     }
 
+    /// Refuses contention that the other options, or a cluster of this many nodes, cannot provide.
+    pub(super) fn check_contenders(&self, nodes: usize) -> Result<(), Failure> {
+        let Some(contenders) = self.args.contenders else { return Ok(()) };
+        let needed = if self.args.workload != Workload::Propose {
+            "--workload propose".to_owned()
+        } else if self.args.at != Target::Any {
+            "--at any".to_owned()
+        } else if self.args.value_bytes == 0 {
+            "--value-bytes of at least 1, so that the values differ".to_owned()
+        } else if !self.args.clients.is_multiple_of(contenders) {
+            format!("a multiple of {contenders} as --clients")
+        } else if nodes < contenders as usize {
+            format!("at least {contenders} nodes, but the cluster has {nodes}")
+        } else {
+            return Ok(());
+        };
+        Err(Failure::Usage(format!("--contenders {contenders} needs {needed}")))
+    }
+
     /// Multicalls that put all keys, each with the number of its first key, if there must be keys before the load.
     pub(super) fn fill(&self) -> Result<Option<(Template, usize)>, EncodeError> {
         if !matches!(self.args.workload, Workload::Get | Workload::Mixed | Workload::Txn) {
@@ -160,7 +179,10 @@ impl Plan<'_> {
             Workload::Get => (vec![get()?], None),
             Workload::Mixed => (vec![put()?, get()?], None),
             Workload::Propose => {
-                (vec![Template::new("propose", &(&value, format!("bench-{}-{client}-{BLANK}", self.run)))?], None)
+                let (group, rank) = (client / self.args.group_size(), client % self.args.group_size());
+                // Each contender's value starts at another letter.
+                let value = &letters(rank + value.len())[rank..];
+                (vec![Template::new("propose", &(value, format!("bench-{}-{group}-{BLANK}", self.run)))?], None)
             }
             Workload::Multicall => (vec![puts(self.args.batch as usize, &value)?], None),
             Workload::Append => (Vec::new(), Some(Files::new(self, client))),
@@ -254,6 +276,11 @@ impl Work {
         (request, expected)
     }
 
+    /// Skips a request that could not be sent, so that contenders stay in the same instance.
+    pub(super) const fn skip(&mut self) {
+        self.sequence += 1;
+    }
+
     /// Whether this client has no number left for another name.
     pub(super) const fn is_exhausted(&self) -> bool {
         self.sequence >= NUMBERS - 1
@@ -321,6 +348,22 @@ impl Verdict {
     pub(super) const fn failed(failed: u64, why: String) -> Self {
         Self { done: 0, failed, why: Some(why) }
     }
+}
+
+/// The decision in a response to `propose`; `None` for a fault or a malformed response.
+pub(super) fn decision(body: &[u8]) -> Option<Proposed> {
+    from_response(body, &Limits::default()).ok()?.ok()
+}
+
+/// An error if the contenders for one instance got different chosen values.
+pub(super) fn disagreement(decisions: &[Proposed]) -> Option<Verdict> {
+    let (first, others) = decisions.split_first()?;
+    let other = others.iter().find(|other| other.value != first.value)?;
+    let why = format!(
+        "different values were chosen in instance '{}', in ballots {} and {}",
+        first.instance, first.ballot, other.ballot
+    );
+    Some(Verdict::failed(1, why))
 }
 
 /// A name that no earlier run on the same cluster had.
