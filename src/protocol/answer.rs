@@ -11,7 +11,7 @@ use synod_xmlrpc::{self as xmlrpc, from_fragment};
 
 use super::clock::Stamp;
 use super::cluster::Cluster;
-use super::paxos::learner;
+use super::paxos::{Batch, learner};
 use super::recovery::Identity;
 use super::types::{Ballot, Instance, NodeId, Value};
 use super::values::MAX_VALUE_BYTES;
@@ -67,6 +67,9 @@ pub struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub instance: Option<Instance>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub batch: Option<Batch>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub said: Option<ResponseMessage>,

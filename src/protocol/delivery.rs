@@ -32,7 +32,7 @@ pub enum Kind {
     Accept,
     Commit,
     Learn,
-    /// A message of the election, the log or forwarded calls.
+    /// Any other call, by its method: of the election, the log or forwarded calls, for example.
     Strong(&'static str),
     /// All kinds: a gate for them holds the messages that no gate for their own kind holds.
     All,
@@ -74,12 +74,7 @@ impl Outgoing {
     #[must_use]
     pub fn kind(&self) -> Kind {
         let Some(name) = self.message.method() else { return Kind::Answer };
-        match self.message {
-            Message::Paxos(_) => {
-                Kind::CALLS.iter().find(|(known, _)| *known == name).map_or(Kind::Answer, |(_, kind)| *kind)
-            }
-            _ => Kind::Strong(name),
-        }
+        Kind::CALLS.iter().find(|(known, _)| *known == name).map_or(Kind::Strong(name), |(_, kind)| *kind)
     }
 }
 

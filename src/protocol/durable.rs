@@ -7,10 +7,13 @@ use std::collections::BTreeMap;
 
 use super::cluster::Stored;
 use super::log::state::DurableState;
+use super::paxos::archive::Archive;
+use super::paxos::catch_up::Cursor;
+use super::paxos::learner::Known;
 pub use super::paxos::state::InstanceState;
 use super::registry::DurableStates;
 use super::restart_count::RestartCount;
-use super::types::Instance;
+use super::types::{Instance, NodeId};
 use super::{Record, recovery};
 pub use crate::compat::in_durable::*;
 
@@ -23,6 +26,10 @@ pub struct Durable {
     pub followed: bool,
     /// The restarts and resets in this generation, as in [`Record::Restart`].
     pub restarts: u64,
+    /// The learned values that the store has left on disk. They precede `decided`, and are not in `instances`.
+    pub archive: Archive,
+    /// How far it has read each peer's learned values.
+    pub cursors: BTreeMap<NodeId, Cursor>,
     /// What it promised, accepted and learned, by instance.
     pub instances: BTreeMap<Instance, InstanceState>,
     /// The decided instances, in the order in which this node learned them.
@@ -41,6 +48,8 @@ impl Default for Durable {
             generation: 1,
             followed: false,
             restarts: 0,
+            archive: Archive::default(),
+            cursors: BTreeMap::new(),
             instances: BTreeMap::new(),
             decided: Vec::new(),
             log: DurableState::default(),
@@ -80,8 +89,15 @@ impl Durable {
                     self.decided.push(instance.clone());
                 }
             }
+            Record::Archive { instance, ballot, value } => {
+                self.apply(&Record::Decide { instance: instance.clone(), ballot: *ballot, value: value.clone() });
+                self.archive_decided();
+            }
+            Record::Cursor { peer, cursor } => _ = self.cursors.insert(*peer, *cursor),
             Record::Restart { restarts } => {
                 self.restarts = *restarts;
+                self.cursors.clear();
+                self.load_archive();
                 if RestartCount::from(*restarts).is_reset() {
                     let reset = Instance::default();
                     self.instances.remove(&reset);
@@ -102,9 +118,45 @@ impl Durable {
                 let log = DurableState { proven: self.log.proven, ..DurableState::default() };
                 let mut recovery = std::mem::take(&mut self.recovery);
                 recovery.cluster.enter(*generation);
-                *self = Self { generation: *generation, followed: *followed, log, recovery, ..Self::default() };
+                let archive = Archive { source: self.archive.source.take(), ..Archive::default() };
+                let (generation, followed) = (*generation, *followed);
+                *self = Self { generation, followed, archive, log, recovery, ..Self::default() };
             }
         }
+    }
+
+    /// Drops the promises and acceptances of the last decided instances, back to one that is archived already.
+    fn archive_decided(&mut self) {
+        for instance in self.decided.iter().rev() {
+            let Some(state) = self.instances.get_mut(instance).filter(|state| !state.is_archived()) else { break };
+            if let Some((ballot, value)) = state.decided.clone() {
+                *state = InstanceState::archived(ballot, value);
+            }
+        }
+    }
+
+    /// Reads the whole archive into `instances` and `decided`.
+    pub fn load_archive(&mut self) {
+        let archive = std::mem::take(&mut self.archive);
+        let later = std::mem::take(&mut self.decided);
+        let loaded = archive.after(0).take_while(|(number, _)| *number <= archive.loaded.last);
+        for (_, Known { instance, ballot, value }) in loaded {
+            self.instances.insert(instance.clone(), InstanceState::archived(ballot, value));
+            self.decided.push(instance);
+        }
+        self.decided.extend(later);
+    }
+
+    /// The record that moves the values of earlier [`Record::Decide`]s to the archive, if there are any.
+    #[must_use]
+    pub fn archiving(&self) -> Option<Record> {
+        let instance = self.decided.last()?;
+        let (ballot, value) = self.instances.get(instance)?.decided.clone()?;
+        Some(Record::Archive { instance: instance.clone(), ballot, value })
+    }
+
+    fn has_instances(&self) -> bool {
+        !self.instances.is_empty() || self.archive.loaded.count > 0
     }
 
     /// Whether there is nothing to lose: the disk is empty, or the node has forgotten all and has heard nothing of it
@@ -113,7 +165,7 @@ impl Durable {
     pub fn is_blank(&self) -> bool {
         let has_forgotten_all = self.recovery.forgotten.len() == recovery::state::Part::ALL.len();
         let has_no_votes = !self.recovery.is_founded || has_forgotten_all;
-        has_no_votes && self.instances.is_empty() && self.log.length() == 0
+        has_no_votes && !self.has_instances() && self.log.length() == 0
     }
 
     /// What has the node begin in another generation, where it asks the others for what they know; `None` if there is
@@ -124,7 +176,7 @@ impl Durable {
     pub fn begin_in(&self, generation: u64) -> Option<Vec<Record>> {
         use recovery::state::{Part, PeerState, Record as OfMemory};
         let was_told_nothing =
-            self.instances.is_empty() && self.log.length() == 0 && self.registered == DurableStates::default();
+            !self.has_instances() && self.log.length() == 0 && self.registered == DurableStates::default();
         if !self.is_blank() && !was_told_nothing {
             return None;
         }
@@ -159,6 +211,9 @@ impl Durable {
             Record::Forget { parts } => {
                 if parts.contains(&Part::Log) {
                     self.log.proven = false;
+                }
+                if parts.contains(&Part::Single) {
+                    self.cursors.clear();
                 }
                 self.registered.forget(parts);
             }

@@ -170,8 +170,17 @@ impl Host {
     /// Starts from the node's persistent state. `contacts` are the nodes in its start options, without itself if it joins; they
     /// stand in for the initial members until it knows them. The seed decides the lengths of pauses and a new cluster's ID.
     #[must_use]
-    pub fn new(id: NodeId, contacts: impl Into<Membership>, options: Options, mut durable: Durable, seed: u64) -> Self {
+    pub fn new(
+        id: NodeId,
+        contacts: impl Into<Membership>,
+        mut options: Options,
+        mut durable: Durable,
+        seed: u64,
+    ) -> Self {
         let contacts = contacts.into();
+        // A lab shows the textbook's messages and every acceptor's state.
+        options.paxos.fast &= !options.lab;
+        options.paxos.archive &= !options.lab;
         let initial_members = identity::initial_members(&durable.recovery.cluster, &contacts);
         let members = initial_members.members();
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
@@ -377,6 +386,7 @@ impl Host {
     /// The transport saw that a peer's process has ended.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.running.remove(&peer);
+        self.paxos.disconnected(peer, out);
         self.registered.each_mut().for_each(|protocol| protocol.disconnected(peer, out));
         if let Some(strong) = &mut self.strong {
             strong.disconnected(peer, out);
@@ -391,6 +401,7 @@ impl Host {
 
     /// The batch of inputs has ended: what may leave together leaves now.
     pub fn flush(&mut self, out: &mut Out) {
+        self.paxos.flush(out);
         if let Some(strong) = &mut self.strong {
             strong.flush(out);
         }
@@ -434,7 +445,7 @@ impl Host {
         let logged = self.strong.as_ref().is_some_and(|strong| strong.log().memory().promised.is_some());
         let holds = self.registered.each().any(|protocol| !protocol.is_blank());
         let stays =
-            self.followed && self.paxos.instances().is_empty() && !logged && !holds && self.identity().restarts == 0;
+            self.followed && self.paxos.instance_count() == 0 && !logged && !holds && self.identity().restarts == 0;
         let generation = if stays { self.generation } else { self.generation.saturating_add(1) };
         self.enter(generation, false, out);
     }
@@ -515,7 +526,7 @@ impl Host {
     /// Forgets all promises, acceptances and decisions of single-decree Paxos, and begins the election anew. The lab's
     /// `restart`.
     pub fn restart_agreement(&mut self, out: &mut Out) {
-        let stays = self.followed_restart && self.paxos.instances().is_empty();
+        let stays = self.followed_restart && self.paxos.instance_count() == 0;
         let count = self.restart_count();
         self.enter_restart(if stays { count } else { count.after_restart() }, false, out);
         // One election is enough, so only the node holds it that wins in a new cluster.
@@ -637,7 +648,7 @@ impl Host {
     #[must_use]
     pub fn later_generation(&self) -> Option<u64> {
         let has_log = self.strong.as_ref().is_some_and(|strong| strong.log().memory().length() > 0);
-        self.later.filter(|_| self.paxos.instances().is_empty() && !has_log)
+        self.later.filter(|_| self.paxos.instance_count() == 0 && !has_log)
     }
 
     /// The generation that this node lives in, and that its messages carry.

@@ -285,6 +285,23 @@ pub enum Record {
         /// What was chosen.
         value: Value,
     },
+    /// A production node learned what was chosen. This replaces its other records of the instance, and of all instances
+    /// with a [`Record::Decide`]: see [`paxos::archive`]. It may be repeated.
+    Archive {
+        /// In which instance.
+        instance: Instance,
+        /// The ballot in which this node learned it.
+        ballot: Ballot,
+        /// What was chosen.
+        value: Value,
+    },
+    /// This node has learned the values of a peer up to a cursor: see [`paxos::catch_up`].
+    Cursor {
+        /// The peer.
+        peer: NodeId,
+        /// The position in its sequence.
+        cursor: paxos::catch_up::Cursor,
+    },
     /// Something about the replicated log.
     Log(log::state::Record),
     /// Something about this node's memory itself, or about the other nodes'.

@@ -5,7 +5,7 @@ use super::description::{Description, shortened};
 use super::paxos::proposal::Outcome;
 use super::restart_count::RestartCount;
 use super::types::Instance;
-use super::{Event, Message, Record};
+use super::{Event, Message, Record, paxos};
 
 impl Message {
     /// What it is about.
@@ -27,6 +27,7 @@ impl Message {
     #[must_use]
     pub fn in_full(&self) -> Option<String> {
         match self {
+            Self::Paxos(paxos::Message::Batch(batch)) => Some(format!("{batch:?}")),
             Self::Paxos(_) | Self::Elsewhere => None,
             Self::Bully(message) => Some(message.in_full()),
             Self::Log(message) => Some(message.in_full()),
@@ -49,8 +50,11 @@ impl Record {
             Self::Inherit { instance, ballot, value } => {
                 Description::single("Inherit", instance, *ballot).with_value(value)
             }
-            Self::Decide { instance, ballot, value } => {
+            Self::Decide { instance, ballot, value } | Self::Archive { instance, ballot, value } => {
                 Description::single("Decide", instance, *ballot).with_value(value)
+            }
+            Self::Cursor { peer, cursor } => {
+                Description::named("Cursor", format!("has the first {} values of {peer}", cursor.number))
             }
             Self::Restart { restarts } if RestartCount::from(*restarts).is_reset() => {
                 Description::named("Restart", format!("the instance {} is deleted", Instance::default()))

@@ -1,5 +1,6 @@
 //! The types that all protocols share: nodes, ballots, instances and values.
 
+use std::borrow::Borrow;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -90,6 +91,12 @@ impl Instance {
     /// The name as text.
     #[must_use]
     pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl Borrow<str> for Instance {
+    fn borrow(&self) -> &str {
         &self.0
     }
 }

@@ -411,7 +411,10 @@ fn put_back(durable: &mut Durable, old: &Durable, part: Part) {
     let nothing = Durable::empty();
     let old = if old.generation == durable.generation { old } else { &nothing };
     match part {
-        Part::Single => (durable.instances, durable.decided) = (old.instances.clone(), old.decided.clone()),
+        Part::Single => {
+            (durable.instances, durable.decided) = (old.instances.clone(), old.decided.clone());
+            durable.cursors.clear();
+        }
         // Only the row of the epochs; the hash chain protects the entries.
         Part::Log => (durable.log.promised, durable.log.accepted) = (old.log.promised, old.log.accepted),
         part => durable.registered.put_back(&old.registered, part),

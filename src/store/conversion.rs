@@ -71,12 +71,12 @@ pub(super) fn owner(old: &Connection) -> rusqlite::Result<Option<u32>> {
     Ok(row.filter(is_whole).map(|row| row.0))
 }
 
-/// The earlier format of a database, 5 or 6, whatever its header says: its row of counts is what was written.
+/// The earlier format of a database, 5 or later, whatever its header says: its row of counts is what was written.
 pub(super) fn format_from_counts(connection: &Connection) -> Option<i64> {
     (5..FORMAT).find(|format| Counts::read_of(connection, *format).is_ok_and(|counts| counts.is_some()))
 }
 
-/// Copies a database of format 5, which lacks one table, or 6. All rows keep their checksums, right or wrong. The state of
+/// Copies a database of format 5 or later, which lacks only tables. All rows keep their checksums, right or wrong. The state of
 /// the snapshot stays in its row until the next snapshot replaces it.
 fn copy(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<()> {
     for table in schema::tables(old)?.into_iter().filter(|table| table != "batches") {

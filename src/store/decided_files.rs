@@ -13,7 +13,10 @@ use std::fmt::Write as _;
 use std::fs::{self, File, ReadDir};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use percent_encoding::percent_decode_str;
+use synod_protocol::paxos::archive::Source;
 use synod_protocol::types::Instance;
 
 /// The directory of a node's decided files.
@@ -59,6 +62,12 @@ impl Case {
         }
         name.push_str(".txt");
         name
+    }
+
+    /// The instance whose file has this name.
+    fn instance(self, file_name: &str) -> Option<Instance> {
+        let name = percent_decode_str(file_name.strip_suffix(".txt")?).decode_utf8().ok()?;
+        name.parse().ok().filter(|instance| self.file_name(instance) == file_name)
     }
 }
 
@@ -106,6 +115,13 @@ impl DecidedFiles {
         lines.iter().try_for_each(|line| self.write_as(&self.case.file_name(&line.instance), line))
     }
 
+    /// Whether the file of a line exists and is correct.
+    #[must_use]
+    pub fn has(&self, line: &Line) -> bool {
+        let text = fs::read(self.dir.join(self.case.file_name(&line.instance)));
+        text.is_ok_and(|text| text.strip_suffix(b"\n") == Some(line.text.as_bytes()))
+    }
+
     fn write_as(&self, name: &str, line: &Line) -> io::Result<()> {
         let temporary = self.dir.join(format!(".{name}.new"));
         fs::write(&temporary, format!("{}\n", line.text))
@@ -118,17 +134,23 @@ impl DecidedFiles {
     /// # Errors
     /// The directory cannot be read or written.
     pub fn rebuild(&self, lines: Vec<Line>) -> io::Result<()> {
-        let mut rebuild = self.begin_rebuild(lines)?;
+        let mut rebuild = self.begin_rebuild(lines, None)?;
         while rebuild.step()? {}
         Ok(())
     }
 
-    /// Begins a [`DecidedFiles::rebuild`] that the caller advances one file at a time.
+    /// Begins a [`DecidedFiles::rebuild`] that the caller advances one file at a time. It leaves the files of the
+    /// values in `archive` alone.
     ///
     /// # Errors
     /// The directory cannot be read.
-    pub fn begin_rebuild(&self, lines: impl IntoIterator<Item = Line>) -> io::Result<Rebuild> {
+    pub fn begin_rebuild(
+        &self,
+        lines: impl IntoIterator<Item = Line>,
+        archive: Option<Arc<dyn Source>>,
+    ) -> io::Result<Rebuild> {
         Ok(Rebuild {
+            archive,
             files: self.clone(),
             unchecked: Some(fs::read_dir(&self.dir)?),
             missing: lines.into_iter().map(|line| (self.case.file_name(&line.instance), line)).collect(),
@@ -158,6 +180,7 @@ impl DecidedFiles {
 #[derive(Debug)]
 pub struct Rebuild {
     files: DecidedFiles,
+    archive: Option<Arc<dyn Source>>,
     unchecked: Option<ReadDir>,
     /// The lines without a correct file so far, by file name.
     missing: BTreeMap<String, Line>,
@@ -191,21 +214,26 @@ impl Rebuild {
         let name = self.files.case.file_name(instance);
         self.missing.remove(&name);
         self.failed.remove(&name);
-        if self.unchecked.is_some() {
+        if self.unchecked.is_some() && !self.is_archived(instance) {
             self.settled.insert(name);
         }
     }
 
+    /// After a failed read, any instance may be.
+    fn is_archived(&self, instance: &Instance) -> bool {
+        self.archive.as_ref().is_some_and(|archive| archive.get(instance).is_some() || archive.has_failed())
+    }
+
     fn check(&mut self, name: &str) -> io::Result<()> {
-        let path = self.files.dir.join(name);
         match self.missing.get(name) {
             Some(line) => {
-                if fs::read(path).is_ok_and(|text| text.strip_suffix(b"\n") == Some(line.text.as_bytes())) {
+                if self.files.has(line) {
                     self.missing.remove(name);
                 }
                 Ok(())
             }
-            None if is_ours(name) && !self.settled.contains(name) => remove_if_present(&path),
+            None if self.files.case.instance(name).is_some_and(|instance| self.is_archived(&instance)) => Ok(()),
+            None if is_ours(name) && !self.settled.contains(name) => remove_if_present(&self.files.dir.join(name)),
             None => Ok(()),
         }
     }
@@ -299,7 +327,7 @@ mod tests {
             let files = DecidedFiles::open(dir.path()).unwrap();
             files.write(&[line("right", "1"), line("wrong", "0"), line("stale", "0"), line("new", "0")]).unwrap();
             let stored = [line("right", "1"), line("wrong", "2"), line("missing", "3"), line("reset", "4")];
-            let mut rebuild = files.begin_rebuild(stored).unwrap();
+            let mut rebuild = files.begin_rebuild(stored, None).unwrap();
             (0..steps_before).for_each(|_| _ = rebuild.step().unwrap());
 
             let (new, reset) = (line("new", "5"), "reset".parse().unwrap());

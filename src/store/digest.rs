@@ -12,9 +12,9 @@ use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, OptionalExtension, ffi, params_from_iter};
 use synod_protocol::registry;
 use synod_protocol::registry::state::Field;
-use xxhash_rust::xxh3::Xxh3Default;
+use xxhash_rust::xxh3::xxh3_64;
 
-use super::schema::{Cell, FORMAT, Table, as_bits, as_blob, as_flag, as_int, bits, checksum, feed};
+use super::schema::{Cell, FORMAT, Table, as_bits, as_blob, as_flag, as_int, bits, checksum, hash_row};
 
 /// One digest per table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -46,26 +46,17 @@ impl Digests {
         rest.is_empty().then_some(Self(all))
     }
 
-    /// A single hash over all digests. The last table adds nothing while it is empty: so a seal of format 5, which did not
-    /// have it, still fits its database after the conversion.
+    /// A single hash over all digests. The tables that format 5 lacks add nothing while they are empty, so an older seal
+    /// still fits its database after a migration.
     pub(super) fn combined(&self) -> u64 {
-        let mut hasher = Xxh3Default::new();
-        let tables = Table::COUNT - usize::from(self.of(Table::ProtocolRows) == 0);
-        self.0[..tables].iter().for_each(|digest| hasher.update(&digest.to_le_bytes()));
-        hasher.digest()
+        let tables = self.0.iter().rposition(|digest| *digest != 0).unwrap_or(0).max(Table::Forgotten.index()) + 1;
+        xxh3_64(&self.encode()[..8 * tables])
     }
 }
 
 /// The number that a row contributes to its table's digest.
-fn hash(table: Table, key: &[ValueRef<'_>], crc: ValueRef<'_>) -> u64 {
-    let mut hasher = Xxh3Default::new();
-    hasher.update(table.name().as_bytes());
-    hasher.update(&[0xff]);
-    for field in key {
-        feed(*field, |bytes| hasher.update(bytes));
-    }
-    feed(crc, |bytes| hasher.update(bytes));
-    hasher.digest()
+fn hash<'a>(table: Table, key: &[ValueRef<'a>], crc: ValueRef<'a>) -> u64 {
+    hash_row(table.name(), key.iter().chain([&crc]), xxh3_64)
 }
 
 /// Writes rows with their checksums inside a transaction, and updates the digests.
@@ -88,18 +79,24 @@ impl<'a> Writer<'a> {
 
     /// Writes a row and replaces any row with the same key.
     pub(super) fn put(&mut self, table: Table, row: &[ValueRef<'_>]) -> rusqlite::Result<()> {
+        self.take_off(table, &row[..table.keys()])?;
+        self.add(table, row)
+    }
+
+    /// Writes a row whose key is new.
+    pub(super) fn add(&mut self, table: Table, row: &[ValueRef<'_>]) -> rusqlite::Result<()> {
         self.put_as(table, row, table.checksum(self.generation, row))
     }
 
     /// Writes a row with a wrong checksum, because it was already damaged in the older format.
     pub(super) fn put_damaged(&mut self, table: Table, row: &[ValueRef<'_>]) -> rusqlite::Result<()> {
+        self.take_off(table, &row[..table.keys()])?;
         self.put_as(table, row, !table.checksum(self.generation, row))
     }
 
     fn put_as(&mut self, table: Table, row: &[ValueRef<'_>], crc: u32) -> rusqlite::Result<()> {
         debug_assert_eq!(row.len(), table.width());
         let key = &row[..table.keys()];
-        self.take_off(table, key)?;
         let crc = ValueRef::Integer(i64::from(crc));
         let mut statement = self.connection.prepare_cached(&table.statements().replace)?;
         statement.execute(params_from_iter(row.iter().chain([&crc]).map(|value| binding(*value))))?;
@@ -179,6 +176,9 @@ pub(super) fn damaged(table: &str) -> rusqlite::Error {
     rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_CORRUPT), Some(what))
 }
 
+/// More columns than any table has.
+const MAX_WIDTH: usize = 12;
+
 /// The result of scanning a table.
 #[derive(Debug, Default)]
 pub(super) struct Scan {
@@ -201,13 +201,17 @@ pub(super) fn scan(
     let mut statement = connection.prepare(&table.statements().scan)?;
     let mut rows = statement.query([])?;
     while let Some(row) = rows.next()? {
-        let fields: Vec<ValueRef<'_>> = (0..width).map(|at| row.get_ref(at)).collect::<Result<_, _>>()?;
+        let mut fields = [ValueRef::Null; MAX_WIDTH];
+        let fields = &mut fields[..width];
+        for (at, field) in fields.iter_mut().enumerate() {
+            *field = row.get_ref(at)?;
+        }
         let crc = row.get_ref(width)?;
         let key = &fields[..table.keys()];
         found.rows += 1;
         found.digest = found.digest.wrapping_add(hash(table, key, crc));
-        let is_whole = as_int(crc) == Some(i64::from(table.checksum(generation, &fields)));
-        if !is_whole || take(&fields).is_none() {
+        let is_whole = as_int(crc) == Some(i64::from(table.checksum(generation, fields)));
+        if !is_whole || take(fields).is_none() {
             found.bad.push(key.iter().map(|value| Cell::from(*value)).collect());
         }
     }

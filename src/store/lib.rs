@@ -21,7 +21,7 @@
 //! `node.db.damaged-1`. Rows that a repair removes are quarantined in `quarantine-1.db`.
 //!
 //! **Local repair.** The batch counts, the commit index, the node's own row, the seal, a log row with intact entries,
-//! and the schema are each stored redundantly or derivable from the rest, so the store repairs them without a peer.
+//! the archive's names and the schema are each stored redundantly or derivable from the rest, so the store repairs them without a peer.
 //!
 //! **Not detected.** After a power failure the seal may be a few seconds old, and then does not reveal the loss of
 //! batches from those seconds. If the whole directory is rolled back with its seal, only peers can detect it. 64-bit
@@ -30,6 +30,7 @@
 //! **Refusal to start.** The store reports the reason and changes nothing if the disk cannot be read or written, the
 //! directory belongs to another node or is in use, the format is unknown, or a migration cannot be verified.
 
+mod archive;
 pub mod backup;
 mod checkpointer;
 #[doc(hidden)]
@@ -61,6 +62,7 @@ pub mod verify;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+pub use archive::ArchiveReader;
 #[doc(hidden)]
 pub use schema::{FORMAT, OLDEST_FORMAT};
 use synod_protocol::Record;
@@ -74,7 +76,7 @@ pub type StateWriter = Arc<dyn Fn(&Services) -> Result<(), StoreError> + Send + 
 
 /// Keeps a node's records.
 pub trait Store: Send {
-    /// The state that results from all records so far.
+    /// The state that results from all records so far. Its archive can be read only while the store is open.
     ///
     /// # Errors
     /// The records cannot be read, or are damaged.
@@ -95,6 +97,14 @@ pub trait Store: Send {
     /// # Errors
     /// As for [`Store::load`].
     fn decisions(&mut self) -> Result<Vec<Decision>, StoreError>;
+
+    /// Checks the reads of the archive.
+    ///
+    /// # Errors
+    /// One has failed, so a result may have been incomplete. The caller stops the node before it uses any.
+    fn check_reads(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
 
     /// How many batches were synced since this database was first created.
     fn progress(&self) -> u64;

@@ -21,6 +21,7 @@ use synod_protocol::registry;
 use synod_protocol::service::Services;
 use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 
+use super::archive::{self, Catalog};
 use super::digest::{Counts, Digests, Scan, Writer, scan};
 use super::log_scan::{self, Evidence};
 use super::log_tables::{self, Epochs, note_of, slots_of};
@@ -83,6 +84,9 @@ pub(super) struct Inspection {
     known_lost: Option<(u64, u64)>,
     is_committed_bad: bool,
     pub(super) is_snapshot_bad: bool,
+    /// The intact rows of the archive.
+    pub(super) catalog: Catalog,
+    has_right_names: bool,
 }
 
 /// The evidence of the seal and the row of counts, combined.
@@ -158,12 +162,15 @@ impl Inspection {
         let mut found = Digests::default();
         let mut scans = Vec::new();
         let mut unreadable = None;
+        let mut catalog = Catalog::default();
         for table in Table::all() {
             let scan = scan(connection, table, own.0, |row| match table {
                 Table::Node => read_own(row, id).map(|read| own = if read.0 > own.0 { read } else { own }),
                 Table::Promised => read_promised(row, &mut durable),
                 Table::Accepted => read_accepted(row, &mut durable),
                 Table::Decided => read_decided(row, &mut durable),
+                Table::Archive => archive::read_row(row, &mut catalog, &mut durable),
+                Table::Cursors => archive::read_cursor(row, &mut durable),
                 Table::LogEpoch => Epochs::parse(row).map(|read| epochs = Some(read)),
                 Table::LogLost => read_link(row).map(|read| known_lost = Some(read)),
                 Table::Snapshot => {
@@ -221,6 +228,8 @@ impl Inspection {
             known_lost,
             is_committed_bad: false,
             is_snapshot_bad: false,
+            has_right_names: archive::has_right_names(connection, &catalog)?,
+            catalog,
         };
         inspection.check_tables();
         inspection.check_counts(&expected);
@@ -240,7 +249,7 @@ impl Inspection {
             // A damaged copy of a key is dropped and fetched again from its source; the digest tells whether other rows
             // are missing.
             let is_copy = matches!(table, Table::Protocol(table) if table.is_copy) && *is_right;
-            let is_repaired = is_copy || *table == Table::Node;
+            let is_repaired = is_copy || matches!(table, Table::Node | Table::Cursors);
             for key in &scan.bad {
                 self.notes.push(Finding { table: name, what: format!("row {}", shown(key)), needs_peer: !is_repaired });
             }
@@ -252,6 +261,9 @@ impl Inspection {
             if !is_copy && !is_whole {
                 self.parts.extend(table.parts());
             }
+        }
+        if !self.has_right_names && !self.is_damaged(Table::Archive) {
+            self.notes.push(Finding::repaired(archive::NAMES, "rows are corrupt, missing or stale".to_owned()));
         }
         for key in &self.bad_notes {
             self.notes.push(Finding::repaired("damage", format!("row {key}")));
@@ -364,6 +376,14 @@ impl Inspection {
             (self.epochs.start, self.epochs.since) = (self.epochs.floor.0, self.batches);
         }
         self.durable.registered.forget(&self.parts);
+        if self.has_void_cursors() {
+            self.durable.cursors.clear();
+        }
+    }
+
+    /// A cursor claims that this node has certain values.
+    fn has_void_cursors(&self) -> bool {
+        self.parts.contains(&Part::Single) || self.is_damaged(Table::Cursors)
     }
 
     /// Adds the damage that was found before the load.
@@ -392,8 +412,8 @@ impl Inspection {
         self.notes.is_empty()
     }
 
-    /// Writes the findings to the database inside a transaction; returns the counts and digests after that.
-    pub(super) fn repair(&self, connection: &Connection, at: &str) -> rusqlite::Result<Counts> {
+    /// Writes the findings to the database inside a transaction; returns the counts and the catalog after that.
+    pub(super) fn repair(&self, connection: &Connection, at: &str) -> rusqlite::Result<(Counts, Catalog)> {
         let mut writer = Writer::new(connection, self.counts.digests, self.counts.generation);
         for TableScan { table, scan, .. } in &self.tables {
             for key in &scan.bad {
@@ -411,6 +431,11 @@ impl Inspection {
         recovery_tables::forget(&mut writer, recovery.forgotten.iter().copied())?;
         registry::write_forgetting(&self.parts, &mut writer)?;
         self.repair_log(&mut writer)?;
+        if self.has_void_cursors() {
+            writer.clear(Table::Cursors)?;
+        }
+        let is_archive_intact = self.has_right_names && !self.is_damaged(Table::Archive);
+        let catalog = if is_archive_intact { self.catalog.clone() } else { archive::rebuild_names(&mut writer)? };
         for key in &self.bad_notes {
             connection.execute("DELETE FROM damage WHERE seq = ?1", [key])?;
         }
@@ -419,7 +444,7 @@ impl Inspection {
         }
         let counts = Counts { noted: self.counts.noted + 1, digests: writer.digests, ..self.counts };
         counts.write(connection)?;
-        Ok(counts)
+        Ok((counts, catalog))
     }
 
     fn repair_log(&self, writer: &mut Writer<'_>) -> rusqlite::Result<()> {

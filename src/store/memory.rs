@@ -27,9 +27,11 @@ impl Store for MemoryStore {
 
     fn write(&mut self, records: &[Record], at: &str, sync: bool) -> Result<(), StoreError> {
         for record in records {
+            let before = self.durable.decided.len();
             self.durable.apply(record);
             match record {
-                Record::Decide { instance, value, .. } => {
+                Record::Archive { .. } if self.durable.decided.len() == before => {}
+                Record::Decide { instance, value, .. } | Record::Archive { instance, value, .. } => {
                     let (instance, value) = (instance.clone(), value.clone());
                     self.decisions.push(Decision { instance, value, at: at.to_owned() });
                 }
@@ -39,6 +41,7 @@ impl Store for MemoryStore {
                 Record::Promise { .. }
                 | Record::Accept { .. }
                 | Record::Inherit { .. }
+                | Record::Cursor { .. }
                 | Record::Log(_)
                 | Record::Recovery(_)
                 | Record::Registered(_) => {}

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::types::ToSqlOutput;
 use rusqlite::{Connection, OpenFlags, Row, params_from_iter};
-use xxhash_rust::xxh3::Xxh3Default;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};
 use super::{StoreError, schema, snapshot_files};
@@ -58,9 +58,6 @@ fn copy_removed(table: &str, before: &Connection, after: &Connection, to: &Conne
 }
 
 fn hash(row: &Row<'_>) -> rusqlite::Result<u128> {
-    let mut hasher = Xxh3Default::new();
-    for column in 0..row.as_ref().column_count() {
-        schema::feed(row.get_ref(column)?, |bytes| hasher.update(bytes));
-    }
-    Ok(hasher.digest128())
+    let fields = (0..row.as_ref().column_count()).map(|column| row.get_ref(column));
+    Ok(schema::hash_row("", &fields.collect::<Result<Vec<_>, _>>()?, xxh3_128))
 }

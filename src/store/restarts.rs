@@ -4,6 +4,7 @@ use rusqlite::types::ValueRef;
 use synod_protocol::restart_count::RestartCount;
 use synod_protocol::types::Instance;
 
+use super::archive::{self, Changes};
 use super::digest::Writer;
 use super::schema::{Table, as_text, int, text};
 
@@ -11,11 +12,12 @@ const PROTOCOL: &str = "paxos";
 const KEY: &str = "restarts";
 
 /// Deletes the Paxos instances that a restart or a reset voids, and stores the new count.
-pub(super) fn write(writer: &mut Writer<'_>, restarts: u64) -> rusqlite::Result<()> {
+pub(super) fn write(writer: &mut Writer<'_>, archived: &mut Changes, restarts: u64) -> rusqlite::Result<()> {
     if RestartCount::from(restarts).is_reset() {
         delete_instance(writer, Instance::default().as_str())?;
     } else {
         [Table::Promised, Table::Accepted, Table::Decided].into_iter().try_for_each(|table| writer.clear(table))?;
+        archive::clear(writer, archived)?;
     }
     writer.put(Table::ProtocolRows, &[text(PROTOCOL), text(KEY), text(&restarts.to_string())])
 }
@@ -23,6 +25,7 @@ pub(super) fn write(writer: &mut Writer<'_>, restarts: u64) -> rusqlite::Result<
 fn delete_instance(writer: &mut Writer<'_>, instance: &str) -> rusqlite::Result<()> {
     writer.remove(Table::Promised, &[text(instance)])?;
     writer.remove(Table::Accepted, &[text(instance)])?;
+    archive::remove(writer, instance)?;
     // A decision can have two rows: see `Record::Decide`.
     let mut decisions = writer.connection.prepare("SELECT seq FROM decided WHERE instance = ?1")?;
     let rows: Vec<i64> = decisions.query_map([instance], |row| row.get(0))?.collect::<Result<_, _>>()?;

@@ -1,8 +1,10 @@
 //! The database schema and row checksums.
 //!
 //! SQLite's pages have no checksums, so each row has its own: a CRC-32 of its table, key and fields. All tables except
-//! `log`, `log_committed`, `damage` and `batches` also have a [digest](super::digest).
+//! `log`, `log_committed`, `damage` and `batches` also have a [digest](super::digest). `archive_names` has neither,
+//! because it is [derived](super::archive).
 
+use std::cell::RefCell;
 use std::fmt;
 use std::sync::LazyLock;
 
@@ -12,9 +14,9 @@ use synod_protocol::recovery::state::Part;
 use synod_protocol::registry;
 use synod_protocol::registry::state::Field;
 
-/// Format 7 moved the state of the snapshot to a file of its own, 6 added a table, 5 digests and a checksum per row, 4 the
-/// eventual board and the registers, 3 the number of batches of the log.
-pub const FORMAT: i64 = 7;
+/// Format 8 added the archive, 7 moved the state of the snapshot to a file of its own, 6 added a table, 5 digests and a
+/// checksum per row, 4 the eventual board and the registers, 3 the number of batches of the log.
+pub const FORMAT: i64 = 8;
 /// The oldest format that can be migrated.
 pub const OLDEST_FORMAT: i64 = 2;
 
@@ -71,7 +73,15 @@ const LAST: &str = "
     );
     CREATE TABLE protocol_rows (
         protocol TEXT NOT NULL, key TEXT NOT NULL, text TEXT NOT NULL, crc INTEGER NOT NULL, PRIMARY KEY (protocol, key)
-    ) WITHOUT ROWID;";
+    ) WITHOUT ROWID;
+    CREATE TABLE archive (
+        seq INTEGER PRIMARY KEY, instance TEXT NOT NULL, ballot TEXT NOT NULL, value TEXT NOT NULL, at TEXT NOT NULL,
+        crc INTEGER NOT NULL
+    );
+    CREATE TABLE archive_names (instance TEXT PRIMARY KEY, seq INTEGER NOT NULL) WITHOUT ROWID;
+    CREATE TABLE cursors (
+        node INTEGER PRIMARY KEY, seq INTEGER NOT NULL, digest INTEGER NOT NULL, crc INTEGER NOT NULL
+    );";
 
 /// Creates all tables in an empty database.
 pub(super) fn create(connection: &Connection) -> rusqlite::Result<()> {
@@ -119,6 +129,8 @@ pub(super) enum Table {
     Heard,
     Forgotten,
     ProtocolRows,
+    Archive,
+    Cursors,
 }
 
 impl Table {
@@ -126,7 +138,8 @@ impl Table {
     const FIRST: [Self; 7] =
         [Self::Node, Self::Promised, Self::Accepted, Self::Decided, Self::LogEpoch, Self::LogLost, Self::Snapshot];
     /// Those behind them.
-    const LAST: [Self; 4] = [Self::Life, Self::Heard, Self::Forgotten, Self::ProtocolRows];
+    const LAST: [Self; 6] =
+        [Self::Life, Self::Heard, Self::Forgotten, Self::ProtocolRows, Self::Archive, Self::Cursors];
     pub(super) const COUNT: usize = Self::FIRST.len() + registry::TABLE_COUNT + Self::LAST.len();
 
     pub(super) fn all() -> impl Iterator<Item = Self> {
@@ -168,6 +181,8 @@ impl Table {
             Self::Heard => ("heard", &["node", "life", "progress"], 1),
             Self::Forgotten => ("forgotten", &["part"], 1),
             Self::ProtocolRows => ("protocol_rows", &["protocol", "key", "text"], 2),
+            Self::Archive => ("archive", &["seq", "instance", "ballot", "value", "at"], 1),
+            Self::Cursors => ("cursors", &["node", "seq", "digest"], 1),
         }
     }
 
@@ -184,9 +199,9 @@ impl Table {
     /// incarnations nothing is certain.
     pub(super) const fn parts(self) -> &'static [Part] {
         match self {
-            Self::Promised | Self::Accepted | Self::Decided => &[Part::Single],
+            Self::Promised | Self::Accepted | Self::Decided | Self::Archive => &[Part::Single],
             Self::LogEpoch | Self::LogLost => &[Part::Log],
-            Self::Node | Self::Snapshot => &[],
+            Self::Node | Self::Snapshot | Self::Cursors => &[],
             Self::Protocol(table) => std::slice::from_ref(&table.part),
             Self::Life | Self::Heard | Self::Forgotten | Self::ProtocolRows => &Part::ALL,
         }
@@ -195,12 +210,8 @@ impl Table {
     /// The checksum of a row written in this generation. In tables that a lab restart empties it covers the generation
     /// too: a stale page could otherwise bring back rows from before the restart.
     pub(super) fn checksum(self, generation: u64, row: &[ValueRef<'_>]) -> u32 {
-        if matches!(self, Self::Node | Self::Life | Self::Heard | Self::Forgotten) {
-            return checksum(self.name(), row);
-        }
-        let mut fields = vec![bits(generation)];
-        fields.extend(row);
-        checksum(self.name(), &fields)
+        let has_generation = !matches!(self, Self::Node | Self::Life | Self::Heard | Self::Forgotten);
+        checksum(self.name(), has_generation.then_some(&bits(generation)).into_iter().chain(row))
     }
 
     pub(super) fn statements(self) -> &'static Statements {
@@ -361,7 +372,7 @@ pub(super) const fn as_blob(value: ValueRef<'_>) -> Option<&[u8]> {
 }
 
 /// Passes the bytes that encode a field to `take` in pieces; no two fields have the same encoding.
-pub(super) fn feed(value: ValueRef<'_>, mut take: impl FnMut(&[u8])) {
+fn feed(value: ValueRef<'_>, mut take: impl FnMut(&[u8])) {
     match value {
         ValueRef::Null => take(&[0xfb]),
         ValueRef::Integer(number) => {
@@ -387,13 +398,24 @@ pub(super) fn feed(value: ValueRef<'_>, mut take: impl FnMut(&[u8])) {
 /// The suffix of an accepted ballot that was copied from another node.
 pub(super) const INHERITED: &str = " inherited";
 
+/// Hashes the encoding of a table's name and some fields. One call of `hash` is several times faster than one per piece.
+pub(super) fn hash_row<'a, 'b: 'a, T>(
+    table: &str,
+    fields: impl IntoIterator<Item = &'a ValueRef<'b>>,
+    hash: fn(&[u8]) -> T,
+) -> T {
+    thread_local!(static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
+    BUFFER.with_borrow_mut(|buffer| {
+        feed(text(table), |bytes| buffer.extend_from_slice(bytes));
+        fields.into_iter().for_each(|field| feed(*field, |bytes| buffer.extend_from_slice(bytes)));
+        let hash = hash(buffer);
+        buffer.clear();
+        buffer.shrink_to(4096);
+        hash
+    })
+}
+
 /// CRC-32 of a row: its table, its key and its other fields.
-pub(super) fn checksum(table: &str, fields: &[ValueRef<'_>]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(table.as_bytes());
-    hasher.update(&[0xff]);
-    for field in fields {
-        feed(*field, |bytes| hasher.update(bytes));
-    }
-    hasher.finalize()
+pub(super) fn checksum<'a, 'b: 'a>(table: &str, fields: impl IntoIterator<Item = &'a ValueRef<'b>>) -> u32 {
+    hash_row(table, fields, crc32fast::hash)
 }

@@ -39,10 +39,12 @@ use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 use synod_protocol::log;
 use synod_protocol::log::state::Record::{Append, Commit, Compact};
+use synod_protocol::paxos::archive::{Archive, Source};
 use synod_protocol::recovery::state::{self as recovery, Part};
 use synod_protocol::registry;
 use synod_protocol::types::{NodeId, Value};
 
+use super::archive::{self, ArchiveReader, Catalog, Changes, OwnedReader};
 use super::checkpointer::{self, Checkpointer};
 use super::digest::{Counts, Writer};
 use super::files::{io_error, lock};
@@ -61,6 +63,9 @@ use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, 
 /// blocks costs half as much as one that extends the file.
 const CHECKPOINT_RECORDS: usize = 1024;
 
+/// How many prepared statements are kept: more than the batches of a busy node use.
+const STATEMENTS: usize = 64;
+
 /// The store warns when a reader has held back this many records.
 const BACKLOG_WARNING_RECORDS: usize = 16 * CHECKPOINT_RECORDS;
 /// How long a write waits for another process's write lock; rusqlite's default.
@@ -72,8 +77,9 @@ const LOCK_PATIENCE: Duration = Duration::from_secs(3);
 /// A node's database, locked for this process.
 #[derive(Debug)]
 pub struct Sqlite {
-    /// The first field, to be dropped first: the last connection to be closed runs the final checkpoint.
+    /// The first two fields are dropped first: the last connection to be closed runs the final checkpoint.
     checkpointer: Checkpointer,
+    archive: OwnedReader,
     connection: Connection,
     file: PathBuf,
     id: NodeId,
@@ -141,6 +147,8 @@ impl Sqlite {
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
         let checkpointer = Checkpointer::open(&file).map_err(failed)?;
+        let archive = OwnedReader::open(&file).map_err(failed)?;
+        connection.set_prepared_statement_cache_capacity(STATEMENTS);
         match found {
             SealContent::Unreadable => notes.push(Finding::repaired("seal", "the file is unreadable".to_owned())),
             SealContent::Valid(line) if is_new && line.counts() => {
@@ -158,6 +166,7 @@ impl Sqlite {
         let is_disk_low = !reserve.is_held();
         let mut store = Self {
             checkpointer,
+            archive,
             connection,
             file,
             id,
@@ -185,6 +194,26 @@ impl Sqlite {
         Ok(store)
     }
 
+    /// The reader of the archive, for other threads. It is up to date once the store is loaded.
+    #[must_use]
+    pub fn archive(&self) -> Arc<ArchiveReader> {
+        Arc::clone(&self.archive)
+    }
+
+    /// The [decisions](Store::decisions) that are not in the archive.
+    ///
+    /// # Errors
+    /// As for [`Store::load`].
+    pub fn unarchived_decisions(&self) -> Result<Vec<Decision>, StoreError> {
+        let decisions =
+            loading::decisions(&self.connection, self.counts.generation).map_err(|source| self.failed(source))?;
+        let read = |[instance, value, at]: [String; 3]| {
+            // Damaged rows were noted when the store was loaded.
+            Some(Decision { instance: instance.parse().ok()?, value: Value::new(&value), at })
+        };
+        Ok(decisions.into_iter().filter_map(read).collect())
+    }
+
     fn dir(&self) -> &Path {
         self.file.parent().unwrap_or_else(|| Path::new("."))
     }
@@ -204,12 +233,14 @@ impl Sqlite {
             _ => None,
         });
         let forgotten = forgotten.unwrap_or(self.forgotten);
+        let mut archived = Changes::after(self.archive.last());
         let ((log, counts, end), is_more) = self.transact(|store| {
-            let written = store.insert(records, at, sync, state)?;
+            let written = store.insert(records, at, sync, state, &mut archived)?;
             let forget = |through| log_tables::forget(&store.connection, through);
             Ok((written, forgotten.map_or(Ok(false), forget)?))
         })?;
         (self.log, self.counts, self.end) = (log, counts, end);
+        self.archive.apply(counts.generation, &archived);
         self.forgotten = forgotten.filter(|_| is_more);
         Ok(())
     }
@@ -266,6 +297,7 @@ impl Sqlite {
         at: &str,
         sync: bool,
         state: &[u8],
+        archived: &mut Changes,
     ) -> rusqlite::Result<(u64, Counts, (u64, u64))> {
         let (of_log, others) = if sync { kinds(records) } else { (false, false) };
         let log = self.log + u64::from(of_log);
@@ -295,7 +327,15 @@ impl Sqlite {
                     let fields = [instance.as_str(), &ballot.to_string(), value.as_str(), at];
                     loading::write_decision(&mut writer, fields)?;
                 }
-                Record::Restart { restarts } => restarts::write(&mut writer, *restarts)?,
+                Record::Archive { instance, ballot, value } => {
+                    archive::write(
+                        &mut writer,
+                        archived,
+                        [instance.as_str(), &ballot.to_string(), value.as_str(), at],
+                    )?;
+                }
+                Record::Cursor { peer, cursor } => archive::write_cursor(&mut writer, *peer, *cursor)?,
+                Record::Restart { restarts } => restarts::write(&mut writer, archived, *restarts)?,
                 Record::Generation { generation, followed } => {
                     // The existing rows belong to the previous generation.
                     let proven = log_tables::is_proven(&writer)?;
@@ -305,6 +345,7 @@ impl Sqlite {
                         .into_iter()
                         .chain(of_protocols)
                         .try_for_each(|it| writer.clear(it))?;
+                    archive::clear(&mut writer, archived)?;
                     log_tables::clear(&mut writer, proven, log)?;
                     loading::write_own(&mut writer, self.id, (*generation, *followed))?;
                     (counts.generation, counts.followed, end) = (*generation, *followed, (0, 0));
@@ -359,7 +400,7 @@ impl Sqlite {
                 warn!("{}: corruption in {table}: {what}", self.file.display());
             }
             self.with_reserve(|store| {
-                store.counts = store.transact(|store| store.repair(&inspection, &at))?;
+                (store.counts, inspection.catalog) = store.transact(|store| store.repair(&inspection, &at))?;
                 Ok(())
             })?;
             self.since_checkpoint += CHECKPOINT_RECORDS;
@@ -386,13 +427,15 @@ impl Sqlite {
             self.write_seal()?;
             self.seal.sync()?;
         }
+        inspection.durable.archive = Archive { loaded: inspection.catalog.summary, source: Some(self.archive()) };
+        self.archive.load(self.counts.generation, std::mem::take(&mut inspection.catalog));
         self.is_loaded = true;
         Ok(inspection.into_memory(&at))
     }
 
     /// Repairs the database inside a transaction, and sets aside what that removes.
-    fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<Counts> {
-        let counts = inspection.repair(&self.connection, at)?;
+    fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<(Counts, Catalog)> {
+        let repaired = inspection.repair(&self.connection, at)?;
         let file = match quarantine::keep(self.dir(), &self.connection, inspection.is_snapshot_bad) {
             Ok(file) => file,
             // Unwrapped, so that a full disk is recognized.
@@ -400,7 +443,7 @@ impl Sqlite {
             Err(error) => return Err(rusqlite::Error::ToSqlConversionFailure(error.into())),
         };
         warn!("{}: rows removed by the repair are quarantined in {}", self.file.display(), file.display());
-        Ok(counts)
+        Ok(repaired)
     }
 
     /// Deletes the original of a migration if these durable records are a vote: a promise or an acceptance of a node whose
@@ -600,13 +643,21 @@ impl Store for Sqlite {
     }
 
     fn decisions(&mut self) -> Result<Vec<Decision>, StoreError> {
-        let decisions =
-            loading::decisions(&self.connection, self.counts.generation).map_err(|source| self.failed(source))?;
-        let read = |[instance, value, at]: [String; 3]| {
-            // Damaged rows were noted when the store was loaded.
-            Some(Decision { instance: instance.parse().ok()?, value: Value::new(&value), at })
-        };
-        Ok(decisions.into_iter().filter_map(read).collect())
+        let mut numbered = self.archive.decisions_after(0);
+        let mut decisions = Vec::new();
+        while let Some(&(last, _)) = numbered.last() {
+            decisions.extend(numbered.into_iter().map(|(_, decision)| decision));
+            numbered = self.archive.decisions_after(last);
+        }
+        self.check_reads()?;
+        decisions.extend(self.unarchived_decisions()?);
+        Ok(decisions)
+    }
+
+    fn check_reads(&self) -> Result<(), StoreError> {
+        let Some(why) = self.archive.failure() else { return Ok(()) };
+        let why = format!("cannot read the archive: {why}; restart the node to repair it");
+        Err(StoreError::Io { path: self.file.clone(), source: std::io::Error::other(why) })
     }
 
     fn progress(&self) -> u64 {
@@ -661,6 +712,9 @@ fn follow(writer: &mut Writer<'_>, record: &recovery::Record, batch: u64) -> rus
             if parts.contains(&Part::Log) {
                 log_tables::write_proven(writer, false, batch)?;
             }
+            if parts.contains(&Part::Single) {
+                writer.clear(Table::Cursors)?;
+            }
             registry::write_forgetting(parts, writer)
         }
         _ => Ok(()),
@@ -702,6 +756,7 @@ fn weight(record: &Record) -> usize {
             | log::state::Record::Restore { entries, .. },
         ) => 1 + entries.iter().map(|entry| entry.command.weight()).sum::<usize>() / 4096,
         Record::Registered(record) => 1 + record.weight() / 4096,
+        Record::Accept { value, .. } | Record::Archive { value, .. } => 1 + value.as_str().len() / 4096,
         _ => 1,
     }
 }

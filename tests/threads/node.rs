@@ -78,7 +78,7 @@ mod driver {
         }
 
         fn demand(&self) -> Demand {
-            Demand { commands: !self.is_writing, reads: true }
+            Demand { commands: !self.is_writing, reads: true, proposals: true }
         }
 
         pub(crate) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<TurnOutcome, StoreError> {
@@ -240,7 +240,7 @@ fn queueing() {
         })
     });
     let enough = shuttle::rand::thread_rng().gen_range(1..=CALLS);
-    let (demand, mut answered, mut listened) = (Demand { commands: true, reads: true }, 0, 0);
+    let (demand, mut answered, mut listened) = (Demand { commands: true, reads: true, proposals: true }, 0, 0);
     while answered < enough {
         let mut batch = Vec::new();
         queues.take(demand, &mut batch);

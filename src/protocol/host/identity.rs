@@ -240,6 +240,9 @@ impl Host {
         self.configure_paxos(out);
         let acceptors = self.acceptors().clone();
         self.recovery.copy(acceptors.previous.is_some() && acceptors.members.contains(self.id));
+        if self.paxos.needs_copy() {
+            self.recovery.copy_instances();
+        }
         for protocol in self.registered.each_mut() {
             protocol.set_initial_members(self.initial_members.members());
             protocol.set_acceptors(&acceptors, out);
@@ -248,11 +251,10 @@ impl Host {
 
     pub(super) fn configure_paxos(&mut self, out: &mut Out) {
         let view = self.cluster().view.clone();
-        let has_moved = view.is_some();
         let acceptors = view.map_or_else(|| self.members().clone().into(), |view| view.acceptors);
         self.paxos.set_latency(self.latency_ticks);
         self.update_instance_limit();
-        self.paxos.set_acceptors(acceptors, has_moved, out);
+        self.paxos.set_acceptors(acceptors, self.cluster().view_number(), out);
     }
 
     /// Passes the applied limit on instances to Paxos.
@@ -298,8 +300,12 @@ impl Host {
         }
     }
 
-    /// A new acceptor reports to the leader once it has the state of the previous ones.
+    /// A new acceptor reports to the leader once it has the state of the previous ones. After the handoff it copies the
+    /// instances once more, from the present ones, before it uses the fast ballot.
     pub(super) fn tick_handoff(&mut self, out: &mut Out) {
+        if self.paxos.needs_copy() && self.recovery.finish_copying(&self.paxos.acceptors().members) {
+            self.paxos.copied();
+        }
         let Configuration { members, previous: Some(previous) } = self.paxos.acceptors() else { return };
         let number = self.cluster().view_number();
         if members.contains(self.id)

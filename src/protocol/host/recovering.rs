@@ -135,8 +135,9 @@ impl Host {
 
     /// Whether this node holds a single value or a register.
     fn has_accepted(&self) -> bool {
-        let accepted = |known: &InstanceState| known.accepted.is_some() || known.decided.is_some();
-        self.paxos.instances().values().any(accepted) || self.registered.each().any(Recoverable::has_voted)
+        self.paxos.decided_count() > 0
+            || self.paxos.instances().values().any(|state| state.accepted.is_some())
+            || self.registered.each().any(Recoverable::has_voted)
     }
 
     /// Whether this node has never held client data, nor heard of any or of a membership change.
@@ -158,34 +159,39 @@ impl Host {
     }
 
     fn on_inquire(&mut self, from: NodeId, inquiry: &Inquiry, out: &mut Out) {
-        let Inquiry { part, incarnation, after } = inquiry;
+        let Inquiry { part, incarnation, after, learn } = inquiry;
         let known = self.recovery.memory().heard.get(&from).map(|heard| heard.life.incarnation);
         if known != Some(*incarnation) {
             return out.ignore(from, "the request is not from the sender's current incarnation");
         }
         // The board has no votes, and its own protocol counts who has sent its state.
-        let page = (*part == Part::Board || !self.recovery.is_forgotten(*part) || mutant!(ForgetfulTells))
-            .then(|| self.page(*part, after.as_deref()))
-            .flatten();
+        let is_intact = *part == Part::Board || !self.recovery.is_forgotten(*part) || mutant!(ForgetfulTells);
+        let learned = self.paxos.pending_page(learn.as_deref().filter(|_| is_intact)).map(Box::new);
+        let is_behind = learned.as_ref().is_some_and(|learned| learned.more) && !mutant!(RecoversWithoutArchive);
+        let page = (is_intact && !is_behind).then(|| self.page(*part, after.as_deref(), learned.is_some())).flatten();
         // A new acceptor may lack the addresses of the initial members, too.
         let referral = matches!(part, Part::Log | Part::Single).then(|| {
             let members = self.strong.as_ref().and_then(|strong| strong.log().memory().members_at(u64::MAX).cloned());
             Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
         });
-        let told = InquiryResponse { part: *part, incarnation: *incarnation, after: after.clone(), page, referral };
+        let told =
+            InquiryResponse { part: *part, incarnation: *incarnation, after: after.clone(), page, learned, referral };
         out.send(from, Memories::Told(told));
     }
 
-    fn page(&self, part: Part, after: Option<&str>) -> Option<Page> {
+    fn page(&self, part: Part, after: Option<&str>, omits_learned: bool) -> Option<Page> {
         match part {
             Part::Single => {
-                let after: Option<Instance> = after.map(str::parse).transpose().ok()?;
-                let from = after.as_ref().map_or(Unbounded, Excluded);
-                let rows = self.paxos.instances().range((from, Unbounded)).filter(|_| !mutant!(AcceptancesUntold));
-                let (rows, more) = Page::of(rows, |_, known| {
-                    let values = [&known.accepted, &known.decided].into_iter().flatten();
-                    values.map(|(_, value)| value.as_str().len()).sum()
-                });
+                let first = after.map_or(Unbounded, Excluded);
+                let weight = |_: &Instance, state: &InstanceState| state.weight();
+                let (rows, more) = if mutant!(AcceptancesUntold) {
+                    (Vec::new(), false)
+                } else if omits_learned {
+                    let all = self.paxos.instances().range::<str, _>((first, Unbounded));
+                    Page::of(all.filter(|(_, state)| state.decided.is_none()), weight)
+                } else {
+                    Page::of(self.paxos.states_from(first), weight)
+                };
                 Some(Page::Single { rows, more })
             }
             Part::Log => {
@@ -203,9 +209,14 @@ impl Host {
         if !self.recovery.expects(from, &told) {
             return;
         }
+        let has_advanced = told.learned.as_ref().is_some_and(|learned| self.paxos.take_page(from, learned, out));
         match &told.page {
             Some(Page::Single { rows, .. }) => {
                 rows.iter().for_each(|(instance, known)| self.paxos.inherit(instance, known, out));
+                // The archive stands in for promises and acceptances, so it must be as durable.
+                if !mutant!(CopiedArchiveUnsynced) {
+                    self.paxos.sync_archive(out);
+                }
             }
             Some(page) => {
                 let of_part = self.registered.each_mut().find(|protocol| protocol.part() == Some(told.part));
@@ -216,8 +227,20 @@ impl Host {
         if told.part == Part::Log || told.referral.is_some() {
             self.follow_referral(from, &told, out);
         }
+        self.update_page_request(from);
+        if has_advanced && told.page.is_none() {
+            self.recovery.inquire_again(Part::Single, from, out);
+        }
         self.recovery.take_page(from, told, out);
         self.recover(out);
+    }
+
+    /// Tells the recovery which learned values to request from a peer. Only a node that archives can do without the
+    /// promises and acceptances of those instances.
+    fn update_page_request(&mut self, peer: NodeId) {
+        if self.options.paxos.archive {
+            self.recovery.set_page_request(peer, self.paxos.page_request(peer));
+        }
     }
 
     /// Notes the nodes that an answer names, and whether the cluster has been used.
@@ -344,6 +367,7 @@ impl Host {
             Part::Log if is_lost => self.reachable(),
             part => self.configuration_of(part).nodes(),
         });
+        asked[Part::Single as usize].others(self.id).for_each(|peer| self.update_page_request(peer));
         if self.recovery.ask(self.contacts.members(), |part| asked[part as usize].clone(), out) {
             self.founded(out);
         }

@@ -3,6 +3,7 @@
 //! Its state is the highest promised ballot, and the highest accepted ballot with its value. Every change is durable
 //! before the acceptor responds.
 
+use super::fast_ballot::is_fast;
 use super::state::InstanceState;
 use super::{MAX_ROUND_LEAP, Message, Paxos};
 use crate::types::{Ballot, Instance, NodeId, Value};
@@ -70,6 +71,11 @@ impl Paxos {
 
     /// Recovery, which is not in the paper: merges a peer's state of an instance into state that may be incomplete.
     pub(crate) fn inherit(&mut self, instance: &Instance, peer: &InstanceState, out: &mut Out) {
+        if self.options.archive && (peer.decided.is_some() || self.learned(instance).is_some()) {
+            peer.decided.iter().for_each(|(ballot, value)| self.decide(instance, *ballot, value, out));
+            return;
+        }
+        let may_inherit_offer = self.members.contains(self.id) || mutant!(NonMemberInheritsOffer);
         let acceptor = self.instances.entry(instance.clone()).or_default();
         if let Some(ballot) = peer.promised
             && acceptor.lacks_promise(ballot)
@@ -78,7 +84,8 @@ impl Paxos {
             out.save(Record::Promise { instance: instance.clone(), ballot });
         }
         if let Some((ballot, value)) = peer.accepted.clone()
-            && Some(ballot) > acceptor.accepted_ballot()
+            && (!is_fast(ballot) || may_inherit_offer)
+            && (Some(ballot) > acceptor.accepted_ballot() || (self.recovering && acceptor.holds_own_offer()))
         {
             acceptor.inherit(ballot, value.clone());
             if acceptor.decided.is_none() {
@@ -153,6 +160,11 @@ impl InstanceState {
     /// Whether a peer's promise is higher than this one, so that recovery must copy it.
     fn lacks_promise(&self, ballot: Ballot) -> bool {
         Some(ballot) > self.promised && !mutant!(PromiseUninherited)
+    }
+
+    /// Whether it accepted an Offer itself, which it may have done after a rollback and in place of a chosen value.
+    fn holds_own_offer(&self) -> bool {
+        self.accepted_ballot().is_some_and(is_fast) && !self.is_inherited && !mutant!(OfferSurvivesRollback)
     }
 
     /// Copies a peer's acceptance. Promises report it, but it does not count as this acceptor's vote.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::batch::Batch;
 use crate::types::{Ballot, Instance, Value};
 
 /// The messages of single-decree Paxos; see the table in [`super`].
@@ -17,12 +18,35 @@ pub enum Message {
     Committed { instance: Instance, ballot: Ballot },
     Learn(Ask),
     Learned(Answer),
+    Offer { instance: Instance, ballot: Ballot, value: Value, tag: u64 },
+    Vote { instance: Instance, tag: u64, accepted: bool },
+    Batch(Batch),
 }
 
 impl Message {
     /// The size of its values, in bytes.
     pub(crate) fn weight(&self) -> usize {
-        self.value().map_or(0, |value| value.as_str().len())
+        match self {
+            Self::Batch(batch) => batch.0.iter().map(Self::weight).sum(),
+            Self::Promise { accepted: Some((_, value)), .. } => value.as_str().len(),
+            _ => self.value().map_or(0, |value| value.as_str().len()),
+        }
+    }
+
+    /// The messages of a batch, or else this one.
+    #[must_use]
+    pub fn parts(&self) -> &[Self] {
+        if let Self::Batch(batch) = self { &batch.0 } else { std::slice::from_ref(self) }
+    }
+
+    /// Whether a proposer sends it about one instance.
+    pub(super) const fn is_request(&self) -> bool {
+        matches!(self, Self::Prepare { .. } | Self::Accept { .. } | Self::Commit { .. } | Self::Offer { .. })
+    }
+
+    /// Whether it responds to such a request.
+    pub(super) const fn is_response(&self) -> bool {
+        !self.is_request() && !matches!(self, Self::Learn(_) | Self::Learned(_) | Self::Batch(_))
     }
 }
 
@@ -33,12 +57,21 @@ pub struct Ask {
     pub life: Option<u64>,
     /// The number of the last decision that the sender has read from this peer.
     pub after: u64,
+    /// The digest of the peer's instances up to `after`. Earlier releases omit this and the two last members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_digest: Option<u64>,
     /// How many decisions the sender knows.
     pub count: u64,
     /// The digest of their instances' names.
     pub digest: u64,
     /// The sender's open instances.
     pub open: Vec<Instance>,
+    /// Counts and digests of shorter prefixes of the sender's sequence, longest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prefixes: Vec<(u64, u64)>,
+    /// Whether the sender understands batches.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub batches: bool,
 }
 
 /// The peer's answer.
@@ -48,12 +81,18 @@ pub struct Answer {
     pub life: u64,
     /// The number of the last decision on this page.
     pub upto: u64,
+    /// The digest of the peer's instances up to `upto`. Earlier releases omit this and the last member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upto_digest: Option<u64>,
     /// Whether more pages follow.
     pub more: bool,
     /// The decisions on this page, and those of the sender's open instances.
     pub decided: Vec<Known>,
     /// What the peer has accepted in the sender's open instances.
     pub accepted: Vec<Known>,
+    /// Whether the peer understands batches.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub batches: bool,
 }
 
 /// A value in an instance, with its ballot.

@@ -198,9 +198,7 @@ impl Method for AskDecided {
         Ok(Plan::Act {
             act: Box::new(move |host, out| Ok(Decided::of(host.tell(&instance, out)))),
             // What is on the disk can be told all the same.
-            disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
-                Ok(Decided::of(host.paxos().remembered(&asked).cloned()))
-            }))),
+            disk_full_result: Box::new(Plan::Look(Box::new(move |host| Ok(Decided::of(host.paxos().state(&asked)))))),
         })
     }
 }

@@ -21,8 +21,11 @@
 //!   to all nodes.
 //!
 //! If a ballot is rejected or times out, the proposer retries in a higher round after a randomised exponential backoff,
-//! until the client's deadline. Lab nodes contact all acceptors; a production node's first ballot starts with a bare
-//! majority ([`Options::thrifty`]).
+//! until the client's deadline.
+//!
+//! Lab nodes send exactly these messages. Production nodes add optimisations, each in its own module: they try a
+//! [`fast_ballot`] first, start the first classic ballot with a bare majority ([`Options::thrifty`]), send the messages
+//! of many instances as one [`batch`], and move learned values to the [`archive`].
 //!
 //! The acceptor set follows the cluster membership. During a handoff, each phase needs a majority of both the old and
 //! the new acceptors. See `synod::guide::membership`.
@@ -39,11 +42,12 @@
 //! | Commit | proposer | a majority has accepted | learners |
 //! | Committed | learner | it has learned the value | the sender of Commit, which ignores it |
 //! | Learn, Learned | learner | periodically | learner (see [`learner`]) |
+//! | Offer, Vote | proposer, acceptor | in the [`fast_ballot`] | acceptors, proposer |
 //!
 //! # Invariants
 //!
 //! - An acceptor's promise never decreases, and its accepted ballot never exceeds its promise.
-//! - A ballot has one owner and one value.
+//! - A classic ballot has one owner and one value.
 //! - Before Accept(b, v) is sent, a majority of distinct members have promised exactly b, and v is the value of the
 //!   highest ballot accepted among them, if there is one.
 //!
@@ -55,16 +59,20 @@
 //!   livelock improbable.
 //! - The first rejection ends a ballot, although a majority might still accept it. The rule is simple, and costs a
 //!   round.
-//! - Instances are never evicted and stay in memory; [`Options::max_instances`] bounds their number.
+//! - Instances are never deleted. A lab node keeps all of them in memory, a production node those without a learned
+//!   value; the [limit] bounds their number.
 //! - A lab node accepts Prepare and Accept sent manually by a guest, and trusts the guest as Paxos trusts every
 //!   proposer. A guest that skips Prepare, or uses a node's ballot, can cause two values to be chosen. Production nodes
 //!   reject guests.
 //! - `yours` compares values, not requests: two clients that propose the same value both get `yours`.
 
 mod acceptor;
+pub mod archive;
+pub mod batch;
+pub mod catch_up;
+pub mod fast_ballot;
 pub mod learner;
 pub mod limit;
-mod listing;
 pub(super) mod message;
 pub mod methods;
 pub(super) mod proposal;
@@ -76,6 +84,8 @@ pub mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use archive::Sequence;
+pub use batch::Batch;
 use learner::Learner;
 pub use message::Message;
 pub use proposal::{Outcome, Proposal};
@@ -107,6 +117,10 @@ pub struct Options {
     /// a ballot of its own with that value. So a value that a client was told stays visible even if every record of the
     /// decision is lost, and decisions need not be synced. `None` in the lab, where nothing may happen without a call.
     pub finish_ticks: Option<u64>,
+    /// Whether the node uses the [`fast_ballot`] and sends a [`batch`] of requests at each [`Paxos::flush`].
+    pub fast: bool,
+    /// Whether the node moves learned values to the [`archive`]. It needs `finish_ticks`.
+    pub archive: bool,
 }
 
 impl Default for Options {
@@ -118,6 +132,8 @@ impl Default for Options {
             max_instances: limit::DEFAULT_INSTANCES,
             thrifty: false,
             finish_ticks: None,
+            fast: false,
+            archive: false,
         }
     }
 }
@@ -126,7 +142,7 @@ impl Options {
     /// Options for nodes in service, with as few messages and syncs as possible.
     #[must_use]
     pub fn for_service(self) -> Self {
-        Self { thrifty: true, finish_ticks: Some(300), ..self }
+        Self { thrifty: true, finish_ticks: Some(300), fast: true, archive: true, ..self }
     }
 }
 
@@ -137,8 +153,10 @@ pub struct Paxos {
     acceptors: Configuration,
     /// The nodes of both its sets.
     members: Members,
-    /// Whether the acceptors have ever changed.
-    has_moved: bool,
+    /// The number of their view; 0 while they are the initial members.
+    view: u64,
+    /// Whether this node has copied the instances of a majority in this view.
+    has_copied: bool,
     /// The measured latency, in ticks.
     latency_ticks: u64,
     options: Options,
@@ -147,16 +165,23 @@ pub struct Paxos {
     rng: Pcg64Mcg,
     /// Ticks since the start; never saved, because only differences matter.
     now_ticks: u64,
-    /// The state of the acceptors and learners; equals the saved records.
+    /// The state of the acceptors and learners, without what is only in the archive; equals the saved records.
     instances: BTreeMap<Instance, InstanceState>,
+    sequence: Sequence,
+    /// Whether every record of the archive is durable.
+    is_archive_synced: bool,
     /// The running proposers, at most one per instance; each exists while a client waits for it.
     proposers: BTreeMap<Instance, Proposer>,
     /// Decided instances whose record need not be durable yet; it is saved before the node tells the decision to a
     /// client.
     noted: BTreeSet<Instance>,
     learner: Learner,
-    /// Members that answered a thrifty ballot late, and have sent nothing since.
+    /// Members that were late in a fast or thrifty ballot, and have sent nothing since.
     silent: BTreeSet<NodeId>,
+    /// The peers that understand batches.
+    batching: BTreeSet<NodeId>,
+    /// The requests that wait for the next flush, by receiver.
+    outbox: BTreeMap<NodeId, Vec<Message>>,
     /// Whether the disk is nearly full; the node then refuses clients' values.
     disk_low: bool,
     /// Whether this node may have forgotten promises and acceptances; it then neither votes nor proposes.
@@ -166,32 +191,57 @@ pub struct Paxos {
 impl Paxos {
     /// Creates the state from the durable one.
     #[must_use]
-    pub fn new(id: NodeId, members: Members, options: Options, durable: Durable, mut rng: Pcg64Mcg) -> Self {
+    pub fn new(id: NodeId, members: Members, options: Options, mut durable: Durable, mut rng: Pcg64Mcg) -> Self {
+        if !options.archive {
+            durable.load_archive();
+        }
         let learner = Learner::new(&durable, &mut rng);
         let proposers = BTreeMap::new();
-        Self {
+        let mut paxos = Self {
             id,
             acceptors: members.clone().into(),
             members,
-            has_moved: false,
+            view: 0,
+            has_copied: false,
             latency_ticks: 0,
             options,
             instance_limit: None,
             rng,
             now_ticks: 0,
             instances: durable.instances,
+            sequence: Sequence::new(durable.archive),
+            is_archive_synced: true,
             proposers,
             noted: BTreeSet::new(),
             learner,
             silent: BTreeSet::new(),
+            batching: BTreeSet::new(),
+            outbox: BTreeMap::new(),
             disk_low: false,
             recovering: false,
+        };
+        paxos.extend_sequence(&durable.decided);
+        paxos
+    }
+
+    fn extend_sequence(&mut self, decided: &[Instance]) {
+        for instance in decided {
+            if let Some((_, value)) = self.learned(instance) {
+                self.sequence.push(instance, &value);
+            }
         }
     }
 
     /// Handles a message from a member, or a Prepare, Accept or Commit from a guest.
     pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         self.silent.remove(&from);
+        self.batched(out, |paxos, out| paxos.handle(from, message, out));
+    }
+
+    fn handle(&mut self, from: NodeId, message: Message, out: &mut Out) {
+        if self.respond_from_archive(from, &message, out) {
+            return;
+        }
         match message {
             Message::Prepare { instance, ballot } => self.on_prepare(from, instance, ballot, out),
             Message::Promise { instance, ballot, accepted } => self.on_promise(from, &instance, ballot, accepted, out),
@@ -201,24 +251,31 @@ impl Paxos {
             Message::Commit { instance, ballot, value } => self.on_commit(from, instance, ballot, value, out),
             Message::Committed { .. } => {}
             Message::Learn(ask) => self.on_learn(from, &ask, out),
-            Message::Learned(answer) => self.on_learned(from, answer, out),
+            Message::Learned(answer) => self.on_learned(from, &answer, out),
+            Message::Offer { instance, ballot, value, tag } => self.on_offer(from, (instance, ballot, value), tag, out),
+            Message::Vote { instance, tag, accepted } => self.on_vote(from, &instance, tag, accepted, out),
+            Message::Batch(batch) => self.on_batch(from, batch.0, out),
         }
     }
 
     /// One tick (10 ms) has passed.
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
-        self.tick_proposers(out);
-        self.tick_learner(out);
+        self.batched(out, |paxos, out| {
+            paxos.tick_proposers(out);
+            paxos.tick_learner(out);
+        });
+        self.send_outbox(|_| true, out);
+        self.evict();
     }
 
-    /// The state of an instance.
+    /// The state of an instance, if it is in memory; [`Paxos::state`] reads the archive too.
     #[must_use]
     pub fn remembered(&self, instance: &Instance) -> Option<&InstanceState> {
         self.instances.get(instance)
     }
 
-    /// All instances that this node knows.
+    /// The instances in memory; [`Paxos::states_from`] reads the archive too.
     #[must_use]
     pub const fn instances(&self) -> &BTreeMap<Instance, InstanceState> {
         &self.instances
@@ -227,7 +284,7 @@ impl Paxos {
     /// How many instances this node knows to be decided.
     #[must_use]
     pub fn decided_count(&self) -> usize {
-        self.learner.decided_count()
+        usize::try_from(self.sequence.summary().count).unwrap_or(usize::MAX)
     }
 
     /// How many proposers are running.
@@ -263,13 +320,13 @@ impl Paxos {
         &self.acceptors
     }
 
-    /// Sets the acceptors; `has_moved` unless they are the initial members. Responses count only among the acceptors
-    /// under which their ballot began, so the running ballots start again.
-    pub(super) fn set_acceptors(&mut self, acceptors: Configuration, has_moved: bool, out: &mut Out) {
-        (self.members, self.acceptors, self.has_moved) = (acceptors.nodes(), acceptors, has_moved);
-        for instance in self.proposers.keys().cloned().collect::<Vec<_>>() {
-            self.start_ballot(&instance, out);
-        }
+    /// Sets the acceptors and the number of their view, which is 0 for the initial members. Responses count only among
+    /// the acceptors under which their ballot began, so the running ballots start again.
+    pub(super) fn set_acceptors(&mut self, acceptors: Configuration, view: u64, out: &mut Out) {
+        (self.members, self.acceptors, self.view, self.has_copied) = (acceptors.nodes(), acceptors, view, false);
+        self.outbox.clear();
+        let running: Vec<Instance> = self.proposers.keys().cloned().collect();
+        self.batched(out, |paxos, out| running.iter().for_each(|instance| paxos.start_ballot(instance, out)));
     }
 
     /// Extends the timeouts by multiples of the measured latency, in ticks.
@@ -282,7 +339,9 @@ impl Paxos {
     pub(super) fn delete(&mut self, instance: &Instance) -> Vec<RequestId> {
         self.instances.remove(instance);
         self.noted.remove(instance);
-        self.learner.delete(instance, &mut self.rng);
+        let decided: Vec<Instance> = std::mem::take(&mut self.sequence).cached().cloned().collect();
+        self.extend_sequence(&decided);
+        self.learner.delete(instance, decided.contains(instance), &mut self.rng);
         self.proposers.remove(instance).iter().flat_map(Proposer::waiting).collect()
     }
 
@@ -293,6 +352,7 @@ impl Paxos {
         if recovering && !self.recovering {
             // An earlier life may have used the same ballots for other values.
             self.pause_all();
+            self.outbox.clear();
         }
         self.recovering = recovering;
     }
@@ -308,10 +368,19 @@ impl Paxos {
         self.instances.get(instance).and_then(|state| state.promised).map_or(0, |promised| promised.round)
     }
 
-    /// Whether an instance exists here, or may be created.
+    /// Whether an instance exists here, or a client may create it.
+    fn is_within_limit(&self, instance: &Instance) -> bool {
+        self.instance_count() < self.limit() || self.instances.contains_key(instance)
+    }
+
+    /// Whether an instance is in memory, or another node's request may add it.
     fn has_capacity_for(&self, instance: &Instance) -> bool {
-        self.instances.len() < self.instance_limit.unwrap_or(self.options.max_instances)
-            || self.instances.contains_key(instance)
+        let pinned = if self.options.archive { self.open_count() } else { self.instances.len() };
+        pinned < self.limit().max(self.options.max_instances) || self.instances.contains_key(instance)
+    }
+
+    fn limit(&self) -> usize {
+        self.instance_limit.unwrap_or(self.options.max_instances)
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.
@@ -326,7 +395,7 @@ impl Paxos {
                 state.promised
             );
         }
-        assert_eq!(decided, self.learner.decided_count(), "the learner's list has a missing or duplicate instance");
+        assert_eq!(decided, self.sequence.cached().len(), "the sequence has a missing or duplicate instance");
         for (instance, proposer) in &self.proposers {
             let is_decided = self.instances.get(instance).is_some_and(|state| state.decided.is_some());
             assert!(!is_decided, "{instance}: a proposer is still running after the value was learned");

@@ -21,15 +21,15 @@ const WIDEN_TICKS: u64 = 5;
 #[derive(Debug, Clone)]
 pub(super) struct Proposer {
     waiters: VecDeque<Waiter>,
-    phase: Phase,
+    pub(super) phase: Phase,
     /// The timeout of a phase.
     ballot_ticks: u64,
     /// The end of the phase, in ticks.
-    until_ticks: u64,
+    pub(super) until_ticks: u64,
     /// The members that the phase has not asked yet, and the tick at which it will.
     spared: Vec<NodeId>,
     widen_ticks: u64,
-    attempts: u32,
+    pub(super) attempts: u32,
     /// The values for which an Accept has left, with the last such ballot. Their outcome is unknown until a decision is
     /// learned.
     offered: BTreeMap<Value, Ballot>,
@@ -48,8 +48,15 @@ struct Waiter {
 }
 
 #[derive(Debug, Clone, Hash)]
-enum Phase {
+pub(super) enum Phase {
     Pausing,
+    /// The fast ballot counts the votes for the Offer with this tag.
+    Offering {
+        ballot: Ballot,
+        value: Value,
+        tag: u64,
+        accepted: Tally,
+    },
     /// Phase 1 counts promises; `adopted` is the highest accepted ballot among them, with its value.
     Preparing {
         ballot: Ballot,
@@ -140,8 +147,7 @@ impl Paxos {
         if !is_promised_by_majority(promised, &self.acceptors) {
             return;
         }
-        let own = proposer.waiters.front().map(|waiter| &waiter.value);
-        let Some(value) = adopted_value(adopted.as_ref()).or(own).cloned() else { return };
+        let Some(value) = adopted_value(adopted.as_ref()).or(proposer.own_value()).cloned() else { return };
         proposer.record_offer(ballot, &value);
         let phase = Phase::Accepting { ballot, value: value.clone(), accepted: Tally::default() };
         proposer.enter(phase, self.now_ticks, self.latency_ticks);
@@ -151,8 +157,7 @@ impl Paxos {
         }
     }
 
-    /// The response of phase 2b. With acceptances from a majority the value is chosen, and the proposer informs the
-    /// learners.
+    /// The response of phase 2b. With acceptances from a majority the value is chosen.
     pub(super) fn on_accepted(&mut self, from: NodeId, instance: &Instance, ballot: Ballot, out: &mut Out) {
         if !may_vote(from, &self.members) {
             return out.ignore(from, "Accepted from a non-member");
@@ -167,10 +172,15 @@ impl Paxos {
             return;
         }
         let value = value.clone();
+        self.commit(instance, ballot, &value, out);
+    }
+
+    /// The value is chosen, and the proposer informs the learners.
+    pub(super) fn commit(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
         for to in self.members.others(self.id) {
             out.send(to, Message::Commit { instance: instance.clone(), ballot, value: value.clone() });
         }
-        self.decide(instance, ballot, &value, out);
+        self.decide(instance, ballot, value, out);
     }
 
     /// An acceptor has promised a higher ballot. The proposer abandons its own, and retries above it after a pause.
@@ -281,7 +291,7 @@ impl Paxos {
             out.done(request, Done::Chosen(Outcome::NoRoom));
             return;
         }
-        if !self.has_capacity_for(&instance) {
+        if !self.is_within_limit(&instance) {
             out.done(request, Done::Chosen(Outcome::Full));
             return;
         }
@@ -293,7 +303,11 @@ impl Paxos {
         }
         let ballot_ticks = ballot_ticks.unwrap_or(self.options.ballot_ticks);
         self.proposers.insert(instance.clone(), Proposer::new(waiter, ballot_ticks));
-        self.start_ballot(&instance, out);
+        self.batched(out, |paxos, out| {
+            if !paxos.offer(&instance, out) {
+                paxos.start_ballot(&instance, out);
+            }
+        });
     }
 
     /// This node has accepted a value and learned no decision, so it starts a ballot of its own to find out.
@@ -326,7 +340,7 @@ impl Paxos {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let spared = std::mem::take(&mut proposer.spared);
         let (tally, message) = match &proposer.phase {
-            Phase::Pausing => return,
+            Phase::Pausing | Phase::Offering { .. } => return,
             Phase::Preparing { ballot, promised, .. } => {
                 (promised, Message::Prepare { instance: instance.clone(), ballot: *ballot })
             }
@@ -355,12 +369,17 @@ impl Paxos {
             if proposer.waiters.is_empty() {
                 self.proposers.remove(&instance);
             } else if proposer.until_ticks <= now {
-                if matches!(proposer.phase, Phase::Pausing) {
-                    self.start_ballot(&instance, out);
-                } else {
-                    proposer.trouble = BallotFailure::Silence(Vec::new());
-                    proposer.trouble = proposer.trouble_now(&self.members);
-                    self.pause(&instance);
+                match &proposer.phase {
+                    Phase::Pausing => self.start_ballot(&instance, out),
+                    Phase::Offering { accepted, .. } => {
+                        self.silent.extend(accepted.missing(&self.members));
+                        self.start_ballot(&instance, out);
+                    }
+                    Phase::Preparing { .. } | Phase::Accepting { .. } => {
+                        proposer.trouble = BallotFailure::Silence(Vec::new());
+                        proposer.trouble = proposer.trouble_now(&self.members);
+                        self.pause(&instance);
+                    }
                 }
             } else if proposer.widens(now) {
                 self.widen(&instance, out);
@@ -439,8 +458,13 @@ impl Proposer {
         self.until_ticks = now_ticks.saturating_add(self.ballot_ticks.saturating_add(3 * latency_ticks));
     }
 
-    /// Records that an Accept carries this value, which may be chosen from now on.
-    fn record_offer(&mut self, ballot: Ballot, value: &Value) {
+    /// The value of its first client.
+    pub(super) fn own_value(&self) -> Option<&Value> {
+        self.waiters.front().map(|waiter| &waiter.value)
+    }
+
+    /// Records that an Accept or an Offer carries this value, which may be chosen from now on.
+    pub(super) fn record_offer(&mut self, ballot: Ballot, value: &Value) {
         if !mutant!(OfferForgotten) {
             self.offered.insert(value.clone(), ballot);
         }
@@ -460,13 +484,18 @@ impl Proposer {
             Phase::Pausing => {}
             Phase::Preparing { promised, .. } => promised.remove(node),
             Phase::Accepting { accepted, .. } => accepted.remove(node),
+            Phase::Offering { accepted, .. } if mutant!(OfferSurvivesWipe) => accepted.remove(node),
+            // The node may accept a second value in the same ballot.
+            Phase::Offering { .. } => self.phase = Phase::Pausing,
         }
     }
 
     pub(super) fn running(&self) -> Option<Ballot> {
         match &self.phase {
             Phase::Pausing => None,
-            Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. } => Some(*ballot),
+            Phase::Offering { ballot, .. } | Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. } => {
+                Some(*ballot)
+            }
         }
     }
 
@@ -487,7 +516,7 @@ impl Proposer {
     fn trouble_now(&self, members: &Members) -> BallotFailure {
         let missing = match &self.phase {
             Phase::Preparing { promised, .. } => promised.missing(members),
-            Phase::Accepting { accepted, .. } => accepted.missing(members),
+            Phase::Accepting { accepted, .. } | Phase::Offering { accepted, .. } => accepted.missing(members),
             Phase::Pausing => return self.trouble.clone(),
         };
         match self.trouble {
@@ -519,7 +548,7 @@ impl Proposer {
 
     pub(super) fn check_invariants(&self, id: NodeId) {
         assert!(!self.waiters.is_empty(), "a proposer without a client");
-        if let Some(ballot) = self.running() {
+        if let Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. } = self.phase {
             assert_eq!(ballot.node, id, "a proposer runs a ballot that it does not own");
         }
     }

@@ -16,6 +16,27 @@ pub struct InstanceState {
     pub decided: Option<(Ballot, Value)>,
 }
 
+impl InstanceState {
+    /// The state that an archived value stands for: see [`super::archive`].
+    #[must_use]
+    pub fn archived(ballot: Ballot, value: Value) -> Self {
+        let chosen = Some((ballot, value));
+        Self { promised: Some(ballot), accepted: chosen.clone(), is_inherited: true, decided: chosen }
+    }
+
+    /// Whether it is such a state.
+    #[must_use]
+    pub fn is_archived(&self) -> bool {
+        self.decided.clone().is_some_and(|(ballot, value)| *self == Self::archived(ballot, value))
+    }
+
+    /// The size of its values, in bytes.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        [&self.accepted, &self.decided].into_iter().flatten().map(|(_, value)| value.as_str().len()).sum()
+    }
+}
+
 // Traces contain this output, so it keeps the name that releases printed.
 impl std::fmt::Debug for InstanceState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -30,6 +30,16 @@ impl Message {
                 let (decided, accepted) = (answer.decided.len(), answer.accepted.len());
                 Description::named("Learned", format!("{decided} chosen, {accepted} accepted"))
             }
+            Self::Offer { instance, ballot, value, .. } => {
+                Description::single("Offer", instance, *ballot).with_value(value)
+            }
+            Self::Vote { instance, accepted, .. } => {
+                Description::named("Vote", format!("{instance}: {}", if *accepted { "accepted" } else { "refused" }))
+            }
+            Self::Batch(batch) => match &batch.0[..] {
+                [message] => message.about(),
+                messages => Description::named("Batch", format!("{} messages", messages.len())),
+            },
         }
     }
 }

@@ -7,14 +7,14 @@
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 
-use super::{Message, learner};
+use super::{Batch, Message, learner};
 use crate::answer::{Answer, Refusal};
 use crate::method::{ANY, BALLOT, Entry, Parameter, Role, Shapes};
 use crate::types::{Ballot, Instance, Value};
 
 /// The messages of single-decree Paxos. In a lab, guests may send them, too, without an envelope.
 #[doc(hidden)]
-pub const CALLS: [Entry; 4] = [
+pub const CALLS: [Entry; 5] = [
     Entry {
         name: "accept",
         help: "Runs phase 2 of Paxos on this acceptor: accepts the value unless a higher ballot was promised. \
@@ -33,6 +33,13 @@ pub const CALLS: [Entry; 4] = [
         name: "learn",
         help: "For nodes among themselves: returns the chosen values that the calling node has missed.",
         parameters: &[parameter("ask", &["struct"]), parameter("envelope", &["struct"])],
+        ..CALL
+    },
+    Entry {
+        name: "paxos.batch",
+        help: "For production nodes among themselves: carries the messages of many Paxos instances, and returns the \
+               responses.",
+        parameters: &[parameter("messages", &["base64"]), parameter("envelope", &["struct"])],
         ..CALL
     },
     Entry {
@@ -71,6 +78,7 @@ pub enum Params<'a, E> {
     Prepare(Ballot, &'a Instance, E),
     Value(Ballot, &'a Value, &'a Instance, E),
     Learn(&'a learner::Ask, E),
+    Batch(&'a Batch, E),
 }
 
 type BallotAndValue<E> = (Ballot, Value, Instance, Option<E>);
@@ -81,18 +89,21 @@ fn ballot_and_value<'de, D: Deserializer<'de>, E: Deserialize<'de>>(params: D) -
 }
 
 impl Message {
-    /// The method of a message that is a call; `None` for one that is an answer.
+    /// The method of a message that is a call; `None` for an answer, and for one that travels only in a batch.
     pub(crate) const fn method(&self) -> Option<&'static str> {
         match self {
             Self::Prepare { .. } => Some("prepare"),
             Self::Accept { .. } => Some("accept"),
             Self::Commit { .. } => Some("commit"),
             Self::Learn(_) => Some("learn"),
+            Self::Batch(_) => Some("paxos.batch"),
             Self::Promise { .. }
             | Self::Accepted { .. }
             | Self::Reject { .. }
             | Self::Committed { .. }
-            | Self::Learned(_) => None,
+            | Self::Learned(_)
+            | Self::Offer { .. }
+            | Self::Vote { .. } => None,
         }
     }
 
@@ -105,6 +116,7 @@ impl Message {
                 Some(Params::Value(*ballot, value, instance, envelope))
             }
             Self::Learn(ask) => Some(Params::Learn(ask, envelope)),
+            Self::Batch(batch) => Some(Params::Batch(batch, envelope)),
             _ => None,
         }
     }
@@ -132,6 +144,10 @@ impl Message {
                 let (ask, envelope) = Deserialize::deserialize(params)?;
                 (Self::Learn(ask), Some(envelope))
             }
+            "paxos.batch" => {
+                let (batch, envelope) = Deserialize::deserialize(params)?;
+                (Self::Batch(batch), Some(envelope))
+            }
             _ => return Err(D::Error::custom("single-decree Paxos has no such method")),
         })
     }
@@ -151,7 +167,13 @@ impl Message {
             Self::Reject { promised, .. } => Answer { promised_ballot: Some(promised), ..Answer::default() },
             Self::Committed { .. } => Answer { committed: Some(true), ..Answer::default() },
             Self::Learned(learned) => Answer { learned: Some(learned), ..Answer::default() },
-            Self::Prepare { .. } | Self::Accept { .. } | Self::Commit { .. } | Self::Learn(_) => Answer::default(),
+            Self::Batch(batch) => Answer { batch: Some(batch), ..Answer::default() },
+            Self::Prepare { .. }
+            | Self::Accept { .. }
+            | Self::Commit { .. }
+            | Self::Learn(_)
+            | Self::Offer { .. }
+            | Self::Vote { .. } => Answer::default(),
         };
         let instance = match self {
             Self::Promise { instance, .. } | Self::Accepted { instance, .. } | Self::Reject { instance, .. } => {
@@ -170,6 +192,7 @@ impl Message {
             Self::Prepare { instance, ballot } => (instance, *ballot, answer.promised?),
             Self::Accept { instance, ballot, .. } => (instance, *ballot, answer.accepted?),
             Self::Learn(_) => return Some(Self::Learned(answer.learned?)),
+            Self::Batch(_) => return Some(Self::Batch(answer.batch?)),
             // The sender does not need to know that a Commit arrived.
             _ => return None,
         };
@@ -197,7 +220,7 @@ impl Message {
     #[doc(hidden)]
     pub const fn value(&self) -> Option<&Value> {
         match self {
-            Self::Accept { value, .. } | Self::Commit { value, .. } => Some(value),
+            Self::Accept { value, .. } | Self::Commit { value, .. } | Self::Offer { value, .. } => Some(value),
             _ => None,
         }
     }

@@ -1,5 +1,6 @@
 //! The messages of the recovery protocol.
 
+use std::borrow::Borrow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +9,7 @@ use super::state::{BootId, Part};
 pub use crate::compat::in_recovery_message::*;
 use crate::log::members::Membership;
 use crate::log::message::Holding;
+use crate::paxos::learner;
 use crate::paxos::state::InstanceState;
 use crate::register::state::Timestamped;
 use crate::types::{Ballot, Instance};
@@ -83,6 +85,9 @@ pub struct Inquiry {
     /// The last name on the previous page; `None` for the first page.
     #[serde(default, rename = "name", skip_serializing_if = "Option::is_none")]
     pub after: Option<Arc<str>>,
+    /// Requests the learned values of Paxos instances apart from the other instances: see [`crate::paxos::catch_up`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub learn: Option<Box<learner::Ask>>,
 }
 
 /// One page of an answer.
@@ -95,8 +100,11 @@ pub struct InquiryResponse {
     pub incarnation: u64,
     /// The last name on the previous page.
     pub after: Option<Arc<str>>,
-    /// The content; `None` if the sender may have forgotten something of this part itself.
+    /// The content; `None` if the sender may have forgotten something of this part itself, or if more
+    /// learned values must come first.
     pub page: Option<Page>,
+    /// The response to [`Inquiry::learn`]. With it, `page` omits the instances that have a learned value.
+    pub learned: Option<Box<learner::Answer>>,
     /// With an answer about the log, even one without content. Earlier releases leave it out.
     pub referral: Option<Box<Referral>>,
 }
@@ -104,12 +112,13 @@ pub struct InquiryResponse {
 // Traces contain this output, so it keeps the name that releases printed.
 impl std::fmt::Debug for InquiryResponse {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { part, incarnation, after, page, referral } = self;
+        let Self { part, incarnation, after, page, learned, referral } = self;
         f.debug_struct("Told")
             .field("part", part)
             .field("incarnation", incarnation)
             .field("after", after)
             .field("page", page)
+            .field("learned", learned)
             .field("referral", referral)
             .finish()
     }
@@ -156,13 +165,14 @@ const PAGE_BYTES: usize = 512 << 10;
 
 impl Page {
     /// The first of these rows, as many as a page may have, and whether more follow. `weight` counts the bytes of a row.
-    pub(crate) fn of<'a, K: Clone + 'a, V: Clone + 'a>(
-        rows: impl Iterator<Item = (&'a K, &'a V)>,
+    pub(crate) fn of<K: Clone, V: Clone>(
+        rows: impl Iterator<Item = (impl Borrow<K>, impl Borrow<V>)>,
         weight: impl Fn(&K, &V) -> usize,
     ) -> (Vec<(K, V)>, bool) {
         let (mut rows, mut page, mut bytes) = (rows.peekable(), Vec::new(), 0);
         while page.len() < PAGE_ROWS && bytes < PAGE_BYTES {
             let Some((key, known)) = rows.next() else { break };
+            let (key, known) = (key.borrow(), known.borrow());
             bytes += weight(key, known);
             page.push((key.clone(), known.clone()));
         }
@@ -242,11 +252,14 @@ struct Members {
     initial: Option<Arc<Membership>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unused: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    learned: Option<Box<learner::Answer>>,
 }
 
 impl From<InquiryResponse> for Members {
-    fn from(InquiryResponse { part, incarnation, after, page, referral }: InquiryResponse) -> Self {
-        let mut told = Self { part: Some(part), incarnation: Some(incarnation), name: after, ..Self::default() };
+    fn from(InquiryResponse { part, incarnation, after, page, learned, referral }: InquiryResponse) -> Self {
+        let mut told =
+            Self { part: Some(part), incarnation: Some(incarnation), name: after, learned, ..Self::default() };
         if let Some(referral) = referral {
             (told.peers, told.initial, told.unused) = (referral.members, referral.initial, Some(referral.is_unused));
         }
@@ -276,15 +289,15 @@ impl From<InquiryResponse> for Members {
 impl TryFrom<Members> for InquiryResponse {
     type Error = &'static str;
 
-    fn try_from(members: Members) -> Result<Self, &'static str> {
+    fn try_from(mut members: Members) -> Result<Self, &'static str> {
         let missing = "a struct member is missing";
         let (part, incarnation) = members.part.zip(members.incarnation).ok_or(missing)?;
-        let after = members.name.clone();
+        let (after, learned) = (members.name.clone(), members.learned.take());
         let referral = members.unused.map(|is_unused| {
             Box::new(Referral { members: members.peers.clone(), initial: members.initial.clone(), is_unused })
         });
         let page = members.flag.map(|more| page(members, more).ok_or(missing)).transpose()?;
-        Ok(Self { part, incarnation, after, page, referral })
+        Ok(Self { part, incarnation, after, page, learned, referral })
     }
 }
 
@@ -307,18 +320,15 @@ fn page(members: Members, more: bool) -> Option<Page> {
 impl Message {
     /// The approximate size of its rows, in bytes.
     pub(crate) fn weight(&self) -> usize {
-        match self {
-            Self::Told(InquiryResponse { page: Some(Page::Single { rows, .. }), .. }) => {
-                let values = |known: &InstanceState| {
-                    let values = [&known.accepted, &known.decided].into_iter().flatten();
-                    values.map(|(_, value)| value.as_str().len()).sum::<usize>()
-                };
-                rows.iter().map(|(_, known)| values(known) + 128).sum()
-            }
-            Self::Told(InquiryResponse { page: Some(Page::Held { rows, .. }), .. }) => {
+        let Self::Told(InquiryResponse { page, learned, .. }) = self else { return 0 };
+        let learned = learned.iter().flat_map(|learned| &learned.decided);
+        let rows: usize = match page {
+            Some(Page::Single { rows, .. }) => rows.iter().map(|(_, state)| state.weight() + 128).sum(),
+            Some(Page::Held { rows, .. }) => {
                 rows.iter().map(|(name, held)| name.len() + held.value.as_str().len() + 128).sum()
             }
             _ => 0,
-        }
+        };
+        rows + learned.map(|known| known.value.as_str().len() + 128).sum::<usize>()
     }
 }

@@ -101,6 +101,7 @@ use synod_base::{error, info, warn};
 
 use super::cluster::Stored;
 use super::log::members::Membership;
+use super::paxos::learner;
 use super::quorum::Members;
 use super::types::NodeId;
 use super::{Out, Record as AnyRecord};
@@ -212,6 +213,8 @@ pub struct Recovery {
     asking: BTreeMap<Part, PendingInquiry>,
     /// The parts that this node copies from the previous acceptors.
     copying: BTreeSet<Part>,
+    /// The learned values to request from each peer with an inquiry about Paxos instances.
+    page_requests: BTreeMap<NodeId, learner::Ask>,
     /// The measured latency, in ticks.
     latency_ticks: u64,
     /// Nodes whose life went backwards, with that life.
@@ -237,6 +240,7 @@ impl Recovery {
             unused: BTreeSet::new(),
             asking: BTreeMap::new(),
             copying: BTreeSet::new(),
+            page_requests: BTreeMap::new(),
             latency_ticks: 0,
             gone_back: BTreeMap::new(),
             progress,
@@ -510,18 +514,36 @@ impl Recovery {
 
     /// Asks a node for a part, if that is due.
     pub(super) fn inquire(&mut self, part: Part, to: NodeId, out: &mut Out) {
-        let (now, incarnation) = (self.now_ticks, self.durable.life.incarnation);
+        let now = self.now_ticks;
         let asking = self.asking.entry(part).or_default();
         // The log grows meanwhile, and its members change. So this node repeats the question even to members that have
         // answered.
         if part != Part::Log && asking.done.contains(&to) {
             return;
         }
-        let (after, asked) = asking.under_way.entry(to).or_insert((None, 0));
+        let (_, asked) = asking.under_way.entry(to).or_insert((None, 0));
         if *asked == 0 || *asked + AGAIN_TICKS + 3 * self.latency_ticks <= now {
-            *asked = now.max(1);
-            out.send(to, Message::Inquire(Inquiry { part, incarnation, after: after.clone() }));
+            self.inquire_again(part, to, out);
         }
+    }
+
+    /// Asks a node for the pending page of a part now.
+    pub(super) fn inquire_again(&mut self, part: Part, to: NodeId, out: &mut Out) {
+        let Some((after, asked)) = self.asking.get_mut(&part).and_then(|it| it.under_way.get_mut(&to)) else { return };
+        *asked = self.now_ticks.max(1);
+        let learn = self.page_requests.get(&to).filter(|_| part == Part::Single).cloned().map(Box::new);
+        let incarnation = self.durable.life.incarnation;
+        out.send(to, Message::Inquire(Inquiry { part, incarnation, after: after.clone(), learn }));
+    }
+
+    /// Sets the learned values to request from a peer.
+    pub(super) fn set_page_request(&mut self, peer: NodeId, request: learner::Ask) {
+        self.page_requests.insert(peer, request);
+    }
+
+    /// Copies the Paxos instances of the acceptors although the node has lost nothing.
+    pub(super) fn copy_instances(&mut self) {
+        self.copying.insert(Part::Single);
     }
 
     /// The acceptors have changed, so earlier answers about their parts are void. With `copies` this node is a new acceptor, and
@@ -573,7 +595,7 @@ impl Recovery {
 
     /// Notes a page, and asks for the next one.
     pub fn take_page(&mut self, from: NodeId, told: InquiryResponse, out: &mut Out) {
-        let InquiryResponse { part, incarnation, page, .. } = told;
+        let InquiryResponse { part, page, .. } = told;
         let (now, Some(asking)) = (self.now_ticks, self.asking.get_mut(&part)) else { return };
         let next = match page {
             // The node may be able to answer later.
@@ -591,8 +613,8 @@ impl Recovery {
         };
         if let Some(after) = next {
             asking.abstained.remove(&from);
-            asking.under_way.insert(from, (Some(after.clone()), now));
-            out.send(from, Message::Inquire(Inquiry { part, incarnation, after: Some(after) }));
+            asking.under_way.insert(from, (Some(after), now));
+            self.inquire_again(part, from, out);
         } else {
             asking.done.insert(from);
         }

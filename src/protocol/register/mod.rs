@@ -517,7 +517,7 @@ impl Recoverable for Register {
     fn page(&self, after: Option<&str>) -> Page {
         let from = after.map_or(Unbounded, |after| Excluded(Arc::from(after)));
         let rows = self.durable.registers.range::<Arc<str>, _>((from, Unbounded));
-        let (rows, more) = Page::of(rows, |name, held| weight(name, held));
+        let (rows, more) = Page::of(rows, |name: &Arc<str>, held| weight(name, held));
         Page::Held { rows, more }
     }
 

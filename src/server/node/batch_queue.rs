@@ -1,4 +1,4 @@
-//! Queues that collect clients' commands and reads until the driver takes them as one batch.
+//! Queues that collect clients' commands, reads and proposals until the driver takes them as one batch.
 //!
 //! While the leader waits for a batch to be accepted, a new command can only join the next batch. While it waits for a
 //! majority to confirm its leadership, a new read can only join the next confirmation round. A driver turn for each
@@ -59,13 +59,15 @@ impl BatchQueue {
     }
 }
 
-/// The two queues, and why this node refuses some calls.
+/// The queues, and why this node refuses some calls.
 #[derive(Default)]
 pub(crate) struct BatchQueues {
     /// Clients' commands, which wait while the leader's last batch is not yet accepted.
     pub(crate) commands: BatchQueue,
     /// Clients' linearizable reads, which wait while a round of confirmations is under way.
     pub(crate) reads: BatchQueue,
+    /// Clients' proposals, which wait while the first ballots of earlier ones are in flight.
+    pub(crate) proposals: BatchQueue,
     /// What this node may have forgotten, in words, as long as it therefore abstains from a protocol.
     pub(crate) missing: Mutex<Option<Arc<str>>>,
     /// The cluster's ID, once this node knows it.
@@ -77,26 +79,26 @@ pub(crate) struct BatchQueues {
 pub(crate) struct Demand {
     pub(crate) commands: bool,
     pub(crate) reads: bool,
+    pub(crate) proposals: bool,
 }
 
 impl BatchQueues {
+    fn demanded(&self, demand: Demand) -> impl Iterator<Item = &BatchQueue> {
+        let all = [(demand.commands, &self.commands), (demand.reads, &self.reads), (demand.proposals, &self.proposals)];
+        all.into_iter().filter_map(|(is_demanded, queue)| is_demanded.then_some(queue))
+    }
+
     /// Moves the calls that the driver can use to the end of `batch`.
     pub(crate) fn take(&self, demand: Demand, batch: &mut impl Extend<Input>) {
-        if demand.commands {
-            self.commands.take(batch);
-        }
-        if demand.reads {
-            self.reads.take(batch);
-        }
+        self.demanded(demand).for_each(|queue| queue.take(batch));
     }
 
     /// Makes the next call that the driver can use wake it. Returns `false` if such a call is already waiting.
     pub(crate) fn listen(&self, demand: Demand) -> bool {
-        (!demand.commands || self.commands.listen()) && (!demand.reads || self.reads.listen())
+        self.demanded(demand).all(BatchQueue::listen)
     }
 
     pub(crate) fn close(&self) {
-        self.commands.close();
-        self.reads.close();
+        self.demanded(Demand { commands: true, reads: true, proposals: true }).for_each(BatchQueue::close);
     }
 }

@@ -6,21 +6,25 @@
 //! the node started with. A stop abandons the remaining work, and a failed write delays no response: the files are
 //! derived from the database, and the next start rebuilds them.
 //!
-//! *Caveat*: nothing slows a proposer down for the writers of the other nodes, so the queue of a slower node can grow.
+//! Nothing slows a proposer down for the writers of the other nodes, and a node that catches up learns values faster
+//! than it can write files. So the queue is bounded: beyond that, the thread reads the values from the archive later.
 
 use std::collections::VecDeque;
+use std::io;
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-use std::{io, slice};
 
+use parking_lot::Mutex;
 use synod_base::{error, warn};
+use synod_protocol::paxos::archive::Source;
 use synod_protocol::types::Instance;
 use synod_protocol::values::shown;
-use synod_store::Decision;
 use synod_store::decided_files::{DecidedFiles, Line, Rebuild};
+use synod_store::{ArchiveReader, Decision};
 
 /// How long a stopping node continues to write files.
 const STOP_GRACE: Duration = Duration::from_millis(200);
@@ -29,6 +33,9 @@ const RETRY: Duration = Duration::from_millis(200);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// How many files the rebuild handles after each job, so that it finishes under load.
 const REBUILD_STEPS: usize = 8;
+/// The most files in the queue if the archive has their values too; a value counts once more per [`FILE_BYTES`].
+const MAX_QUEUED: usize = 8192;
+const FILE_BYTES: usize = 1024;
 
 /// What the driver hands over after a batch.
 pub(crate) struct Job {
@@ -39,9 +46,26 @@ pub(crate) struct Job {
 }
 
 pub(crate) enum Task {
-    Write(Line),
+    Write(Decision),
     Remove(Instance),
     Clear,
+}
+
+impl Task {
+    fn weight(&self) -> usize {
+        if let Self::Write(decision) = self { 1 + decision.value.as_str().len() / FILE_BYTES } else { 1 }
+    }
+}
+
+fn line(decision: &Decision) -> Line {
+    Line::new(decision.instance.clone(), &decision.at, &shown(&decision.value))
+}
+
+/// The decisions that a node starts with.
+#[derive(Default)]
+pub(crate) struct Stored {
+    pub(crate) unarchived: Vec<Decision>,
+    pub(crate) archive: Option<Arc<ArchiveReader>>,
 }
 
 /// The driver's end of the queue of jobs. Dropping it ends the thread. The default writes no files.
@@ -49,37 +73,53 @@ pub(crate) enum Task {
 pub(crate) struct FileWriter {
     running: Option<(Sender<Job>, JoinHandle<()>)>,
     shared: Arc<Shared>,
+    /// The number of the next value in the archive.
+    next_number: u64,
 }
 
 #[derive(Default)]
 struct Shared {
-    /// The number of unfinished tasks, plus one during the rebuild.
+    archive: Option<Arc<ArchiveReader>>,
+    /// The weight of the unfinished tasks, plus one during the rebuild.
     pending: AtomicUsize,
+    /// The numbers of the archived values whose files the thread still has to check.
+    unchecked: Mutex<Range<u64>>,
     stop_at: OnceLock<Instant>,
 }
 
 impl FileWriter {
     /// Starts the thread, which rebuilds the files from `stored` in the background.
-    pub(crate) fn start(files: DecidedFiles, stored: Vec<Decision>, name: String) -> io::Result<Self> {
+    pub(crate) fn start(files: DecidedFiles, stored: Stored, name: String) -> io::Result<Self> {
         let (jobs, queue) = channel();
-        let shared = Arc::new(Shared { pending: AtomicUsize::new(1), stop_at: OnceLock::new() });
+        let next_number = stored.archive.as_ref().map_or(0, |archive| archive.last()) + 1;
+        let (archive, unchecked) = (stored.archive, Mutex::new(1..next_number));
+        let shared = Arc::new(Shared { archive, pending: AtomicUsize::new(1), unchecked, stop_at: OnceLock::new() });
         let writer = WriterThread::new(files, shared.clone());
-        let thread = thread::Builder::new().name(name).spawn(move || writer.run(stored, &queue))?;
-        Ok(Self { running: Some((jobs, thread)), shared })
+        let thread = thread::Builder::new().name(name).spawn(move || writer.run(&stored.unarchived, &queue))?;
+        Ok(Self { running: Some((jobs, thread)), shared, next_number })
     }
 
-    pub(crate) fn hand_over(&self, job: Job) {
+    /// Queues the job of a batch whose records the store has written.
+    pub(crate) fn hand_over(&mut self, mut job: Job) {
         let Some((jobs, _)) = &self.running else { return (job.then)() };
-        self.shared.pending.fetch_add(job.tasks.len(), Ordering::Relaxed);
+        let next_number = self.shared.archive.as_ref().map_or(0, |archive| archive.last()) + 1;
+        let archived = std::mem::replace(&mut self.next_number, next_number)..next_number;
+        if !archived.is_empty() && self.shared.pending.load(Ordering::Relaxed) > MAX_QUEUED {
+            let mut unchecked = self.shared.unchecked.lock();
+            *unchecked = if unchecked.is_empty() { archived } else { unchecked.start..archived.end };
+            job.tasks.clear();
+        }
+        self.shared.pending.fetch_add(job.tasks.iter().map(Task::weight).sum(), Ordering::Relaxed);
         if jobs.send(job).is_err() {
             // The responses are dropped with the job, so the clients learn that the node stopped.
             error!("the writer thread for decided files has exited");
         }
     }
 
-    /// How many files still have to be written or removed; an unfinished rebuild counts as one.
+    /// About how many files still have to be checked, written or removed; 0 only if there are none.
     pub(crate) fn pending(&self) -> usize {
-        self.shared.pending.load(Ordering::Relaxed)
+        let unchecked = self.shared.unchecked.lock().size_hint().0;
+        unchecked.saturating_add(self.shared.pending.load(Ordering::Relaxed))
     }
 }
 
@@ -96,9 +136,11 @@ impl Drop for FileWriter {
 
 struct WriterThread {
     files: DecidedFiles,
-    /// Lines whose write failed.
-    backlog: VecDeque<Line>,
+    /// Decisions whose write failed.
+    backlog: VecDeque<Decision>,
     rebuild: Option<Rebuild>,
+    /// The next unchecked values of the archive.
+    page: VecDeque<(u64, Decision)>,
     shared: Arc<Shared>,
     /// Whether the last write failed.
     failing: bool,
@@ -107,13 +149,22 @@ struct WriterThread {
 
 impl WriterThread {
     const fn new(files: DecidedFiles, shared: Arc<Shared>) -> Self {
-        Self { files, backlog: VecDeque::new(), rebuild: None, shared, failing: false, warned_at: None }
+        Self {
+            files,
+            backlog: VecDeque::new(),
+            rebuild: None,
+            page: VecDeque::new(),
+            shared,
+            failing: false,
+            warned_at: None,
+        }
     }
 
-    fn run(mut self, stored: Vec<Decision>, queue: &Receiver<Job>) {
-        self.begin_rebuild(stored);
+    fn run(mut self, unarchived: &[Decision], queue: &Receiver<Job>) {
+        self.begin_rebuild(unarchived);
         loop {
-            let job = match (self.backlog.is_empty() && self.rebuild.is_none(), self.failing) {
+            let is_idle = self.backlog.is_empty() && self.rebuild.is_none() && self.shared.unchecked.lock().is_empty();
+            let job = match (is_idle, self.failing) {
                 (true, _) => queue.recv().map_err(RecvTimeoutError::from),
                 (false, true) => queue.recv_timeout(RETRY),
                 (false, false) => queue.recv_timeout(Duration::ZERO),
@@ -127,9 +178,9 @@ impl WriterThread {
         while self.retry_one() || self.step_rebuild() {}
     }
 
-    fn begin_rebuild(&mut self, stored: Vec<Decision>) {
-        let line = |decision: Decision| Line::new(decision.instance, &decision.at, &shown(&decision.value));
-        match self.files.begin_rebuild(stored.into_iter().map(line)) {
+    fn begin_rebuild(&mut self, unarchived: &[Decision]) {
+        let archive = self.shared.archive.clone().map(|archive| archive as Arc<dyn Source>);
+        match self.files.begin_rebuild(unarchived.iter().map(line), archive) {
             Ok(rebuild) => self.rebuild = Some(rebuild),
             Err(error) => {
                 warn!("cannot rebuild the decided files: {error}");
@@ -140,14 +191,16 @@ impl WriterThread {
 
     fn work(&mut self, job: Job) {
         for task in job.tasks {
+            let weight = task.weight();
             match task {
-                Task::Write(line) => {
-                    self.rebuild.iter_mut().for_each(|rebuild| rebuild.skip(&line.instance));
-                    self.write(line);
+                Task::Write(decision) => {
+                    self.rebuild.iter_mut().for_each(|rebuild| rebuild.skip(&decision.instance));
+                    self.write(decision);
                 }
                 Task::Remove(instance) => self.remove(&instance),
                 Task::Clear => self.clear(),
             }
+            self.finish(weight);
         }
         (job.then)();
         _ = (0..REBUILD_STEPS).all(|_| self.step_rebuild());
@@ -155,41 +208,68 @@ impl WriterThread {
 
     fn remove(&mut self, instance: &Instance) {
         self.rebuild.iter_mut().for_each(|rebuild| rebuild.skip(instance));
+        self.page.clear();
         let queued = self.backlog.len();
-        self.backlog.retain(|line| line.instance != *instance);
+        self.backlog.retain(|decision| decision.instance != *instance);
         if let Err(error) = self.files.remove(instance) {
             warn!("cannot remove the decided file of '{instance}': {error}");
         }
-        self.finish(queued - self.backlog.len() + 1);
+        self.finish(queued - self.backlog.len());
     }
 
     fn clear(&mut self) {
         if let Err(error) = self.files.clear() {
             warn!("cannot remove the decided files: {error}");
         }
+        self.page.clear();
         let dropped = std::mem::take(&mut self.backlog).len() + usize::from(self.rebuild.take().is_some());
-        self.finish(dropped + 1);
+        self.finish(dropped);
     }
 
     /// Writes a file or else appends it to the backlog, and returns whether it was written.
-    fn write(&mut self, line: Line) -> bool {
-        let is_written = !self.must_stop() && self.succeeded(self.files.write(slice::from_ref(&line))).is_some();
-        if is_written {
-            self.finish(1);
-        } else {
-            self.backlog.push_back(line);
+    fn write(&mut self, decision: Decision) -> bool {
+        let is_written = !self.must_stop() && self.succeeded(self.files.write(&[line(&decision)])).is_some();
+        if !is_written {
+            self.shared.pending.fetch_add(1, Ordering::Relaxed);
+            self.backlog.push_back(decision);
         }
         is_written
     }
 
     fn retry_one(&mut self) -> bool {
-        self.backlog.pop_front().is_some_and(|line| self.write(line))
+        let Some(decision) = self.backlog.pop_front() else { return false };
+        let is_written = self.write(decision);
+        self.finish(1);
+        is_written
     }
 
-    /// Advances the rebuild by one file, and returns whether it did.
+    /// Checks the file of the next unchecked value of the archive, and returns whether there was one.
+    fn check_archived(&mut self) -> bool {
+        let unchecked = self.shared.unchecked.lock().clone();
+        if unchecked.is_empty() || self.backlog.len() > MAX_QUEUED {
+            return false;
+        }
+        if self.page.front().is_none_or(|(number, _)| *number < unchecked.start) {
+            self.page = self.shared.archive.iter().flat_map(|it| it.decisions_after(unchecked.start - 1)).collect();
+        }
+        let next = self.page.pop_front();
+        let checked = next.as_ref().map_or(unchecked.end, |(number, _)| unchecked.end.min(number + 1));
+        if let Some((_, decision)) = next.filter(|(_, decision)| !self.files.has(&line(decision))) {
+            self.write(decision);
+        }
+        self.shared.unchecked.lock().start = checked;
+        true
+    }
+
+    /// Advances the check of the archive or else the rebuild by one file, and returns whether it did.
     fn step_rebuild(&mut self) -> bool {
-        let may_step = !self.must_stop();
-        let Some(stepped) = self.rebuild.as_mut().filter(|_| may_step).map(Rebuild::step) else { return false };
+        if self.must_stop() {
+            return false;
+        }
+        if self.check_archived() {
+            return true;
+        }
+        let Some(stepped) = self.rebuild.as_mut().map(Rebuild::step) else { return false };
         let has_stepped = self.succeeded(stepped);
         if has_stepped == Some(false) {
             self.rebuild = None;
@@ -222,16 +302,19 @@ impl WriterThread {
 mod tests {
     use std::fs;
 
-    use synod_protocol::types::Value;
+    use synod_protocol::Record;
+    use synod_protocol::types::{NodeId, Value};
+    use synod_store::Store;
+    use synod_store::sqlite::Sqlite;
 
     use super::*;
 
-    fn line(instance: &str) -> Line {
-        Line::new(instance.parse().unwrap(), "now", "5")
+    fn learned(instance: &str) -> Decision {
+        Decision { at: "now".into(), ..stored(instance) }
     }
 
     /// Hands over the tasks, and waits for the response.
-    fn run(writer: &FileWriter, tasks: Vec<Task>) {
+    fn run(writer: &mut FileWriter, tasks: Vec<Task>) {
         let (respond, response) = channel();
         writer.hand_over(Job { tasks, then: Box::new(move || respond.send(()).unwrap()) });
         response.recv_timeout(Duration::from_secs(60)).unwrap();
@@ -255,8 +338,9 @@ mod tests {
         let path = |instance: &str| dir.path().join(format!("{instance}.txt"));
         ["a", "c"].into_iter().for_each(|blocked| fs::create_dir(path(blocked)).unwrap());
         let files = DecidedFiles::open(dir.path()).unwrap();
-        let writer = FileWriter::start(files, vec![stored("a"), stored("b")], "files".into()).unwrap();
-        run(&writer, vec![Task::Write(line("c")), Task::Write(line("d"))]);
+        let stored = Stored { unarchived: vec![stored("a"), stored("b")], archive: None };
+        let mut writer = FileWriter::start(files, stored, "files".into()).unwrap();
+        run(&mut writer, vec![Task::Write(learned("c")), Task::Write(learned("d"))]);
         assert!(path("d").exists());
         wait_until(|| path("b").exists());
         assert_eq!(writer.pending(), 2, "the rebuild, and c");
@@ -267,13 +351,42 @@ mod tests {
     }
 
     #[test]
+    fn files_beyond_the_queue_come_from_the_archive() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut store = Sqlite::open(dir.path(), NodeId::new(1).unwrap()).unwrap();
+        let archive = Some(store.archive());
+        let mut learn = |instance: &str| {
+            let Decision { instance, value, at } = stored(instance);
+            store.write(&[Record::Archive { instance, ballot: "1.1".parse().unwrap(), value }], &at, false).unwrap();
+        };
+        learn("old");
+        let decided = dir.path().join("decided");
+        let files = DecidedFiles::open(&decided).unwrap();
+        files.write(&["old", "stale"].map(|instance| line(&learned(instance)))).unwrap();
+        let mut writer = FileWriter::start(files, Stored { unarchived: Vec::new(), archive }, "files".into()).unwrap();
+        writer.shared.pending.fetch_add(MAX_QUEUED + 1, Ordering::Relaxed);
+        for instance in ["a", "b"] {
+            learn(instance);
+            run(&mut writer, vec![Task::Write(learned(instance))]);
+        }
+        wait_until(|| writer.pending() == MAX_QUEUED + 1);
+        for instance in ["old", "a", "b"] {
+            assert_eq!(
+                fs::read_to_string(decided.join(format!("{instance}.txt"))).unwrap(),
+                "then - Set value to: 5\n"
+            );
+        }
+        assert!(!decided.join("stale.txt").exists());
+    }
+
+    #[test]
     fn a_stop_abandons_the_backlog_and_the_rebuild() {
         let dir = tempfile::tempdir().unwrap();
         let (files, shared) = (DecidedFiles::open(dir.path()).unwrap(), Arc::<Shared>::default());
         shared.stop_at.set(Instant::now()).unwrap();
-        let writer = WriterThread { backlog: [line("a")].into(), ..WriterThread::new(files, shared) };
+        let writer = WriterThread { backlog: [learned("a")].into(), ..WriterThread::new(files, shared) };
         let (_, queue) = channel();
-        writer.run(vec![stored("b")], &queue);
+        writer.run(&[stored("b")], &queue);
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
     }
 }

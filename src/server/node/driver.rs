@@ -17,6 +17,7 @@
 //! warning that the disk is nearly full.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -39,10 +40,8 @@ use synod_protocol::register::Register;
 use synod_protocol::strong::Strong;
 use synod_protocol::strong::snapshots::Due;
 use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
-use synod_protocol::values::shown;
 use synod_protocol::{Effect, Event, Out, Record};
-use synod_store::decided_files::Line;
-use synod_store::{Store, StoreError};
+use synod_store::{Decision, Store, StoreError};
 
 use super::Transport;
 use super::batch_queue::{BatchQueues, Demand};
@@ -54,6 +53,7 @@ use super::snapshot_writer::SnapshotWriter;
 use super::status::{self, Counters, InstanceStatus, RecoveryStatus, StrongStatus};
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
+use crate::rpc::node::STATUS_BYTES;
 
 /// The length of a tick.
 pub const TICK: Duration = Duration::from_millis(10);
@@ -248,6 +248,7 @@ impl Driver {
             self.pass(due);
         }
         self.publish_cluster_id();
+        self.store.check_reads().inspect_err(|error| warn!("stopping after a storage failure: {error}"))?;
         self.perform(due > 0 || stopping)?;
         self.check_disk_space()?;
         if let Some(due) = self.host.strong_mut().and_then(Strong::take_due) {
@@ -299,12 +300,13 @@ impl Driver {
         }
     }
 
-    /// The driver can use commands unless the log is still writing a batch, and reads unless it is still confirming; at
-    /// a tick it takes both. See [`super::batch_queue`].
+    /// The driver can use commands unless the log is still writing a batch, and reads unless it is still confirming, and
+    /// proposals unless a batch of them is in flight; at a tick it takes all. See [`super::batch_queue`].
     fn demand(&self, ticked: bool) -> Demand {
         let log = self.host.strong().map(Strong::log);
         let commands = ticked || !log.is_some_and(Log::is_writing);
-        Demand { commands, reads: ticked || !log.is_some_and(Log::is_confirming) }
+        let reads = ticked || !log.is_some_and(Log::is_confirming);
+        Demand { commands, reads, proposals: ticked || !self.host.paxos().is_batch_in_flight() }
     }
 
     fn ticks_due(&mut self) -> u32 {
@@ -525,8 +527,8 @@ impl Driver {
             }
             Event::Decided { instance, value, .. } => {
                 counters.decisions += 1;
-                let line = Line::new(instance, &local_time(), &shown(&value));
-                actions.push(Action::Write(Task::Write(line)));
+                // The time is that of the transaction.
+                actions.push(Action::Write(Task::Write(Decision { instance, value, at: String::new() })));
             }
             Event::Restarted { generation } => {
                 info!("restarted in generation {generation}");
@@ -584,8 +586,13 @@ impl Driver {
         if !records.is_empty() {
             self.counters.batches += 1;
             self.counters.records += records.len() as u64;
-            let began = Instant::now();
-            match self.store.write(&records, &local_time(), saves) {
+            let (began, at) = (Instant::now(), local_time());
+            for task in &mut self.tasks {
+                if let Task::Write(decision) = task {
+                    decision.at.clone_from(&at);
+                }
+            }
+            match self.store.write(&records, &at, saves) {
                 Ok(()) => {}
                 Err(error @ StoreError::NoRoom { .. }) => {
                     later.extend(last);
@@ -641,9 +648,13 @@ impl Driver {
     /// The state now, with at most `limit` instances, beginning with `from`.
     fn snapshot(&self, from: Option<&Instance>, limit: usize) -> status::Snapshot {
         let paxos = self.host.paxos();
-        let all = paxos.instances();
-        let first = from.cloned().map_or(std::ops::Bound::Unbounded, std::ops::Bound::Included);
-        let instances = all.range((first, std::ops::Bound::Unbounded)).take(limit);
+        let instances = paxos.states_from(from.map_or(Unbounded, |from| Included(from.as_str()))).take(limit);
+        let mut bytes = 0;
+        let instances = instances.take_while(|(_, state)| {
+            let fits = bytes <= STATUS_BYTES;
+            bytes += state.weight();
+            fits
+        });
         let (acceptors, cluster) = (self.host.acceptors(), self.host.cluster());
         let are_known = cluster.view.is_some() || cluster.initial.is_some() || self.host.decides();
         status::Snapshot {
@@ -651,13 +662,9 @@ impl Driver {
             restarts: self.host.restarts(),
             resets: self.host.resets(),
             instances: instances
-                .map(|(instance, state)| InstanceStatus {
-                    instance: instance.clone(),
-                    state: state.clone(),
-                    proposing: paxos.running_ballot(instance),
-                })
+                .map(|(instance, state)| InstanceStatus { proposing: paxos.running_ballot(&instance), instance, state })
                 .collect(),
-            instances_total: all.len(),
+            instances_total: paxos.instance_count(),
             decided_total: paxos.decided_count(),
             ballots_running: paxos.running(),
             disk: self.disk_space.shown(),

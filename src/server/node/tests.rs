@@ -26,7 +26,7 @@ use tempfile::TempDir;
 
 use super::batch_queue::{BatchQueue, BatchQueues};
 use super::combining_queue::CombiningQueue;
-use super::decided_files::FileWriter;
+use super::decided_files::{FileWriter, Stored};
 use super::driver::Driver;
 use super::input::{Completion, Input};
 use super::snapshot_writer::SnapshotWriter;
@@ -109,7 +109,7 @@ impl Alone {
         let ring = Arc::new(Ring::new(false));
         let peers = Peers::start(id, &BTreeMap::new(), &Calling::plain(PATIENCE), inputs.clone(), (1, ring.clone()));
         let file_writer =
-            FileWriter::start(DecidedFiles::open(dir.path()).unwrap(), Vec::new(), "files".to_owned()).unwrap();
+            FileWriter::start(DecidedFiles::open(dir.path()).unwrap(), Stored::default(), "files".to_owned()).unwrap();
         // The rebuild of an empty directory counts as a pending file.
         let deadline = Instant::now() + PATIENCE;
         while file_writer.pending() > 0 {

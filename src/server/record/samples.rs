@@ -13,7 +13,7 @@ use synod_protocol::eventual::state::{Operation, Stamp};
 use synod_protocol::log::entries::{Command, Entry};
 use synod_protocol::log::members::{Change, ChangeRefusal, Membership};
 use synod_protocol::log::{Beginning, Holding, Message as Log, Piece};
-use synod_protocol::paxos::{Message as Paxos, learner};
+use synod_protocol::paxos::{Batch, Message as Paxos, learner};
 use synod_protocol::recovery::Message as Recovery;
 use synod_protocol::recovery::message::{self, Inquiry, InquiryResponse, Page};
 use synod_protocol::recovery::state::{BootId, Part};
@@ -36,6 +36,23 @@ fn value() -> Value {
     Value::new("<string>a &lt; b</string>")
 }
 
+/// A batch with every message that can be in one.
+fn batch() -> Paxos {
+    let (instance, ballot) = (Instance::default, ballot());
+    let fast = Ballot { round: 0, node: NodeId::GUEST };
+    Paxos::Batch(Batch(vec![
+        Paxos::Prepare { instance: instance(), ballot },
+        Paxos::Promise { instance: instance(), ballot, accepted: None },
+        Paxos::Promise { instance: instance(), ballot, accepted: Some((fast, value())) },
+        Paxos::Accept { instance: instance(), ballot, value: value() },
+        Paxos::Accepted { instance: instance(), ballot },
+        Paxos::Reject { instance: instance(), ballot: fast, promised: ballot },
+        Paxos::Commit { instance: instance(), ballot, value: value() },
+        Paxos::Offer { instance: instance(), ballot: fast, value: value(), tag: u64::MAX },
+        Paxos::Vote { instance: instance(), tag: 1, accepted: true },
+    ]))
+}
+
 /// The messages of single-decree Paxos that are calls.
 pub(crate) fn paxos() -> Vec<Message> {
     let (instance, ballot, value) = (Instance::default(), ballot(), value());
@@ -43,13 +60,15 @@ pub(crate) fn paxos() -> Vec<Message> {
     let open = vec![instance.clone(), named.clone()];
     let asks = [
         learner::Ask::default(),
-        learner::Ask { life: Some(u64::MAX >> 1), after: 4, count: 9, digest: u64::MAX >> 2, open },
+        learner::Ask { life: Some(u64::MAX >> 1), after: 4, count: 9, digest: u64::MAX >> 2, open, ..<_>::default() },
+        learner::Ask { after_digest: Some(3), prefixes: vec![(5, 1 << 40)], batches: true, ..<_>::default() },
     ];
     let messages = [
         Paxos::Prepare { instance: instance.clone(), ballot },
         Paxos::Prepare { instance: named.clone(), ballot },
         Paxos::Accept { instance: named.clone(), ballot, value: value.clone() },
         Paxos::Commit { instance, ballot, value },
+        batch(),
     ];
     messages.into_iter().chain(asks.map(Paxos::Learn)).map(Message::from).collect()
 }
@@ -65,7 +84,8 @@ pub(crate) fn paxos_answers() -> Vec<(Message, Message)> {
     let promise = |accepted| Paxos::Promise { instance: instance.clone(), ballot, accepted };
     let known = learner::Known { instance: instance.clone(), ballot, value: value.clone() };
     let (decided, accepted) = (vec![known.clone()], vec![known]);
-    let learned = learner::Answer { life: 5, upto: 6, more: true, decided, accepted };
+    let learned = learner::Answer { life: 5, upto: 6, more: true, decided, accepted, ..<_>::default() };
+    let archived = learner::Answer { upto_digest: Some(1 << 40), batches: true, ..<_>::default() };
     let pairs = [
         (prepare.clone(), promise(None)),
         (prepare.clone(), promise(Some((ballot, value)))),
@@ -75,6 +95,8 @@ pub(crate) fn paxos_answers() -> Vec<(Message, Message)> {
         (commit, Paxos::Committed { instance: instance.clone(), ballot }),
         (Paxos::Learn(learner::Ask::default()), Paxos::Learned(learner::Answer::default())),
         (Paxos::Learn(learner::Ask::default()), Paxos::Learned(learned)),
+        (Paxos::Learn(learner::Ask::default()), Paxos::Learned(archived)),
+        (batch(), batch()),
     ];
     pairs.map(|(asked, answer)| (asked.into(), answer.into())).into()
 }
@@ -208,7 +230,9 @@ fn log_pieces() -> Vec<Message> {
 fn recovery() -> Vec<Message> {
     let life = BootId { incarnation: 5 << 32, start: 3, nonce: u64::MAX >> 1, progress: 900 };
     let (incarnation, ballot) = (life.incarnation, ballot());
-    let told = |part, page| Recovery::Told(InquiryResponse { part, incarnation, after: None, page, referral: None });
+    let told = |part, page| {
+        Recovery::Told(InquiryResponse { part, incarnation, after: None, page, learned: None, referral: None })
+    };
     let held = Timestamped { timestamp: Timestamp { counter: 3, node: node() }, value: value() };
     let (accepted, decided) = (Some((ballot, value())), Some((ballot, value())));
     let known = InstanceState { promised: Some(ballot), accepted, is_inherited: false, decided };
@@ -218,8 +242,14 @@ fn recovery() -> Vec<Message> {
     let holds = Holding { accepted: None, length: 0, committed: 0 };
     let no_log = message::Log { promised: None, holds, hash: 0, members: None, previous: None };
     let last = Page::Single { rows: vec![], more: false };
-    let last =
-        InquiryResponse { part: Part::Single, incarnation, after: Some("x".into()), page: Some(last), referral: None };
+    let last = InquiryResponse {
+        part: Part::Single,
+        incarnation,
+        after: Some("x".into()),
+        page: Some(last),
+        learned: None,
+        referral: None,
+    };
     let referral = Some(Box::new(message::Referral { members: members(), initial: members(), is_unused: false }));
     let messages = [
         Recovery::Blank,
@@ -227,8 +257,8 @@ fn recovery() -> Vec<Message> {
         Recovery::Memory { blank: false, life: None, initial: None },
         Recovery::Remember { life, progress: 1000 },
         Recovery::Progress { batches: 7 },
-        Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None }),
-        Recovery::Inquire(Inquiry { part: Part::Register, incarnation, after: Some("name".into()) }),
+        Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None, learn: None }),
+        Recovery::Inquire(Inquiry { part: Part::Register, incarnation, after: Some("name".into()), learn: None }),
         told(Part::Single, Some(Page::Single { rows, more: true })),
         Recovery::Told(last),
         told(Part::Register, Some(Page::Held { rows: vec![("r".into(), held)], more: false })),
@@ -236,7 +266,23 @@ fn recovery() -> Vec<Message> {
         told(Part::Log, Some(Page::Log(Box::new(no_log)))),
         told(Part::Board, Some(Page::Nothing)),
         told(Part::Overlay, None),
-        Recovery::Told(InquiryResponse { part: Part::Log, incarnation, after: None, page: None, referral }),
+        Recovery::Told(InquiryResponse {
+            part: Part::Log,
+            incarnation,
+            after: None,
+            page: None,
+            learned: None,
+            referral,
+        }),
+        Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None, learn: Some(Box::default()) }),
+        Recovery::Told(InquiryResponse {
+            part: Part::Single,
+            incarnation,
+            after: None,
+            page: None,
+            learned: Some(Box::default()),
+            referral: None,
+        }),
     ];
     messages.map(Message::from).into()
 }

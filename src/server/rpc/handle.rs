@@ -106,6 +106,7 @@ impl Handle {
         let queue = match ask {
             Ask::Command { .. } => Some(&self.batch_queues.commands),
             Ask::Read | Ask::Renew { .. } => Some(&self.batch_queues.reads),
+            Ask::Propose(_) => Some(&self.batch_queues.proposals),
             _ => None,
         };
         let input = Input::Ask { ask, deadline_ticks, end };

@@ -34,7 +34,7 @@ pub use self::local::LocalSocket;
 use self::local::SocketFile;
 use crate::node::batch_queue::BatchQueues;
 use crate::node::combining_queue::CombiningQueue;
-use crate::node::decided_files::FileWriter;
+use crate::node::decided_files::{FileWriter, Stored};
 use crate::node::driver::Driver;
 use crate::node::input::Input;
 use crate::node::snapshot_writer::SnapshotWriter;
@@ -203,13 +203,15 @@ impl Node {
         begun.extend(begins);
         let start = identity::Start { contacts: &contacts, joins: join, was_empty, is_owned_lab };
         begun.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
+        begun.extend(durable.archiving().filter(|_| paxos.archive && !lab).inspect(|record| durable.apply(record)));
         store.write(&begun, "", true)?;
         let contacts = identity::without_claim(id, contacts, &durable);
         debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
         let file_writer = if decided_files {
             let files =
                 DecidedFiles::open(&data.join("decided")).map_err(io("creating the directory of decided files"))?;
-            FileWriter::start(files, store.decisions()?, format!("{id} files"))
+            let stored = Stored { unarchived: store.unarchived_decisions()?, archive: Some(store.archive()) };
+            FileWriter::start(files, stored, format!("{id} files"))
                 .map_err(io("starting the writer of the decided files"))?
         } else {
             FileWriter::default()

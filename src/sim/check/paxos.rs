@@ -11,6 +11,7 @@ use rand_pcg::Pcg64Mcg;
 use synod_protocol::ask::{Ask, Done};
 use synod_protocol::durable::{Durable, InstanceState};
 use synod_protocol::host::{Host, Sender};
+use synod_protocol::paxos::fast_ballot::is_fast;
 use synod_protocol::paxos::{Message, Outcome, Proposal};
 use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::{Part, Record as Memories};
@@ -45,6 +46,9 @@ mod rule {
 
 /// Limits the instances of a run, so that every node has room for all.
 const MOST_TURNS: u64 = 20;
+
+/// The members of these runs never change.
+const FAST_BALLOT: Ballot = Ballot { round: 0, node: NodeId::GUEST };
 
 type InstanceKey = (u64, Instance);
 
@@ -113,10 +117,9 @@ impl Paxos {
 
     /// A node considers a value chosen, or says so.
     fn decided(&mut self, node: NodeId, generation: u64, instance: &Instance, value: &Value) -> Verdict {
-        let majority = self.members.majority();
-        let watched = self.instance_record(generation, instance);
+        let watched = self.instance_records.entry((generation, instance.clone())).or_default();
         if watched.chosen.is_none() {
-            watched.chosen_by_word(value, majority)?;
+            watched.chosen_by_word(value, &self.members)?;
         }
         let chosen = &watched.chosen;
         ensure(chosen.as_ref() == Some(value), rule::COMMITTED, || {
@@ -127,7 +130,7 @@ impl Paxos {
     /// A node starts a ballot.
     fn proposing(&mut self, who: NodeIdentity, host: &Host, instance: &Instance, ballot: Ballot) -> Verdict {
         self.tally.ballots += 1;
-        if self.unaware.contains(&who.node) {
+        if self.unaware.contains(&who.node) || is_fast(ballot) {
             return Ok(());
         }
         let accepted = host.paxos().remembered(instance).and_then(|state| state.accepted.clone());
@@ -145,6 +148,9 @@ impl Paxos {
 
     /// The receivers of a promise may rely on it, so it must be on disk; from now on it binds the node.
     fn tell(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
+        if self.held(who.node, who.generation, instance).is_archived {
+            return Ok(());
+        }
         let saved = on_disk(disk, who, instance).map(|state| state.and_then(|state| state.promised));
         ensure(saved.is_none_or(|saved| saved >= Some(ballot)), rule::SAVED_FIRST, || {
             format!("{instance}: {} reports a promise of {ballot} with {} on disk", who.node, shown(saved.flatten()))
@@ -156,6 +162,9 @@ impl Paxos {
 
     /// The same for an acceptance.
     fn tell_accepted(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
+        if self.held(who.node, who.generation, instance).is_archived {
+            return Ok(());
+        }
         let accepted = |state: &InstanceState| state.accepted.as_ref().map(|(ballot, _)| *ballot);
         let saved = on_disk(disk, who, instance).map(|state| state.and_then(accepted));
         ensure(saved.is_none_or(|saved| saved >= Some(ballot)), rule::SAVED_FIRST, || {
@@ -166,6 +175,40 @@ impl Paxos {
             )
         })?;
         self.tell(who, instance, ballot, disk)
+    }
+
+    fn sent_part(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
+        match message {
+            Message::Prepare { instance, ballot } => {
+                self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default().is_out = true;
+                self.tell(who, instance, *ballot, disk)
+            }
+            Message::Promise { instance, ballot, accepted } => {
+                if let Some((accepted, _)) = accepted {
+                    self.tell_accepted(who, instance, *accepted, disk)?;
+                }
+                self.tell(who, instance, *ballot, disk)
+            }
+            Message::Accepted { instance, ballot } => self.tell_accepted(who, instance, *ballot, disk),
+            Message::Reject { instance, promised, .. } => self.tell(who, instance, *promised, disk),
+            Message::Commit { instance, value, .. } => self.decided(who.node, who.generation, instance, value),
+            Message::Learned(answer) => {
+                for known in &answer.decided {
+                    self.decided(who.node, who.generation, &known.instance, &known.value)?;
+                }
+                answer
+                    .accepted
+                    .iter()
+                    .try_for_each(|known| self.tell_accepted(who, &known.instance, known.ballot, disk))
+            }
+            Message::Vote { instance, accepted: true, .. } => self.tell_accepted(who, instance, FAST_BALLOT, disk),
+            Message::Accept { .. }
+            | Message::Committed { .. }
+            | Message::Learn(_)
+            | Message::Offer { .. }
+            | Message::Vote { .. }
+            | Message::Batch(_) => Ok(()),
+        }
     }
 
     fn outcome(&mut self, who: NodeIdentity, request: RequestId, outcome: &Outcome) -> Verdict {
@@ -284,26 +327,32 @@ impl Subject for Paxos {
     }
 
     fn heard(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
-        let HostMessage::Paxos(Message::Promise { instance, ballot, accepted }) = message else { return };
-        // A promise that contains the same ballot or a later one answers a duplicated Prepare.
-        if sender.generation != Some(who.generation)
-            || accepted.as_ref().is_some_and(|(accepted, _)| accepted >= ballot)
-        {
-            return;
-        }
-        let run = self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default();
-        if ballot.node == who.node && run.started_in == Some(who.starts) && run.value.is_none() {
-            run.promises.entry(sender.from).or_insert_with(|| accepted.clone());
+        for message in parts(message).iter().filter(|_| sender.generation == Some(who.generation)) {
+            let Message::Promise { instance, ballot, accepted } = message else { continue };
+            // A promise that contains the same ballot or a later one answers a duplicated Prepare.
+            if accepted.as_ref().is_some_and(|(accepted, _)| accepted >= ballot) {
+                continue;
+            }
+            let run = self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default();
+            if ballot.node == who.node && run.started_in == Some(who.starts) && run.value.is_none() {
+                run.promises.entry(sender.from).or_insert_with(|| accepted.clone());
+            }
         }
     }
 
     fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
+        let majority = self.members.majority();
         match effect {
             Effect::Notify(Event::Proposing { instance, ballot }) => self.proposing(who, host, instance, *ballot),
-            Effect::Send { message: HostMessage::Paxos(Message::Accept { instance, ballot, value }), .. } => {
-                let majority = self.members.majority();
-                self.instance_record(who.generation, instance).accept(who.node, *ballot, value, majority)
-            }
+            Effect::Send { message, .. } => parts(message).iter().try_for_each(|message| match message {
+                Message::Accept { instance, ballot, value } => {
+                    self.instance_record(who.generation, instance).accept(who.node, *ballot, value, majority)
+                }
+                Message::Offer { instance, value, .. } => {
+                    self.instance_record(who.generation, instance).offer(who.node, value)
+                }
+                _ => Ok(()),
+            }),
             _ => Ok(()),
         }
     }
@@ -324,7 +373,10 @@ impl Subject for Paxos {
             }
             match walk.next_if(|(held, _)| *held == instance) {
                 Some((_, held)) => held.step(who.node, instance, state)?,
-                None => new.push((instance.clone(), Held { promised: state.promised, ..Held::default() })),
+                None => new.push((
+                    instance.clone(),
+                    Held { promised: state.promised, is_archived: state.is_archived(), ..Held::default() },
+                )),
             }
         }
         walk.try_for_each(|rest| Held::gone(who.node, Some(rest)))?;
@@ -340,7 +392,6 @@ impl Subject for Paxos {
 
     /// A durable acceptance counts, even if no other node learns of it.
     fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
-        let majority = self.members.majority();
         for (generation, record) in records {
             match record {
                 Record::Promise { instance, ballot } => {
@@ -353,9 +404,13 @@ impl Subject for Paxos {
                     if held.saved_acceptance.as_ref().is_none_or(|(saved, _)| saved < ballot) {
                         held.saved_acceptance = Some((*ballot, value.clone()));
                     }
-                    self.instance_record(*generation, instance).accepted(node, *ballot, value, majority)?;
+                    // No proposer counts this vote, and the recovery replaces it.
+                    if !(is_fast(*ballot) && self.unaware.contains(&node)) {
+                        let record = self.instance_records.entry((*generation, instance.clone())).or_default();
+                        record.accepted(node, *ballot, value, &self.members)?;
+                    }
                 }
-                Record::Decide { instance, value, .. } => {
+                Record::Decide { instance, value, .. } | Record::Archive { instance, value, .. } => {
                     self.held(node, *generation, instance).saved_decision = true;
                     self.decided(node, *generation, instance, value)?;
                 }
@@ -365,43 +420,20 @@ impl Subject for Paxos {
                 Record::Inherit { instance, ballot, value } => {
                     let held = self.held(node, *generation, instance);
                     held.saved_promise = held.saved_promise.max(Some(*ballot));
-                    if held.saved_acceptance.as_ref().is_none_or(|(saved, _)| saved < ballot) {
-                        held.saved_acceptance = Some((*ballot, value.clone()));
-                    }
+                    held.saved_acceptance = Some((*ballot, value.clone()));
                 }
-                Record::Restart { .. } | Record::Log(_) | Record::Recovery(_) | Record::Registered(_) => {}
+                Record::Cursor { .. }
+                | Record::Restart { .. }
+                | Record::Log(_)
+                | Record::Recovery(_)
+                | Record::Registered(_) => {}
             }
         }
         Ok(())
     }
 
     fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
-        let HostMessage::Paxos(message) = message else { return Ok(()) };
-        match message {
-            Message::Prepare { instance, ballot } => {
-                self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default().is_out = true;
-                self.tell(who, instance, *ballot, disk)
-            }
-            Message::Promise { instance, ballot, accepted } => {
-                if let Some((accepted, _)) = accepted {
-                    self.tell_accepted(who, instance, *accepted, disk)?;
-                }
-                self.tell(who, instance, *ballot, disk)
-            }
-            Message::Accepted { instance, ballot } => self.tell_accepted(who, instance, *ballot, disk),
-            Message::Reject { instance, promised, .. } => self.tell(who, instance, *promised, disk),
-            Message::Commit { instance, value, .. } => self.decided(who.node, who.generation, instance, value),
-            Message::Learned(answer) => {
-                for known in &answer.decided {
-                    self.decided(who.node, who.generation, &known.instance, &known.value)?;
-                }
-                answer
-                    .accepted
-                    .iter()
-                    .try_for_each(|known| self.tell_accepted(who, &known.instance, known.ballot, disk))
-            }
-            Message::Accept { .. } | Message::Committed { .. } | Message::Learn(_) => Ok(()),
-        }
+        parts(message).iter().try_for_each(|message| self.sent_part(who, message, disk))
     }
 
     fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
@@ -440,9 +472,11 @@ impl Subject for Paxos {
             self.unaware.insert(node);
         }
         self.generations.insert(node, disk.generation);
-        for run in self.instance_records.values_mut().flat_map(|watched| watched.ballots.iter_mut()) {
-            let (ballot, run) = run;
-            run.accepted_by.remove(&node);
+        for offer in self.instance_records.values_mut().flat_map(|watched| watched.offers.values_mut()) {
+            offer.held.remove(&node);
+        }
+        for (ballot, run) in self.instance_records.values_mut().flat_map(|watched| watched.ballots.iter_mut()) {
+            run.acceptances.held.remove(&node);
             if ballot.node == node && run.value.is_none() {
                 (run.is_out, run.started_in) = (false, None);
             }
@@ -451,7 +485,9 @@ impl Subject for Paxos {
 
     fn crashed(&mut self, node: NodeId) {
         let lives = self.nodes.iter_mut().filter(|((of, _), _)| *of == node);
-        lives.flat_map(|(_, held)| held.values_mut()).for_each(|held| held.promised = None);
+        lives
+            .flat_map(|(_, held)| held.values_mut())
+            .for_each(|held| (held.promised, held.is_archived) = (None, false));
         self.requests.retain(|_, (at, _, _)| *at != node);
     }
 
@@ -470,7 +506,7 @@ impl Subject for Paxos {
             let holds = promised >= held.saved_promise
                 && (accepted == saved || accepted.map(|(ballot, _)| ballot) > saved.map(|(ballot, _)| ballot))
                 && decided >= held.saved_decision;
-            ensure(holds, rule::KEPT, || {
+            ensure(holds || state.is_some_and(InstanceState::is_archived), rule::KEPT, || {
                 let [promised, saved_promise] = [promised, held.saved_promise].map(shown);
                 let acceptance = |(ballot, value): &(Ballot, Value)| format!("{value} in {ballot}");
                 let [accepted, saved_acceptance] = [accepted, saved].map(|accepted| shown(accepted.map(acceptance)));
@@ -505,4 +541,9 @@ impl Subject for Paxos {
 /// The state of an instance on disk; `None` if the disk has moved on to another generation.
 fn on_disk<'a>(disk: &'a Durable, who: NodeIdentity, instance: &Instance) -> Option<Option<&'a InstanceState>> {
     (disk.generation == who.generation).then(|| disk.instances.get(instance))
+}
+
+/// The Paxos messages in a message.
+fn parts(message: &HostMessage) -> &[Message] {
+    if let HostMessage::Paxos(message) = message { message.parts() } else { &[] }
 }

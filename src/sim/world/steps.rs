@@ -84,9 +84,12 @@ impl World {
         Ok(())
     }
 
-    /// Without a replicated log nothing waits for the end of a batch.
+    /// Without a replicated log, only a production node has messages that wait for the end of a batch.
     fn ends_batch(&mut self, is_tick: bool) -> bool {
-        self.replicated.is_some_and(|Replicated { batch, .. }| is_tick || self.wires.random_range(0..batch) == 0)
+        match self.replicated {
+            Some(Replicated { batch, .. }) => is_tick || self.wires.random_range(0..batch) == 0,
+            None => !self.is_lab && (is_tick || !self.steps.is_multiple_of(3)),
+        }
     }
 
     /// Processes the effects of a step, and the node's messages to itself. Returns the number of effects. The first

@@ -37,7 +37,7 @@ pub(crate) fn who_has_forgotten_a_part_tells_nothing_of_it() {
             forgotten: forgotten.then_some(Part::Single).into_iter().collect(),
             ..DurableState::default()
         };
-        let inquiry = Inquiry { part: Part::Single, incarnation: LOST, after: None };
+        let inquiry = Inquiry { part: Part::Single, incarnation: LOST, after: None, learn: None };
         match answered(memory, Memories::Inquire(inquiry)) {
             Some(Memories::Told(told)) => assert_eq!(told.page.is_none(), forgotten),
             other => panic!("{other:?}"),
@@ -182,8 +182,14 @@ pub(crate) fn answers_of_before_a_loss_do_not_count() {
         [(Part::Single, Page::Single { rows: Vec::new(), more: false }), (Part::Log, Page::Log(Box::new(nothing)))];
     for (part, page) in pages {
         let (mut host, _) = asking(5, &[part]);
-        let told =
-            Memories::Told(InquiryResponse { part, incarnation: 0, after: None, page: Some(page), referral: None });
+        let told = Memories::Told(InquiryResponse {
+            part,
+            incarnation: 0,
+            after: None,
+            page: Some(page),
+            learned: None,
+            referral: None,
+        });
         for (sender, is_enough) in
             [((2, 0, false), false), ((3, 0, true), false), ((4, 0, true), false), ((2, LOST, false), true)]
         {
@@ -215,6 +221,7 @@ pub(crate) fn a_repair_that_finds_no_room_asks_again() {
         incarnation: 0,
         after: None,
         page,
+        learned: None,
         referral: None,
     }));
     let accept = |count| {
@@ -293,6 +300,7 @@ fn who_has_forgotten_its_log_asks_the_members_before_an_unknown_change_too() {
             incarnation: 0,
             after: None,
             page: Some(Page::Log(log)),
+            learned: None,
             referral: None,
         };
         effects(&mut host, |host, out| host.on_message(of(from, host.generation()), Memories::Told(told).into(), out));
@@ -326,6 +334,7 @@ pub(crate) fn a_third_member_is_asked_until_its_removal_is_chosen() {
                 incarnation: 0,
                 after: None,
                 page: Some(Page::Log(Box::new(log))),
+                learned: None,
                 referral: None,
             };
             effects(&mut recovering, |host, out| {

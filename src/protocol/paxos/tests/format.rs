@@ -32,6 +32,9 @@ pub(super) fn parts(message: &HostMessage) -> (&'static str, Option<&Instance>, 
             Message::Committed { instance, ballot } => ("Committed", Some(instance), Some(*ballot)),
             Message::Learn(_) => ("Learn", None, None),
             Message::Learned(_) => ("Learned", None, None),
+            Message::Offer { instance, ballot, .. } => ("Offer", Some(instance), Some(*ballot)),
+            Message::Vote { instance, .. } => ("Vote", Some(instance), None),
+            Message::Batch(_) => ("Batch", None, None),
         },
     }
 }
@@ -82,6 +85,8 @@ pub(super) fn record(record: &Record) -> String {
         Record::Promise { instance, ballot } => format!("{}promise {ballot}", label(instance)),
         Record::Accept { instance, ballot, value } => format!("{}acceptance {ballot} '{value}'", label(instance)),
         Record::Decide { instance, ballot, value } => format!("{}decision '{value}' in {ballot}", label(instance)),
+        Record::Archive { instance, ballot, value } => format!("{}archived '{value}' in {ballot}", label(instance)),
+        Record::Cursor { peer, cursor } => format!("cursor {} of {peer}", cursor.number),
         Record::Restart { restarts } => format!("restart {restarts}"),
         Record::Generation { generation, followed } => {
             format!("generation {generation}{}", if *followed { ", followed" } else { "" })

@@ -73,7 +73,7 @@ fn a_long_list_comes_in_pages() {
 #[test]
 fn a_number_counts_in_one_life_of_the_peer_only() {
     let mut teacher = knowing(3, 1);
-    let ask = |life, after| Message::Learn(Ask { life, after, count: 0, digest: 0, open: Vec::new() });
+    let ask = |life, after| Message::Learn(Ask { life, after, ..Ask::default() });
     let page = |effects: Vec<Effect>| match said(effects).pop() {
         Some(Message::Learned(answer)) => answer,
         other => panic!("{other:?}"),
@@ -188,7 +188,7 @@ fn open_instances_are_answered() {
     durable.apply(&accept(2));
     durable.apply(&Record::Decide { instance: named(2), ballot: ballot("2.8001"), value: value("A") });
     let mut paxos = first_of(3, durable);
-    let read = Ask { count: 0, digest: 1, life: None, after: 0, open: (0..4).map(named).collect() };
+    let read = Ask { digest: 1, open: (0..4).map(named).collect(), ..Ask::default() };
     let Some(Message::Learned(answer)) = said(step(&mut paxos, 8001, Message::Learn(read))).pop() else {
         panic!("no answer")
     };

@@ -237,6 +237,7 @@ fn cluster(args: &mut Args<'_>) -> Fallible<PaxosCluster> {
         max_instances: key(args, "max-instances")?.unwrap_or(defaults.max_instances),
         thrifty: key(args, "thrifty")?.unwrap_or(defaults.thrifty),
         finish_ticks: key(args, "finish")?,
+        ..defaults
     };
     let mut cluster = PaxosCluster::of(key(args, "nodes")?.unwrap_or(3), options, key(args, "seed")?.unwrap_or(1));
     cluster.adapter.sends_learn = learn_ticks.is_some();

@@ -36,6 +36,7 @@ kinds! {
     Message::Paxos(Paxos::Committed { .. }),
     Message::Paxos(Paxos::Learn(_)),
     Message::Paxos(Paxos::Learned(_)),
+    Message::Paxos(Paxos::Batch(_) | Paxos::Offer { .. } | Paxos::Vote { .. }),
     Message::Log(Log::Prepare { .. }),
     Message::Log(Log::Promise { .. }),
     Message::Log(Log::Reject { .. }),

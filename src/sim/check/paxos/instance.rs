@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_protocol::durable::InstanceState;
+use synod_protocol::paxos::fast_ballot::is_fast;
+use synod_protocol::quorum::Members;
 use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 
 use super::{Verdict, ensure, rule, shown};
@@ -15,6 +17,8 @@ pub(super) struct InstanceRecord {
     /// The values whose clients were told that they are definitely not chosen.
     pub(super) refused: BTreeSet<Value>,
     pub(super) ballots: BTreeMap<Ballot, Run>,
+    /// The values of the fast ballot.
+    pub(super) offers: BTreeMap<Value, Acceptances>,
     pub(super) chosen: Option<Value>,
 }
 
@@ -29,6 +33,8 @@ pub(super) struct Held {
     pub(super) saved_promise: Option<Ballot>,
     pub(super) saved_acceptance: Option<(Ballot, Value)>,
     pub(super) saved_decision: bool,
+    /// Whether it has archived the chosen value in its present life. Its promises then no longer matter.
+    pub(super) is_archived: bool,
     /// Whether it has told a client which value is chosen.
     pub(super) answered: bool,
 }
@@ -44,15 +50,31 @@ pub(super) struct Run {
     pub(super) promises: BTreeMap<NodeId, Option<(Ballot, Value)>>,
     /// Its value, once an Accept was emitted.
     pub(super) value: Option<Value>,
-    pub(super) accepted_by: BTreeSet<NodeId>,
-    /// The same, with nodes that have lost their acceptance since: the owner may have counted them before.
-    pub(super) ever_accepted: BTreeSet<NodeId>,
+    pub(super) acceptances: Acceptances,
+}
+
+/// The nodes that have durably accepted a proposal.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Acceptances {
+    pub(super) held: BTreeSet<NodeId>,
+    /// The same, with nodes that have lost their acceptance since: the proposer may have counted them before.
+    ever: BTreeSet<NodeId>,
+}
+
+impl Acceptances {
+    /// Returns how many nodes hold the proposal now.
+    fn add(&mut self, node: NodeId) -> usize {
+        self.held.insert(node);
+        self.ever.insert(node);
+        self.held.len()
+    }
 }
 
 impl Held {
     /// The node's promise must never decrease, nor be lower than one that it has sent.
     pub(super) fn step(&mut self, node: NodeId, instance: &Instance, state: &InstanceState) -> Verdict {
-        ensure(self.promised.max(self.told) <= state.promised, rule::PROMISE_FALLS, || {
+        self.is_archived = state.is_archived();
+        ensure(self.is_archived || self.promised.max(self.told) <= state.promised, rule::PROMISE_FALLS, || {
             let [had, has] = [self.promised.max(self.told), state.promised].map(shown);
             format!("{instance}: {node} had promised {had}, but now its promise is {has}")
         })?;
@@ -68,7 +90,8 @@ impl Held {
 
 impl InstanceRecord {
     /// Invariant P2c: when the Accept is emitted, the owner must have promises from a majority, and the value must be
-    /// that of the highest ballot accepted among them, or a client's if there is none.
+    /// that of the highest ballot accepted among them, or a client's if there is none. Further promises may arrive while
+    /// the Accept waits for its batch.
     pub(super) fn accept(&mut self, node: NodeId, ballot: Ballot, value: &Value, majority: usize) -> Verdict {
         let run = self.ballots.entry(ballot).or_default();
         if run.value.as_ref() == Some(value) {
@@ -77,7 +100,7 @@ impl InstanceRecord {
         ensure(ballot.node == node, rule::ONE_OWNER, || format!("{node} sends Accept({ballot}, {value})"))?;
         // In a cluster of one, no other node learns of a record for which the disk had no room, so the node may start
         // the ballot again.
-        let unheard = majority == 1 && run.accepted_by.is_empty();
+        let unheard = majority == 1 && run.acceptances.held.is_empty();
         ensure(run.value.is_none() || unheard, rule::ONE_VALUE, || {
             format!("ballot {ballot} carries {value}, but carried {} before", shown(run.value.as_ref()))
         })?;
@@ -85,8 +108,12 @@ impl InstanceRecord {
             let from: Vec<String> = run.promises.keys().map(ToString::to_string).collect();
             format!("Accept({ballot}, {value}) is sent with promises only from {}", from.join(", "))
         })?;
-        let highest = run.promises.values().flatten().max_by_key(|(ballot, _)| *ballot);
-        ensure(highest.is_none_or(|(_, adopted)| adopted == value), rule::ADOPT, || {
+        let rank = |reported: &Option<(Ballot, Value)>| reported.as_ref().map(|(ballot, _)| *ballot);
+        let is_adopted = run.promises.values().any(|highest| {
+            highest.as_ref().is_none_or(|(_, adopted)| adopted == value)
+                && run.promises.values().filter(|other| rank(other) <= rank(highest)).count() >= majority
+        });
+        ensure(is_adopted, rule::ADOPT, || {
             let accepted = run.promises.values().flatten().map(|(ballot, value)| format!("{value} in {ballot}"));
             let accepted: Vec<String> = accepted.collect();
             format!("Accept({ballot}, {value}) is sent, but the promises report {}", accepted.join(", "))
@@ -98,10 +125,19 @@ impl InstanceRecord {
         Ok(())
     }
 
+    /// A node emits an Offer.
+    pub(super) fn offer(&mut self, node: NodeId, value: &Value) -> Verdict {
+        self.offers.entry(value.clone()).or_default();
+        ensure(self.proposed.contains(value), rule::PROPOSED, || {
+            format!("no client proposed {value}, which {node} offers")
+        })
+    }
+
     /// A proposer reports a chosen value: it may have counted acceptances of nodes that have lost their memory since.
-    pub(super) fn chosen_by_word(&mut self, value: &Value, majority: usize) -> Verdict {
-        let counted = |run: &Run| run.value.as_ref() == Some(value) && run.ever_accepted.len() >= majority;
-        if self.ballots.values().any(counted) {
+    pub(super) fn chosen_by_word(&mut self, value: &Value, members: &Members) -> Verdict {
+        let counted = |run: &Run| run.value.as_ref() == Some(value) && run.acceptances.ever.len() >= members.majority();
+        let is_unanimous = self.offers.get(value).is_some_and(|offer| offer.ever.len() == members.len());
+        if is_unanimous || self.ballots.values().any(counted) {
             ensure(!self.refused.contains(value), rule::ANSWER, || {
                 format!("{value} is chosen, but its client got a definite failure")
             })?;
@@ -110,16 +146,21 @@ impl InstanceRecord {
         Ok(())
     }
 
-    /// A node has durably accepted a ballot. With a majority its value is chosen, and there must be only one chosen
+    /// A node has durably accepted a proposal. With a quorum its value is chosen, and there must be only one chosen
     /// value.
-    pub(super) fn accepted(&mut self, node: NodeId, ballot: Ballot, value: &Value, majority: usize) -> Verdict {
-        let run = self.ballots.entry(ballot).or_default();
-        run.accepted_by.insert(node);
-        run.ever_accepted.insert(node);
-        ensure(run.value.as_ref() == Some(value), rule::ONE_VALUE, || {
-            format!("{node} accepted {value} in {ballot}, which carries {}", shown(run.value.as_ref()))
-        })?;
-        if run.accepted_by.len() < majority {
+    pub(super) fn accepted(&mut self, node: NodeId, ballot: Ballot, value: &Value, members: &Members) -> Verdict {
+        let is_quorum = if is_fast(ballot) {
+            let count = self.offers.get_mut(value).map(|offer| offer.add(node));
+            ensure(count.is_some(), rule::PROPOSED, || format!("{node} accepted {value}, which no node offered"))?;
+            count == Some(members.len())
+        } else {
+            let run = self.ballots.entry(ballot).or_default();
+            ensure(run.value.as_ref() == Some(value), rule::ONE_VALUE, || {
+                format!("{node} accepted {value} in {ballot}, which carries {}", shown(run.value.as_ref()))
+            })?;
+            run.acceptances.add(node) >= members.majority()
+        };
+        if !is_quorum {
             return Ok(());
         }
         ensure(!self.refused.contains(value), rule::ANSWER, || {

@@ -1,0 +1,298 @@
+//! The archive: learned values that live in the store instead of in memory.
+//!
+//! A production node ([`super::Options::archive`]) replaces all its state of an instance by one [`Record::Archive`] when
+//! it learns the value. It keeps the newest records in memory as a cache, and reads older ones through a [`Source`].
+//!
+//! # The acceptor of an archived instance
+//!
+//! Let v be chosen in ballot b. Every higher ballot carries v (P2b), so the acceptor's promise no longer protects
+//! anything. It behaves as if it had accepted v in b, and stores nothing more: it reports (b, v) to every Prepare above
+//! b, accepts every Accept that carries v, and refuses every Offer. If a crash loses the record, the earlier promise
+//! and acceptance are still on disk, because the same transaction deletes them.
+//!
+//! # Numbers and digests
+//!
+//! A node numbers its learned values from 1, in the order in which it learned them. The digest of a set of instances is
+//! the sum of the hashes of their names, so it does not depend on that order. Catch-up compares digests: see
+//! [`super::catch_up`].
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::iter;
+use std::ops::Bound::{self, Excluded, Unbounded};
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::message::Known;
+use super::state::InstanceState;
+use super::{Message, Paxos};
+use crate::types::{Ballot, Instance, NodeId, Value};
+use crate::{Out, Record};
+
+/// The size of the cache, and what an instance costs in it besides its value.
+const CACHE_BYTES: usize = 8 << 20;
+const ENTRY_BYTES: usize = 256;
+
+/// Reads a node's archive. It shows the records that have been written, whether they are synced or not.
+///
+/// A failed read returns nothing. The driver must then stop before it carries out any effect of that step.
+pub trait Source: fmt::Debug + Send + Sync {
+    /// The highest number.
+    fn last(&self) -> u64;
+
+    /// The value of an instance.
+    fn get(&self, instance: &Instance) -> Option<Known>;
+
+    /// Some of the next values with their numbers, in that order; none only at the end.
+    fn after(&self, number: u64) -> Vec<(u64, Known)>;
+
+    /// Some of the next values in the order of their names; none only at the end.
+    fn named_from(&self, first: Bound<&str>) -> Vec<Known>;
+
+    /// The digest of the instances up to a number.
+    fn digest_at(&self, number: u64) -> u64;
+
+    /// Whether a read has failed.
+    fn has_failed(&self) -> bool;
+}
+
+/// Describes the first values that a node has learned.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Summary {
+    /// The highest number.
+    pub last: u64,
+    /// How many values there are: fewer than `last` if a repair has removed some.
+    pub count: u64,
+    /// The digest of their instances.
+    pub digest: u64,
+}
+
+impl Summary {
+    /// Adds the instance with this name and number.
+    pub fn add(&mut self, number: u64, name: &[u8]) {
+        // 63 bits fit into an XML-RPC integer.
+        let digest = self.digest.wrapping_add(xxh3_64(name)) & (u64::MAX >> 1);
+        *self = Self { last: number, count: self.count + 1, digest };
+    }
+}
+
+/// The archive as a store loads it. The default is empty.
+#[derive(Debug, Clone, Default)]
+pub struct Archive {
+    /// What it held when it was loaded.
+    pub loaded: Summary,
+    /// Reads it. Without a source, a node keeps every value in memory.
+    pub source: Option<Arc<dyn Source>>,
+}
+
+impl Archive {
+    /// The values after a number with their numbers, in that order.
+    pub fn after(&self, mut number: u64) -> impl Iterator<Item = (u64, Known)> + '_ {
+        let next_page = move || {
+            let page = self.source.as_ref()?.after(number);
+            number = page.last()?.0;
+            Some(page)
+        };
+        iter::from_fn(next_page).flatten()
+    }
+
+    fn named_from(&self, first: Bound<&str>) -> impl Iterator<Item = Known> + use<'_> {
+        let mut first = first.map(str::to_owned);
+        let next_page = move || {
+            let page = self.source.as_ref()?.named_from(first.as_ref().map(String::as_str));
+            first = Excluded(page.last()?.instance.to_string());
+            Some(page)
+        };
+        iter::from_fn(next_page).flatten()
+    }
+}
+
+impl PartialEq for Archive {
+    fn eq(&self, other: &Self) -> bool {
+        self.loaded == other.loaded
+    }
+}
+
+impl Eq for Archive {}
+
+impl Hash for Archive {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.loaded.hash(hasher);
+    }
+}
+
+/// The order in which a node has learned its values.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Sequence {
+    archive: Archive,
+    /// The values that are only in the archive.
+    evicted: Summary,
+    /// The later ones, which are in memory, each with the summary that ends with it.
+    cached: VecDeque<(Instance, Summary)>,
+    cached_bytes: usize,
+}
+
+impl Sequence {
+    pub(super) fn new(archive: Archive) -> Self {
+        Self { evicted: archive.loaded, archive, ..Self::default() }
+    }
+
+    pub(super) fn push(&mut self, instance: &Instance, value: &Value) {
+        let mut summary = self.summary();
+        summary.add(summary.last + 1, instance.as_str().as_bytes());
+        self.cached.push_back((instance.clone(), summary));
+        self.cached_bytes += ENTRY_BYTES + value.as_str().len();
+    }
+
+    /// Describes all values.
+    pub(super) fn summary(&self) -> Summary {
+        self.cached.back().map_or(self.evicted, |(_, summary)| *summary)
+    }
+
+    /// Describes all but the last `omitted` values, unless that takes a read of the archive.
+    pub(super) fn summary_without(&self, omitted: usize) -> Option<Summary> {
+        Some(self.cached[self.cached.len().checked_sub(omitted + 1)?].1)
+    }
+
+    /// The digest of the values up to a number; `None` beyond the last one.
+    pub(super) fn digest_at(&self, number: u64) -> Option<u64> {
+        match number.checked_sub(self.evicted.last) {
+            None => self.archive.source.as_ref().map(|source| source.digest_at(number)),
+            Some(0) => Some(self.evicted.digest),
+            Some(cached) => self.cached.get(usize::try_from(cached - 1).ok()?).map(|(_, summary)| summary.digest),
+        }
+    }
+
+    /// The instances in memory.
+    pub(super) fn cached(&self) -> impl ExactSizeIterator<Item = &Instance> {
+        self.cached.iter().map(|(instance, _)| instance)
+    }
+}
+
+impl Paxos {
+    /// The value that this node has learned in an instance, with its ballot.
+    pub(super) fn learned(&self, instance: &Instance) -> Option<(Ballot, Value)> {
+        match self.instances.get(instance) {
+            Some(state) => state.decided.clone(),
+            None if self.sequence.evicted.count == 0 => None,
+            None => self.sequence.archive.source.as_ref()?.get(instance).map(|known| (known.ballot, known.value)),
+        }
+    }
+
+    /// The state of an instance, whether it is in memory or in the archive.
+    #[must_use]
+    pub fn state(&self, instance: &Instance) -> Option<InstanceState> {
+        let archived = || self.learned(instance).map(|(ballot, value)| InstanceState::archived(ballot, value));
+        self.instances.get(instance).cloned().or_else(archived)
+    }
+
+    /// All instances from a name on, in the order of their names.
+    pub fn states_from(&self, first: Bound<&str>) -> impl Iterator<Item = (Instance, InstanceState)> + use<'_> {
+        let mut in_memory = self.instances.range::<str, _>((first, Unbounded)).peekable();
+        let archived = (self.sequence.evicted.count > 0).then(|| self.sequence.archive.named_from(first));
+        let mut archived = archived.into_iter().flatten().peekable();
+        iter::from_fn(move || {
+            let next = in_memory.peek().map(|(instance, _)| *instance);
+            if let Some(known) = archived.next_if(|known| next.is_none_or(|next| known.instance < *next)) {
+                return Some((known.instance, InstanceState::archived(known.ballot, known.value)));
+            }
+            archived.next_if(|known| Some(&known.instance) == next);
+            in_memory.next().map(|(instance, state)| (instance.clone(), state.clone()))
+        })
+    }
+
+    /// The learned values from a name on, in the order of their names. Call [`Paxos::tell`] before reporting one.
+    pub fn decisions_from(&self, first: Bound<&str>) -> impl Iterator<Item = Known> + use<'_> {
+        self.states_from(first)
+            .filter_map(|(instance, state)| state.decided.map(|(ballot, value)| Known { instance, ballot, value }))
+    }
+
+    /// The learned values after a number with their numbers, in that order.
+    pub(super) fn learned_after(&self, number: u64) -> impl Iterator<Item = (u64, Known)> + '_ {
+        let Sequence { archive, evicted, cached, .. } = &self.sequence;
+        let older = (number < evicted.last).then(|| archive.after(number).take_while(|(at, _)| *at <= evicted.last));
+        let skipped = usize::try_from(number.saturating_sub(evicted.last)).unwrap_or(usize::MAX);
+        let newer = cached.range(skipped.min(cached.len())..).filter_map(|(instance, summary)| {
+            let (ballot, value) = self.learned(instance)?;
+            Some((summary.last, Known { instance: instance.clone(), ballot, value }))
+        });
+        older.into_iter().flatten().chain(newer)
+    }
+
+    /// How many instances this node has any state of.
+    #[must_use]
+    pub fn instance_count(&self) -> usize {
+        self.decided_count() + self.open_count()
+    }
+
+    /// How many of them have no learned value.
+    pub(super) fn open_count(&self) -> usize {
+        self.instances.len().saturating_sub(self.sequence.cached.len())
+    }
+
+    /// Whether a read of the archive has failed, so that results may be incomplete.
+    #[must_use]
+    pub fn has_read_failed(&self) -> bool {
+        self.sequence.archive.source.as_ref().is_some_and(|source| source.has_failed())
+    }
+
+    /// Replaces this node's state of an instance by its learned value.
+    pub(super) fn archive(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
+        self.instances.insert(instance.clone(), InstanceState::archived(ballot, value.clone()));
+        self.is_archive_synced = false;
+        out.note(Record::Archive { instance: instance.clone(), ballot, value: value.clone() });
+    }
+
+    /// Makes the whole archive durable before any later effect, by saving one of its records again.
+    pub(crate) fn sync_archive(&mut self, out: &mut Out) {
+        if self.is_archive_synced {
+            return;
+        }
+        self.is_archive_synced = true;
+        let before_last = self.sequence.summary().last.saturating_sub(1);
+        if let Some((_, Known { instance, ballot, value })) = self.learned_after(before_last).next() {
+            out.save(Record::Archive { instance, ballot, value });
+        }
+    }
+
+    /// Shrinks the cache by the oldest values that the store has written.
+    pub(super) fn evict(&mut self) {
+        let Sequence { archive, evicted, cached, cached_bytes } = &mut self.sequence;
+        let Some(source) = archive.source.as_ref().filter(|_| *cached_bytes > CACHE_BYTES) else { return };
+        let written = source.last();
+        while *cached_bytes > CACHE_BYTES && evicted.last < written {
+            let Some((instance, summary)) = cached.pop_front() else { break };
+            let value = self.instances.remove(&instance).and_then(|state| state.decided);
+            *cached_bytes -= ENTRY_BYTES + value.map_or(0, |(_, value)| value.as_str().len());
+            *evicted = summary;
+        }
+    }
+
+    /// Handles a Prepare or an Accept in an archived instance, and returns whether the message was one.
+    pub(super) fn respond_from_archive(&self, from: NodeId, message: &Message, out: &mut Out) -> bool {
+        let (Message::Prepare { instance, ballot } | Message::Accept { instance, ballot, .. }) = message else {
+            return false;
+        };
+        let Some((chosen_in, chosen)) = self.options.archive.then(|| self.learned(instance)).flatten() else {
+            return false;
+        };
+        let (instance, ballot) = (instance.clone(), *ballot);
+        match message {
+            _ if self.recovering => out.ignore(from, "this node is recovering and may have lost promises"),
+            _ if ballot < chosen_in => out.send(from, Message::Reject { instance, ballot, promised: chosen_in }),
+            Message::Accept { value, .. } if *value != chosen => {
+                out.ignore(from, "a different value was already chosen in this instance");
+            }
+            Message::Accept { .. } => out.send(from, Message::Accepted { instance, ballot }),
+            _ => out.send(from, Message::Promise { instance, ballot, accepted: reported(chosen_in, chosen) }),
+        }
+        true
+    }
+}
+
+/// P2c: a Promise reports the learned value as accepted.
+fn reported(ballot: Ballot, value: Value) -> Option<(Ballot, Value)> {
+    (!mutant!(ArchiveHidesValue)).then_some((ballot, value))
+}

@@ -1,0 +1,208 @@
+//! Batches: a production node ([`super::Options::fast`]) sends the requests of many instances as one message per peer,
+//! and gets the responses as one.
+//!
+//! Requests wait in an outbox until [`Paxos::flush`]. That only delays them, so they still follow the records that they
+//! depend on. Those to the node itself leave last, so that its own acceptor syncs while the others do. The Commits of
+//! fast ballots wait for the next request or tick, because no client waits for them.
+//!
+//! A peer gets batches only after its Learn or Learned has shown that it understands them.
+
+use std::mem;
+
+use serde::{Deserialize, Serialize};
+use synod_xmlrpc::from_fragment;
+
+use super::fast_ballot::is_fast;
+use super::{Message, Paxos};
+use crate::types::{Ballot, NodeId, Value};
+use crate::values::MAX_VALUE_BYTES;
+use crate::wire::Encoded;
+use crate::{Effect, Message as HostMessage, Out};
+
+/// A batch ends with this many messages, or with the one that takes it beyond this many bytes of values.
+const MAX_MESSAGES: usize = 1024;
+const MAX_BYTES: usize = 512 << 10;
+
+impl Paxos {
+    /// Takes a step, and moves its requests to the outbox.
+    pub(super) fn batched(&mut self, out: &mut Out, step: impl FnOnce(&mut Self, &mut Out)) {
+        let before = out.len();
+        step(self, out);
+        if !self.options.fast {
+            return;
+        }
+        let waits = |to, message: &Message| message.is_request() && (to == self.id || self.batching.contains(&to));
+        for (to, message) in take_sends(out, before, waits) {
+            self.outbox.entry(to).or_default().push(message);
+        }
+    }
+
+    /// Sends the requests in the outbox. The driver calls this after the last input of each turn.
+    pub fn flush(&mut self, out: &mut Out) {
+        let may_wait = |message: &Message| matches!(message, Message::Commit { ballot, .. } if is_fast(*ballot));
+        self.send_outbox(|messages| !messages.iter().all(may_wait), out);
+    }
+
+    pub(super) fn send_outbox(&mut self, is_due: impl Fn(&[Message]) -> bool, out: &mut Out) {
+        let own = self.outbox.remove(&self.id).map(|messages| (self.id, messages));
+        for (to, mut messages) in self.outbox.extract_if(.., |_, messages| is_due(messages)).chain(own) {
+            match messages[..] {
+                [Message::Prepare { .. } | Message::Accept { .. } | Message::Commit { .. }] => {
+                    out.send(to, messages.remove(0));
+                }
+                _ => send_batches(to, messages, out),
+            }
+        }
+    }
+
+    /// Handles the messages of a batch in order, and responds to all of them at once.
+    pub(super) fn on_batch(&mut self, from: NodeId, messages: Vec<Message>, out: &mut Out) {
+        if !self.members.contains(from) {
+            return out.ignore(from, "Batch from a non-member");
+        }
+        let before = out.len();
+        messages.into_iter().for_each(|message| self.handle(from, message, out));
+        let responses = take_sends(out, before, |to, message| to == from && message.is_response());
+        let responses = responses.map(|(_, message)| message);
+        let responses = responses.filter(|message| !matches!(message, Message::Committed { .. })).collect();
+        send_batches(from, responses, out);
+    }
+
+    /// Notes whether a peer understands batches.
+    pub(super) fn set_batching(&mut self, peer: NodeId, batches: bool) {
+        if batches && self.members.contains(peer) {
+            self.batching.insert(peer);
+        } else {
+            self.batching.remove(&peer);
+        }
+    }
+
+    /// Whether a first ballot is waiting for responses. New proposals may then wait too, and form the next batch.
+    #[must_use]
+    pub fn is_batch_in_flight(&self) -> bool {
+        self.options.fast && self.proposers.values().any(|it| it.attempts == 1 && it.running().is_some())
+    }
+}
+
+/// Removes the selected messages from the effects after the first `kept`.
+fn take_sends<'a>(
+    out: &'a mut Out,
+    kept: usize,
+    select: impl Fn(NodeId, &Message) -> bool + 'a,
+) -> impl Iterator<Item = (NodeId, Message)> + 'a {
+    let is_selected = move |effect: &mut Effect| match effect {
+        Effect::Send { to, message: HostMessage::Paxos(message) } => select(*to, message),
+        _ => false,
+    };
+    out.effects.extract_if(kept.., is_selected).filter_map(|effect| match effect {
+        Effect::Send { to, message: HostMessage::Paxos(message) } => Some((to, message)),
+        _ => None,
+    })
+}
+
+fn send_batches(to: NodeId, messages: Vec<Message>, out: &mut Out) {
+    let (mut batch, mut bytes) = (Vec::with_capacity(messages.len().min(MAX_MESSAGES)), 0);
+    for message in messages {
+        bytes += message.weight();
+        batch.push(message);
+        if batch.len() >= MAX_MESSAGES || bytes >= MAX_BYTES {
+            out.send(to, Message::Batch(Batch(mem::take(&mut batch))));
+            bytes = 0;
+        }
+    }
+    if !batch.is_empty() {
+        out.send(to, Message::Batch(Batch(batch)));
+    }
+}
+
+/// Messages about single instances, in order. On the wire they are one `base64` value.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Batch(pub Vec<Message>);
+
+/// A ballot's round and node.
+type RawBallot = (u64, u32);
+
+/// A message of a batch without its instance, as postcard encodes it. The order of the variants is part of the format.
+#[derive(Serialize, Deserialize)]
+enum Raw<'a> {
+    Prepare(RawBallot),
+    Promise(RawBallot, #[serde(borrow)] Option<(RawBallot, &'a str)>),
+    Accept(RawBallot, &'a str),
+    Accepted(RawBallot),
+    Reject(RawBallot, RawBallot),
+    Commit(RawBallot, &'a str),
+    Offer(RawBallot, &'a str, u64),
+    Vote(u64, bool),
+}
+
+impl<'a> Raw<'a> {
+    fn of(message: &'a Message) -> Option<(&'a str, Self)> {
+        let raw = |ballot: &Ballot| (ballot.round, ballot.node.number());
+        let (instance, body) = match message {
+            Message::Prepare { instance, ballot } => (instance, Self::Prepare(raw(ballot))),
+            Message::Promise { instance, ballot, accepted } => {
+                let accepted = accepted.as_ref().map(|(ballot, value)| (raw(ballot), value.as_str()));
+                (instance, Self::Promise(raw(ballot), accepted))
+            }
+            Message::Accept { instance, ballot, value } => (instance, Self::Accept(raw(ballot), value.as_str())),
+            Message::Accepted { instance, ballot } => (instance, Self::Accepted(raw(ballot))),
+            Message::Reject { instance, ballot, promised } => (instance, Self::Reject(raw(ballot), raw(promised))),
+            Message::Commit { instance, ballot, value } => (instance, Self::Commit(raw(ballot), value.as_str())),
+            Message::Offer { instance, ballot, value, tag } => {
+                (instance, Self::Offer(raw(ballot), value.as_str(), *tag))
+            }
+            Message::Vote { instance, tag, accepted } => (instance, Self::Vote(*tag, *accepted)),
+            Message::Committed { .. } | Message::Learn(_) | Message::Learned(_) | Message::Batch(_) => return None,
+        };
+        Some((instance.as_str(), body))
+    }
+
+    /// The message; `None` if a name, a node or a value is invalid.
+    fn into_message(self, instance: &str) -> Option<Message> {
+        let ballot = |(round, node): RawBallot| {
+            Some(Ballot { round, node: if node == 0 { NodeId::GUEST } else { NodeId::new(node)? } })
+        };
+        let value =
+            |text: &str| (text.len() <= MAX_VALUE_BYTES && from_fragment(text).is_ok()).then(|| Value::new(text));
+        let instance = instance.parse().ok()?;
+        Some(match self {
+            Self::Prepare(of) => Message::Prepare { instance, ballot: ballot(of)? },
+            Self::Promise(of, None) => Message::Promise { instance, ballot: ballot(of)?, accepted: None },
+            Self::Promise(of, Some((earlier, text))) => {
+                Message::Promise { instance, ballot: ballot(of)?, accepted: Some((ballot(earlier)?, value(text)?)) }
+            }
+            Self::Accept(of, text) => Message::Accept { instance, ballot: ballot(of)?, value: value(text)? },
+            Self::Accepted(of) => Message::Accepted { instance, ballot: ballot(of)? },
+            Self::Reject(of, higher) => Message::Reject { instance, ballot: ballot(of)?, promised: ballot(higher)? },
+            Self::Commit(of, text) => Message::Commit { instance, ballot: ballot(of)?, value: value(text)? },
+            Self::Offer(of, text, tag) => Message::Offer { instance, ballot: ballot(of)?, value: value(text)?, tag },
+            Self::Vote(tag, accepted) => Message::Vote { instance, tag, accepted },
+        })
+    }
+}
+
+impl Encoded for Batch {
+    fn to_bytes(&self) -> Vec<u8> {
+        let rows: Vec<(&str, Raw<'_>)> = self.0.iter().filter_map(Raw::of).collect();
+        // Writing to a Vec cannot fail.
+        postcard::to_allocvec(&rows).unwrap_or_default()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (rows, rest): (Vec<(&str, Raw<'_>)>, _) = postcard::take_from_bytes(bytes).ok()?;
+        let messages = rows.into_iter().map(|(instance, raw)| raw.into_message(instance));
+        (rest.is_empty() && messages.len() <= MAX_MESSAGES).then(|| messages.collect::<Option<_>>())?.map(Self)
+    }
+}
+
+impl Serialize for Batch {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        crate::wire::encoded::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Batch {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        crate::wire::encoded::deserialize(deserializer)
+    }
+}

@@ -1,0 +1,142 @@
+//! Catch-up: a node fetches the values that it has missed from a peer's sequence of learned values
+//! ([`super::archive`]).
+//!
+//! A request describes what the node already has, in two ways:
+//!
+//! - A [`Cursor`]: it has the peer's values up to a number. The digest shows whether that number still means the same
+//!   values, which it may not after the peer has lost unsynced records or its whole disk. A production node persists
+//!   its cursors, so catching up after downtime costs what it has missed.
+//! - The counts and digests of a few prefixes of its own sequence. Nodes mostly learn values in the same order, from
+//!   Commits, so the peer can usually skip those without sending them.
+//!
+//! The response is a page of the values after the longest prefix that matches. Recovery and handoffs use the same
+//! pages, and depend on them for safety: see [`Paxos::pending_page`].
+//!
+//! *Caveat*: while several nodes propose without a pause, their orders differ, and each node fetches every value from
+//! each peer once more.
+
+use super::Paxos;
+use super::message::{Answer, Ask, Known};
+use crate::types::NodeId;
+use crate::{Out, Record};
+
+/// The most values per page.
+const PAGE_DECISIONS: usize = 256;
+/// The most bytes of values per page, far below the limit of a message.
+pub(super) const PAGE_BYTES: usize = 1 << 20;
+/// How many of its newest values a node leaves out of each further prefix that it describes.
+const OMITTED: [usize; 3] = [64, 512, 4096];
+
+/// How far a node has read a peer's sequence.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Cursor {
+    /// The number of the last value.
+    pub number: u64,
+    /// The digest of the peer's instances up to it.
+    pub digest: u64,
+}
+
+/// A cursor in memory.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Position {
+    /// The start of the peer that sent the last page; `None` for a stored cursor.
+    life: Option<u64>,
+    number: u64,
+    /// `None` for a peer of an earlier release.
+    digest: Option<u64>,
+}
+
+impl From<Cursor> for Position {
+    fn from(Cursor { number, digest }: Cursor) -> Self {
+        Self { life: None, number, digest: Some(digest) }
+    }
+}
+
+impl Paxos {
+    /// The request for the values that a peer has and this node lacks.
+    pub(crate) fn page_request(&self, peer: NodeId) -> Ask {
+        let Position { life, number, digest } = self.learner.read.get(&peer).copied().unwrap_or_default();
+        let shorter = OMITTED.into_iter().filter_map(|omitted| self.sequence.summary_without(omitted));
+        let all = self.sequence.summary();
+        Ask {
+            life,
+            after: number,
+            after_digest: digest,
+            count: all.count,
+            digest: all.digest,
+            prefixes: shorter.map(|prefix| (prefix.count, prefix.digest)).collect(),
+            open: Vec::new(),
+            batches: self.options.fast,
+        }
+    }
+
+    /// The next values that the sender of a request may lack.
+    pub(super) fn page(&self, ask: &Ask) -> Answer {
+        let last = self.sequence.summary().last;
+        let (mut decided, mut upto, mut bytes) = (Vec::new(), self.shared_prefix(ask), 0);
+        for (number, known) in self.learned_after(upto).take(PAGE_DECISIONS) {
+            (upto, bytes) = (number, bytes + known.value.as_str().len());
+            decided.push(known);
+            if bytes >= PAGE_BYTES {
+                break;
+            }
+        }
+        Answer {
+            life: self.learner.life,
+            upto,
+            upto_digest: self.sequence.digest_at(upto),
+            more: upto < last && !decided.is_empty(),
+            decided,
+            accepted: Vec::new(),
+            batches: self.options.fast,
+        }
+    }
+
+    /// The number up to which the sender of a request is known to have this node's values.
+    fn shared_prefix(&self, ask: &Ask) -> u64 {
+        let all = self.sequence.summary();
+        let matches = |number: u64, digest: u64| self.sequence.digest_at(number) == Some(digest);
+        let mut prefixes =
+            [(ask.count, ask.digest)].into_iter().chain(ask.prefixes.iter().copied().take(OMITTED.len()));
+        let by_count = prefixes.find_map(|(count, digest)| {
+            let number = count.checked_add(all.last - all.count)?;
+            matches(number, digest).then_some(number)
+        });
+        let is_cursor_valid = match ask.after_digest {
+            _ if by_count >= Some(ask.after) => false,
+            Some(digest) => matches(ask.after, digest) || mutant!(CursorUnchecked),
+            None => ask.life == Some(self.learner.life),
+        };
+        if is_cursor_valid { ask.after.min(all.last) } else { by_count.unwrap_or(0) }
+    }
+
+    /// Learns the values of a page. Returns whether it has moved the cursor: a page that has not is a duplicate, and
+    /// must not cause another request.
+    pub(crate) fn take_page(&mut self, from: NodeId, page: &Answer, out: &mut Out) -> bool {
+        for Known { instance, ballot, value } in &page.decided {
+            if self.may_learn(instance) {
+                self.decide(instance, *ballot, value, out);
+            }
+        }
+        let read = self.learner.read.entry(from).or_default();
+        if read.life == Some(page.life) && read.number >= page.upto {
+            return false;
+        }
+        let before = Cursor { number: read.number, digest: read.digest.unwrap_or(0) };
+        *read = Position { life: Some(page.life), number: page.upto, digest: page.upto_digest };
+        let cursor = page.upto_digest.map(|digest| Cursor { number: page.upto, digest });
+        if let Some(cursor) = cursor.filter(|cursor| self.options.archive && *cursor != before) {
+            // After the values, so that no crash keeps the cursor and loses them.
+            out.note(Record::Cursor { peer: from, cursor });
+        }
+        true
+    }
+
+    /// For recovery and handoffs between nodes that both archive: the page that goes with a response.
+    ///
+    /// The response lists only the instances without a learned value, and only if this page is the last one. So the
+    /// receiver has every instance of that range of names as it is at this moment, in one form or the other.
+    pub(crate) fn pending_page(&self, ask: Option<&Ask>) -> Option<Answer> {
+        ask.filter(|_| self.options.archive).map(|ask| self.page(ask))
+    }
+}

@@ -1,0 +1,151 @@
+//! The fast ballot: a value is chosen in one round trip if every acceptor accepts it. Source: Lamport, "Fast Paxos"
+//! (2006), with all acceptors as the fast quorum.
+//!
+//! Round 0 is below every other ballot, so it needs no phase 1. It has no owner: a production node
+//! ([`super::Options::fast`]) sends an Offer of its client's value to all acceptors, and each accepts the first Offer of
+//! an instance that is new to it. After a refusal or a short timeout, the proposer continues with classic ballots.
+//!
+//! Phase 1 of those is unchanged. If a value was chosen in round 0, every acceptor has it, so the promises report no
+//! other value in that ballot. If they report different values, none was chosen, and any may be adopted.
+//!
+//! # Membership changes and state loss
+//!
+//! "Every acceptor has it" needs more rules. `tests/model` checks all but the last.
+//!
+//! - The fast ballot of view n is `0.n`. A node that rejoins with an old, unchosen Offer cannot outrank a later one.
+//! - A new acceptor may lack a value that was chosen in an earlier view, and an Offer that it accepted would outrank
+//!   that value. So after a membership change a node sends no Offer until it has copied the instances of a majority.
+//! - A wiped acceptor may accept a second value in one fast ballot, and a copy of the first would tie with it. So an
+//!   Offer ends when its proposer learns of a new incarnation, and only acceptors copy a fast acceptance.
+//! - A rolled-back node may accept an Offer before it finds out. Recovery replaces that acceptance by a peer's.
+//!
+//! *Caveat*: the fast ballot waits for the slowest acceptor. While one is down or late, proposers use classic ballots.
+
+use rand::RngExt;
+
+use super::proposer::Phase;
+use super::state::InstanceState;
+use super::{Message, Paxos};
+use crate::quorum::{Members, Tally};
+use crate::types::{Ballot, Instance, NodeId, Value};
+use crate::{Event, Out, Record};
+
+/// How many ticks an Offer waits for the slowest acceptor: longer than a sync normally takes.
+const OFFER_TICKS: u64 = 5;
+
+impl Paxos {
+    /// Offers the client's value in the fast ballot. Returns `false` if the proposer must use a classic one.
+    pub(super) fn offer(&mut self, instance: &Instance, out: &mut Out) -> bool {
+        let Some(ballot) = self.fast_ballot().filter(|_| self.may_offer(instance)) else { return false };
+        let Some(proposer) = self.proposers.get_mut(instance) else { return false };
+        let Some(value) = proposer.own_value().cloned() else { return false };
+        // After a crash this node may offer another value in the same ballot, so the votes name the Offer.
+        let tag = self.rng.random();
+        proposer.attempts += 1;
+        proposer.record_offer(ballot, &value);
+        proposer.phase = Phase::Offering { ballot, value: value.clone(), tag, accepted: Tally::default() };
+        proposer.until_ticks = self.now_ticks + OFFER_TICKS + 2 * self.latency_ticks;
+        out.notify(Event::Proposing { instance: instance.clone(), ballot });
+        for to in self.members.iter() {
+            out.send(to, Message::Offer { instance: instance.clone(), ballot, value: value.clone(), tag });
+        }
+        true
+    }
+
+    /// The acceptor accepts an Offer if it has promised and accepted nothing else in the instance.
+    pub(super) fn on_offer(&mut self, from: NodeId, offer: (Instance, Ballot, Value), tag: u64, out: &mut Out) {
+        let (instance, ballot, value) = offer;
+        let after = InstanceState { promised: Some(ballot), accepted: Some((ballot, value.clone())), ..<_>::default() };
+        let before = self.state(&instance);
+        let is_duplicate = before.as_ref() == Some(&after);
+        let accepted = !self.recovering
+            && self.fast_ballot() == Some(ballot)
+            && (is_duplicate || is_new(before.as_ref()) && self.has_capacity_for(&instance));
+        if accepted && !is_duplicate {
+            self.instances.insert(instance.clone(), after);
+            self.learner.opened(&instance, self.now_ticks);
+            out.save(Record::Accept { instance: instance.clone(), ballot, value });
+        }
+        out.send(from, Message::Vote { instance, tag, accepted });
+    }
+
+    /// With the acceptances of all acceptors the value is chosen. After one refusal it cannot be.
+    pub(super) fn on_vote(&mut self, from: NodeId, instance: &Instance, tag: u64, is_accepted: bool, out: &mut Out) {
+        let Some(proposer) = self.proposers.get_mut(instance) else { return };
+        let Phase::Offering { ballot, value, tag: running, accepted } = &mut proposer.phase else { return };
+        if !vote_counts(tag, *running) || !self.members.contains(from) {
+            return;
+        }
+        if !is_accepted {
+            return self.start_ballot(instance, out);
+        }
+        accepted.add(from);
+        if is_fast_quorum(accepted, &self.members) {
+            let (ballot, value) = (*ballot, value.clone());
+            self.commit(instance, ballot, &value, out);
+        }
+    }
+
+    /// A peer's process has ended, so no Offer can succeed until it is back.
+    pub(crate) fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
+        if !self.options.fast || !self.members.contains(peer) {
+            return;
+        }
+        self.batching.remove(&peer);
+        self.silent.insert(peer);
+        let offering = self.proposers.iter().filter(|(_, proposer)| matches!(proposer.phase, Phase::Offering { .. }));
+        let offering: Vec<Instance> = offering.map(|(instance, _)| instance.clone()).collect();
+        self.batched(out, |paxos, out| offering.iter().for_each(|instance| paxos.start_ballot(instance, out)));
+    }
+
+    /// Whether this node must still copy the instances of a majority before it may offer in this view.
+    pub(crate) fn needs_copy(&self) -> bool {
+        self.view > 0 && !self.has_copied && self.fast_ballot().is_some() && self.members.contains(self.id)
+    }
+
+    /// It has done so.
+    pub(crate) const fn copied(&mut self) {
+        self.has_copied = true;
+    }
+
+    /// The fast ballot of the present view. A joint view has none, nor has one whose number is too large for a node ID.
+    fn fast_ballot(&self) -> Option<Ballot> {
+        let node = match self.view {
+            view if view == 0 || mutant!(FastBallotIgnoresView) => NodeId::GUEST,
+            view => NodeId::new(u32::try_from(view).ok()?)?,
+        };
+        (self.options.fast && self.acceptors.previous.is_none()).then_some(Ballot { round: 0, node })
+    }
+
+    fn may_offer(&self, instance: &Instance) -> bool {
+        let is_responsive = |peer| self.batching.contains(&peer) && !self.silent.contains(&peer);
+        let is_complete = !self.recovering && (!self.needs_copy() || mutant!(OffersBeforeCopy));
+        is_complete
+            && self.members.contains(self.id)
+            && self.members.others(self.id).all(is_responsive)
+            && !self.instances.contains_key(instance)
+    }
+}
+
+// The rules, with the mutants that break them.
+
+/// Any promise or acceptance may belong to a value that is chosen.
+fn is_new(state: Option<&InstanceState>) -> bool {
+    state.is_none() || (mutant!(OfferOverridesPromise) && state.is_some_and(|state| state.accepted.is_none()))
+}
+
+/// A vote counts only for its own Offer.
+fn vote_counts(tag: u64, running: u64) -> bool {
+    tag == running || mutant!(LateVoteCounts)
+}
+
+/// Several values may be accepted in the fast ballot, so a majority is not enough.
+fn is_fast_quorum(accepted: &Tally, acceptors: &Members) -> bool {
+    acceptors.iter().all(|node| accepted.contains(node)) || (mutant!(FastMajority) && accepted.is_majority(acceptors))
+}
+
+/// Whether this is the fast ballot of some view.
+#[must_use]
+pub const fn is_fast(ballot: Ballot) -> bool {
+    ballot.round == 0
+}

@@ -1,0 +1,135 @@
+//! The archive of a production node: its learned values, which stay on disk ([`synod_protocol::paxos::archive`]).
+//!
+//! | table | content | after corruption |
+//! |---|---|---|
+//! | `archive` | the values, by number | recovered from the peers |
+//! | `archive_names` | the number of each instance | rebuilt from `archive` |
+//! | `cursors` | how far the node has read each peer's values | emptied |
+//!
+//! `archive_names` has no checksums. Loading compares a sum over its rows with the same sum over `archive`.
+//!
+//! *Caveat*: a value is verified whenever it is read, but a name only at a start. Until then, a name that the disk has
+//! lost hides its value from this node.
+
+mod catalog;
+mod reader;
+
+pub(super) use catalog::{Catalog, Changes};
+pub use reader::ArchiveReader;
+pub(super) use reader::OwnedReader;
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, OptionalExtension, params};
+use synod_protocol::durable::Durable;
+use synod_protocol::paxos::catch_up::Cursor;
+use synod_protocol::types::{Ballot, NodeId};
+
+use super::digest::{Writer, damaged, scan};
+use super::schema::{Table, as_bits, as_int, as_text, bits, int, text};
+
+/// The table that finds an instance in `archive`.
+pub(super) const NAMES: &str = "archive_names";
+
+/// Archives a value, after those of the table `decided`. The fields are instance, ballot, value and time.
+pub(super) fn write(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&str; 4]) -> rusqlite::Result<()> {
+    if writer.digests.of(Table::Decided) != 0 {
+        let (connection, mut moved) = (writer.connection, Ok(()));
+        let found = scan(connection, Table::Decided, writer.generation, |row| {
+            let &[_, instance, ballot, value, at] = row else { return None };
+            let fields = [as_text(instance)?, as_text(ballot)?, as_text(value)?, as_text(at)?];
+            if moved.is_ok() {
+                moved = append(writer, changes, fields);
+            }
+            Some(())
+        })?;
+        moved?;
+        if !found.bad.is_empty() || found.digest != writer.digests.of(Table::Decided) {
+            return Err(damaged(Table::Decided.name()));
+        }
+        writer.clear(Table::Decided)?;
+    }
+    append(writer, changes, fields)
+}
+
+fn append(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&str; 4]) -> rusqlite::Result<()> {
+    let (number, [instance, ballot, value, at]) = (changes.next_number(), fields);
+    let mut insert = writer.connection.prepare_cached("INSERT OR IGNORE INTO archive_names VALUES (?1, ?2)")?;
+    if insert.execute(params![instance, number.cast_signed()])? > 0 {
+        writer.add(Table::Archive, &[bits(number), text(instance), text(ballot), text(value), text(at)])?;
+        changes.add(instance);
+    }
+    writer.remove(Table::Promised, &[text(instance)])?;
+    writer.remove(Table::Accepted, &[text(instance)])
+}
+
+/// Deletes all values and cursors.
+pub(super) fn clear(writer: &mut Writer<'_>, changes: &mut Changes) -> rusqlite::Result<()> {
+    *changes = Changes::clearing();
+    writer.connection.execute("DELETE FROM archive_names", [])?;
+    writer.clear(Table::Archive)?;
+    writer.clear(Table::Cursors)
+}
+
+/// Deletes one value and all cursors. Only a lab node does that, and it does not read its archive after the start.
+pub(super) fn remove(writer: &mut Writer<'_>, instance: &str) -> rusqlite::Result<()> {
+    let delete = "DELETE FROM archive_names WHERE instance = ?1 RETURNING seq";
+    if let Some(number) = writer.connection.query_row(delete, [instance], |row| row.get(0)).optional()? {
+        writer.remove(Table::Archive, &[int(number)])?;
+    }
+    writer.clear(Table::Cursors)
+}
+
+pub(super) fn write_cursor(writer: &mut Writer<'_>, peer: NodeId, cursor: Cursor) -> rusqlite::Result<()> {
+    writer.put(Table::Cursors, &[int(i64::from(peer.number())), bits(cursor.number), bits(cursor.digest)])
+}
+
+/// Loads a cursor; `None` if the row is not valid.
+pub(super) fn read_cursor(row: &[ValueRef<'_>], durable: &mut Durable) -> Option<()> {
+    let &[peer, number, digest] = row else { return None };
+    let peer = NodeId::new(u32::try_from(as_int(peer)?).ok()?)?;
+    durable.cursors.insert(peer, Cursor { number: as_bits(number)?, digest: as_bits(digest)? });
+    Some(())
+}
+
+/// Adds a row of `archive` to the catalog; `None` if it is not valid. It supersedes other state of its instance.
+pub(super) fn read_row(row: &[ValueRef<'_>], catalog: &mut Catalog, durable: &mut Durable) -> Option<()> {
+    let &[number, instance, ballot, ValueRef::Text(_), ValueRef::Text(_)] = row else { return None };
+    let (number, instance) = (u64::try_from(as_int(number)?).ok()?, as_text(instance)?);
+    as_text(ballot)?.parse::<Ballot>().ok()?;
+    catalog.add(number, instance.as_bytes())?;
+    if durable.instances.remove(instance).is_some_and(|state| state.decided.is_some()) {
+        durable.decided.retain(|decided| decided.as_str() != instance);
+    }
+    Some(())
+}
+
+/// Whether `archive_names` lists exactly the instances of the catalog, in the order that a search relies on.
+pub(super) fn has_right_names(connection: &Connection, catalog: &Catalog) -> rusqlite::Result<bool> {
+    let mut statement = connection.prepare("SELECT instance, seq FROM archive_names")?;
+    let (mut rows, mut previous, mut sum) = (statement.query([])?, Vec::new(), 0_u64);
+    while let Some(row) = rows.next()? {
+        let (ValueRef::Text(name), Some(number)) = (row.get_ref(0)?, as_bits(row.get_ref(1)?)) else {
+            return Ok(false);
+        };
+        if name <= &previous[..] {
+            return Ok(false);
+        }
+        name.clone_into(&mut previous);
+        sum = sum.wrapping_add(catalog::pair_hash(number, name));
+    }
+    Ok(sum == catalog.pairs)
+}
+
+/// Rebuilds `archive_names` from the intact rows of `archive`, and returns their catalog.
+pub(super) fn rebuild_names(writer: &mut Writer<'_>) -> rusqlite::Result<Catalog> {
+    let connection = writer.connection;
+    connection.execute_batch(
+        "DELETE FROM archive_names; INSERT OR IGNORE INTO archive_names SELECT instance, seq FROM archive ORDER BY seq",
+    )?;
+    // A stale page can bring back an instance that has been learned again.
+    let mut twins = connection.prepare("SELECT seq FROM archive EXCEPT SELECT seq FROM archive_names")?;
+    let twins: Vec<i64> = twins.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    twins.into_iter().try_for_each(|number| writer.remove(Table::Archive, &[int(number)]))?;
+    let (mut catalog, mut unused) = (Catalog::default(), Durable::default());
+    scan(connection, Table::Archive, writer.generation, |row| read_row(row, &mut catalog, &mut unused))?;
+    Ok(catalog)
+}

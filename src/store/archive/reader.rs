@@ -1,0 +1,181 @@
+//! Reads the archive on a connection of its own, for the protocol and for other threads.
+
+use std::ops::{Bound, Deref};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, OpenFlags, Params, Row};
+use synod_protocol::paxos::archive::Source;
+use synod_protocol::paxos::learner::Known;
+use synod_protocol::types::{Instance, Value};
+
+use super::{Catalog, Changes};
+use crate::Decision;
+use crate::digest::damaged;
+use crate::schema::{Table, as_bits, as_int, as_text};
+
+/// A read ends with this many rows, or with the one that takes it beyond this many bytes.
+const PAGE_ROWS: usize = 256;
+const PAGE_BYTES: usize = 1 << 20;
+
+const BY_NUMBER: &str = "SELECT *, instance FROM archive WHERE seq > ?1 ORDER BY seq";
+
+/// A query for the rows whose name has this relation to the parameter. The last column is the name that found the row.
+macro_rules! by_name {
+    ($relation:literal) => {
+        concat!(
+            "SELECT archive.*, names.instance FROM archive_names AS names LEFT JOIN archive USING (seq) ",
+            "WHERE names.instance ",
+            $relation,
+            " ?1 ORDER BY names.instance"
+        )
+    };
+}
+
+/// Reads a store's archive while the store is open. It sees every record that [`Store::write`](crate::Store::write) has
+/// written.
+#[derive(Debug)]
+pub struct ArchiveReader {
+    /// `None` once the store is closed.
+    connection: Mutex<Option<Connection>>,
+    /// The generation, and the catalog of its rows.
+    catalog: Mutex<(u64, Catalog)>,
+    failure: OnceLock<String>,
+}
+
+/// A row of `archive`.
+struct Stored {
+    number: u64,
+    known: Known,
+    at: String,
+}
+
+impl ArchiveReader {
+    /// Some of the next decisions with their numbers, in that order; none only at the end, or after a failure.
+    #[must_use]
+    pub fn decisions_after(&self, number: u64) -> Vec<(u64, Decision)> {
+        let rows = self.numbered_after(number, PAGE_ROWS).into_iter();
+        rows.map(|Stored { number, known, at }| (number, Decision { instance: known.instance, value: known.value, at }))
+            .collect()
+    }
+
+    /// Why a read has failed. The node must then stop, because results may have been incomplete.
+    #[must_use]
+    pub fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+
+    fn numbered_after(&self, number: u64, most: usize) -> Vec<Stored> {
+        i64::try_from(number).map_or_else(|_| Vec::new(), |number| self.read(BY_NUMBER, [number], most))
+    }
+
+    fn read(&self, query: &str, params: impl Params, most: usize) -> Vec<Stored> {
+        let generation = self.catalog.lock().0;
+        let read = |connection: &Connection| {
+            let mut statement = connection.prepare_cached(query)?;
+            let (mut rows, mut page, mut bytes) = (statement.query(params)?, Vec::new(), 0);
+            while page.len() < most && bytes < PAGE_BYTES {
+                let Some(row) = rows.next()? else { break };
+                let stored = verified(row, generation).ok_or_else(|| damaged(Table::Archive.name()))?;
+                bytes += stored.known.value.as_str().len();
+                page.push(stored);
+            }
+            Ok(page)
+        };
+        let page: Option<rusqlite::Result<Vec<Stored>>> = self.connection.lock().as_ref().map(read);
+        let page = page.map_or_else(|| Err("the store is closed".to_owned()), |page| page.map_err(|it| it.to_string()));
+        page.map_err(|why| self.failure.set(why)).unwrap_or_default()
+    }
+}
+
+fn verified(row: &Row<'_>, generation: u64) -> Option<Stored> {
+    let [number, instance, ballot, value, at, crc, name] =
+        std::array::from_fn(|column| row.get_ref(column).unwrap_or(ValueRef::Null));
+    let right = Table::Archive.checksum(generation, &[number, instance, ballot, value, at]);
+    (as_int(crc)? == i64::from(right) && name == instance).then_some(())?;
+    let (instance, ballot) = (as_text(instance)?.parse().ok()?, as_text(ballot)?.parse().ok()?);
+    let known = Known { instance, ballot, value: Value::new(as_text(value)?) };
+    Some(Stored { number: as_bits(number)?, known, at: as_text(at)?.to_owned() })
+}
+
+impl Source for ArchiveReader {
+    fn last(&self) -> u64 {
+        self.catalog.lock().1.summary.last
+    }
+
+    fn get(&self, instance: &Instance) -> Option<Known> {
+        let may_contain = self.catalog.lock().1.may_contain(instance.as_str().as_bytes());
+        may_contain.then(|| self.read(by_name!("="), [instance.as_str()], 1))?.pop().map(|stored| stored.known)
+    }
+
+    fn after(&self, number: u64) -> Vec<(u64, Known)> {
+        self.numbered_after(number, PAGE_ROWS).into_iter().map(|stored| (stored.number, stored.known)).collect()
+    }
+
+    fn named_from(&self, first: Bound<&str>) -> Vec<Known> {
+        let (query, name) = match first {
+            Bound::Included(name) => (by_name!(">="), name),
+            Bound::Excluded(name) => (by_name!(">"), name),
+            Bound::Unbounded => (by_name!(">"), ""),
+        };
+        self.read(query, [name], PAGE_ROWS).into_iter().map(|stored| stored.known).collect()
+    }
+
+    fn digest_at(&self, number: u64) -> u64 {
+        let mut summary = self.catalog.lock().1.summary_before(number);
+        while summary.last < number {
+            let wanted = usize::try_from(number - summary.last).unwrap_or(usize::MAX).min(PAGE_ROWS);
+            let before = summary;
+            for stored in self.numbered_after(summary.last, wanted).iter().take_while(|it| it.number <= number) {
+                summary.add(stored.number, stored.known.instance.as_str().as_bytes());
+            }
+            if summary == before {
+                break;
+            }
+        }
+        summary.digest
+    }
+
+    fn has_failed(&self) -> bool {
+        self.failure().is_some()
+    }
+}
+
+/// The store's handle of its reader. Dropping it closes the connection, so that the store's own is the last one.
+#[derive(Debug)]
+pub(crate) struct OwnedReader(Arc<ArchiveReader>);
+
+impl OwnedReader {
+    pub(crate) fn open(file: &Path) -> rusqlite::Result<Self> {
+        let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let connection = Mutex::new(Some(Connection::open_with_flags(file, flags)?));
+        Ok(Self(Arc::new(ArchiveReader { connection, catalog: Mutex::default(), failure: OnceLock::new() })))
+    }
+
+    pub(crate) fn load(&self, generation: u64, catalog: Catalog) {
+        *self.0.catalog.lock() = (generation, catalog);
+    }
+
+    /// Follows a transaction that has committed.
+    pub(crate) fn apply(&self, generation: u64, changes: &Changes) {
+        let mut catalog = self.0.catalog.lock();
+        catalog.0 = generation;
+        catalog.1.apply(changes);
+    }
+}
+
+impl Deref for OwnedReader {
+    type Target = Arc<ArchiveReader>;
+
+    fn deref(&self) -> &Arc<ArchiveReader> {
+        &self.0
+    }
+}
+
+impl Drop for OwnedReader {
+    fn drop(&mut self) {
+        *self.0.connection.lock() = None;
+    }
+}
