@@ -33,6 +33,8 @@ enum Case {
     Insensitive,
 }
 
+/// Every file is written under this name first. One name for all keeps one block of a large directory in the cache.
+const TEMPORARY: &str = ".next.txt.new";
 /// A temporary file for [`Case::of`]. No instance has this name.
 const PROBE: &str = ".case-probe";
 
@@ -123,7 +125,7 @@ impl DecidedFiles {
     }
 
     fn write_as(&self, name: &str, line: &Line) -> io::Result<()> {
-        let temporary = self.dir.join(format!(".{name}.new"));
+        let temporary = self.dir.join(TEMPORARY);
         fs::write(&temporary, format!("{}\n", line.text))
             .and_then(|()| fs::rename(&temporary, self.dir.join(name)))
             .inspect_err(|_| _ = fs::remove_file(&temporary))
@@ -275,7 +277,7 @@ mod tests {
         assert_eq!(name(".hidden"), "%2Ehidden.txt");
         assert_eq!(name("a.b"), "a.b.txt");
         assert_eq!(name("é/%"), "%C3%A9%2F%25.txt");
-        assert!(name(&"é".repeat(40)).len() + ".".len() + ".new".len() <= 255);
+        assert!(name(&"é".repeat(40)).len() <= 255);
     }
 
     #[test]
