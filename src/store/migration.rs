@@ -2,7 +2,8 @@
 //!
 //! 1. Convert the source into a new file (`store::conversion`), and sync that file. The source is only read.
 //! 2. Reopen the copy and verify it against the source ([`check`]). If that fails, delete the copy and refuse to start.
-//! 3. Checkpoint the source, so that it is a single file, and link it into `before-upgrade/` together with its seal.
+//! 3. Checkpoint the source, so that it is a single file, and link it into `before-upgrade/` together with its seal,
+//!    its state files and the file `cluster`.
 //! 4. Rename the copy to `node.db`.
 //!
 //! The rename is the only step that changes what a node loads. After a crash before it, either release can open the
@@ -22,11 +23,11 @@ use synod_protocol::types::NodeId;
 use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};
 use super::schema::FORMAT;
 use super::seal::SealRecord;
-use super::{StoreError, conversion};
+use super::{StoreError, cluster_file, conversion, snapshot_files};
 
 /// The converted database, until it is verified.
 const COPY: &str = "node.db.migrating";
-/// The directory that keeps the original database and its seal.
+/// The directory that keeps the original database, and the other files that its release needs.
 const ORIGINAL: &str = "before-upgrade";
 
 /// What to do with a database of an older format that is corrupt.
@@ -101,10 +102,16 @@ impl Migration<'_> {
         // An interrupted migration may have left one, and the older release may have run since.
         remove_directory(&original).and_then(|()| fs::create_dir(&original)).map_err(io_error(&original))?;
         link_or_copy(&self.dir.join("node.db"), &original.join("node.db"))?;
-        // A copy, because the seal is overwritten in place.
-        let (seal, kept) = (self.dir.join("seal"), original.join("seal"));
-        if seal.exists() {
-            fs::copy(&seal, &kept).and_then(|_| File::open(&kept)?.sync_all()).map_err(io_error(&kept))?;
+        // State files are append-only, so a link keeps the state that the original references.
+        for (_, state) in snapshot_files::files(self.dir).map_err(io_error(self.dir))? {
+            link_or_copy(&state, &original.join(state.file_name().unwrap_or_default()))?;
+        }
+        // Copies, because the seal is overwritten in place.
+        for name in ["seal", cluster_file::FILE] {
+            let (file, kept) = (self.dir.join(name), original.join(name));
+            if file.exists() {
+                fs::copy(&file, &kept).and_then(|_| File::open(&kept)?.sync_all()).map_err(io_error(&kept))?;
+            }
         }
         sync_directory(&original)?;
         sync_directory(self.dir)

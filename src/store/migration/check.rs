@@ -9,6 +9,7 @@ use synod_protocol::service::reply::Position;
 
 use super::Migration;
 use crate::loading::Inspection;
+use crate::snapshot_files::Location;
 use crate::{log_tables, schema};
 
 /// The last format of the first release.
@@ -102,11 +103,21 @@ fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite
     if usize::try_from(stored) != Ok(decided) {
         return Ok(Some(format!("it has {stored} learned values, but the copy loads {decided}")));
     }
-    // In every older format the state hash follows four bytes of magic.
-    let stored: Option<[u8; 8]> =
-        source.query_row("SELECT substr(state, 5, 8) FROM snapshot", [], |row| row.get(0)).optional()?;
-    let state_hash = log.snapshot.as_ref().map(|snapshot| snapshot.state.state_hash());
-    Ok((stored.map(u64::from_le_bytes) != state_hash).then(|| "the snapshot's state hash does not match".to_owned()))
+    Ok((!has_snapshot(source, log)?).then(|| "the snapshot's state hash does not match".to_owned()))
+}
+
+/// Whether the loaded log has the source's snapshot.
+fn has_snapshot(source: &Connection, log: &DurableState) -> rusqlite::Result<bool> {
+    // Longer than a location.
+    let head: Option<Vec<u8>> =
+        source.query_row("SELECT substr(state, 1, 64) FROM snapshot", [], |row| row.get(0)).optional()?;
+    Ok(match (head, &log.snapshot) {
+        // Loading has compared the state file with the hash in the location.
+        (Some(head), Some(_)) if Location::decode(&head).is_some() => true,
+        // In a state that is stored in its row, the state hash follows four bytes of magic.
+        (Some(head), Some(snapshot)) => head.get(4..12) == Some(&snapshot.state.state_hash().to_le_bytes()),
+        (head, snapshot) => head.is_none() && snapshot.is_none(),
+    })
 }
 
 #[cfg(test)]
