@@ -282,7 +282,8 @@ impl Sqlite {
 
     fn transact<T>(&self, write: impl FnOnce(&Self) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
         let perform = |words: &str| self.connection.prepare_cached(words)?.execute([]).map(|_| ());
-        perform("BEGIN")?;
+        // A transaction that has begun with a read does not wait for the write lock.
+        perform("BEGIN IMMEDIATE")?;
         let written = write(self).and_then(|written| perform("COMMIT").map(|()| written));
         if written.is_err() && !self.connection.is_autocommit() {
             perform("ROLLBACK")?;
