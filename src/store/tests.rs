@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use rusqlite::Connection;
+use synod_protocol::durable::InstanceState;
 use synod_protocol::log::entries::{Command, Entry};
 use synod_protocol::log::members::Membership;
 use synod_protocol::log::{self, state::Snapshot};
+use synod_protocol::paxos::catch_up::Cursor;
 use synod_protocol::recovery::StartContext;
 use synod_protocol::recovery::state::{Part, Record as Recovery};
 use synod_protocol::registry::Registered;
@@ -23,6 +25,7 @@ use super::memory::MemoryStore;
 use super::sqlite::Sqlite;
 use super::*;
 
+mod archive;
 mod cluster;
 mod damage;
 mod formats;
@@ -36,22 +39,50 @@ fn id(number: u32) -> NodeId {
     NodeId::new(number).unwrap()
 }
 
-/// Records as a node writes them: promises only grow, and an instance is decided once. `choices` selects them.
+/// Loads a store's state, with its archive read into memory.
+fn load_all(store: &mut Sqlite) -> Durable {
+    let mut durable = store.load().unwrap();
+    durable.load_archive();
+    store.check_reads().unwrap();
+    durable
+}
+
+/// The same for a directory of node 8000.
+fn load_dir(dir: &Path) -> Durable {
+    load_all(&mut Sqlite::open(dir, id(8000)).unwrap())
+}
+
+fn is_archived(durable: &Durable, instance: &Instance) -> bool {
+    durable.instances.get(instance).is_some_and(InstanceState::is_archived)
+}
+
+/// What a lab's reset adds to the count of restarts.
+const RESET: u64 = 1 << 32;
+
+/// Records as a node writes them: promises only grow, an instance is decided once, and no vote follows its archiving.
+/// `choices` selects them.
 fn history(choices: &[(u8, u8)]) -> Vec<Record> {
     let mut state = Durable::empty();
     let mut records = Vec::new();
     for (round, &(kind, name)) in choices.iter().enumerate() {
-        let instance: Instance = format!("i{}", name % 4).parse().unwrap();
+        let instance: Instance = ["default", "a", "b", "c", "d", "e"][usize::from(name % 6)].parse().unwrap();
         let ballot = Ballot { round: round as u64 + 1, node: id(8000 + u32::from(kind % 5)) };
         let value = Value::new(&format!("<int>{kind}</int>"));
-        let record = match kind % 8 {
-            0..=2 => Record::Promise { instance, ballot },
-            3..=5 => Record::Accept { instance, ballot, value },
-            6 if state.instances.get(&instance).is_none_or(|state| state.decided.is_none()) => {
+        let record = match kind % 12 {
+            _ if kind > 252 => Record::Generation { generation: state.generation + 1, followed: name % 2 == 0 },
+            _ if kind > 247 => Record::Restart { restarts: state.restarts % RESET + 1 },
+            _ if kind > 239 => Record::Restart { restarts: state.restarts + RESET },
+            0 => Record::Archive { instance, ballot, value },
+            1 => {
+                let cursor = Cursor { number: ballot.round, digest: u64::MAX - u64::from(name) };
+                Record::Cursor { peer: ballot.node, cursor }
+            }
+            _ if is_archived(&state, &instance) => continue,
+            2..=5 => Record::Promise { instance, ballot },
+            6..=9 => Record::Accept { instance, ballot, value },
+            _ if state.instances.get(&instance).is_none_or(|state| state.decided.is_none()) => {
                 Record::Decide { instance, ballot, value }
             }
-            _ if kind == 255 => Record::Generation { generation: state.generation + 1, followed: name % 2 == 0 },
-            _ if kind > 230 => Record::Restart { restarts: state.restarts + 1 },
             _ => continue,
         };
         state.apply(&record);
@@ -61,20 +92,22 @@ fn history(choices: &[(u8, u8)]) -> Vec<Record> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(96))]
     #[test]
     fn sqlite_and_memory_agree(choices in prop::collection::vec(any::<(u8, u8)>(), 0..60), batch in 1..10_usize, sync: bool) {
         let dir = TempDir::new().unwrap();
         let mut memory = MemoryStore::default();
         let mut sqlite = Sqlite::open(dir.path(), id(8000)).unwrap();
-        for records in history(&choices).chunks(batch) {
-            memory.write(records, "2026-11-20 09:44:00", sync).unwrap();
-            sqlite.write(records, "2026-11-20 09:44:00", sync).unwrap();
+        for (second, records) in history(&choices).chunks(batch).enumerate() {
+            let at = format!("2026-11-20 09:44:{second:02}");
+            memory.write(records, &at, sync).unwrap();
+            sqlite.write(records, &at, sync).unwrap();
+            prop_assert_eq!(sqlite.decisions().unwrap(), memory.decisions().unwrap());
         }
-        prop_assert_eq!(sqlite.load().unwrap(), memory.load().unwrap());
+        prop_assert_eq!(load_all(&mut sqlite), memory.load().unwrap());
         drop(sqlite);
         let mut again = Sqlite::open(dir.path(), id(8000)).unwrap();
-        prop_assert_eq!(again.load().unwrap(), memory.load().unwrap());
+        prop_assert_eq!(load_all(&mut again), memory.load().unwrap());
         prop_assert_eq!(again.decisions().unwrap(), memory.decisions().unwrap());
     }
 }
@@ -137,6 +170,21 @@ fn the_second_opener_is_refused() {
     assert!(matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::InUse { .. })));
     drop(first);
     assert!(Sqlite::open(dir.path(), id(8000)).is_ok());
+}
+
+#[test]
+fn a_write_waits_for_the_write_lock_of_another_connection() {
+    let dir = TempDir::new().unwrap();
+    let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
+    store.load().unwrap();
+    let other = Connection::open(dir.path().join("node.db")).unwrap();
+    other.execute_batch("BEGIN IMMEDIATE").unwrap();
+    let release = std::thread::spawn(move || {
+        std::thread::sleep(Duration::from_millis(50));
+        other.execute_batch("COMMIT").unwrap();
+    });
+    store.write(&[single_promise(1)], "now", true).unwrap();
+    release.join().unwrap();
 }
 
 #[test]

@@ -12,7 +12,7 @@ use synod_protocol::ask::{Ask, Done};
 use synod_protocol::eventual::Eventual;
 use synod_protocol::host::{Host, Options, Sender};
 use synod_protocol::overlay::{self, Key, Overlay, OverlayKind};
-use synod_protocol::paxos::{Outcome, Proposal};
+use synod_protocol::paxos::{self, Outcome, Proposal};
 use synod_protocol::quorum::Members;
 use synod_protocol::recovery::{Identity, StartContext};
 use synod_protocol::register::{self, Register};
@@ -72,10 +72,11 @@ fn node_id(at: usize) -> NodeId {
     id(8000 + u32::try_from(at).unwrap())
 }
 
-fn options() -> Options {
+fn options(paxos: paxos::Options) -> Options {
     let snapshots = Snapshots { entries: 12, bytes: usize::MAX };
     let log = log::Options { tail: 6, ..log::Options::default() };
     Options {
+        paxos,
         strong: Some(strong::Options { snapshots, log, ..strong::Options::default() }),
         registry: registry::Options::all(),
         ..Options::default()
@@ -84,7 +85,7 @@ fn options() -> Options {
 
 impl Cluster {
     /// Starts a node on each directory. Returns the error of a node that refuses to start.
-    pub(super) fn start(dirs: &[PathBuf], is_new: bool) -> Result<Self, StoreError> {
+    pub(super) fn start(dirs: &[PathBuf], is_new: bool, paxos: paxos::Options) -> Result<Self, StoreError> {
         let mut nodes = Vec::new();
         for (at, dir) in dirs.iter().enumerate() {
             let id = node_id(at);
@@ -95,7 +96,7 @@ impl Cluster {
             let begin = durable.begin(how);
             store.write(&begin, "now", true)?;
             begin.iter().for_each(|record| durable.apply(record));
-            nodes.push(Node { id, host: Host::new(id, members(), options(), durable, random), store });
+            nodes.push(Node { id, host: Host::new(id, members(), options(paxos), durable, random), store });
         }
         Ok(Self { nodes, flying: VecDeque::new(), requests: 0, events: Vec::new() })
     }
@@ -105,6 +106,7 @@ impl Cluster {
         let mut out = Out::default();
         let result = run(host, &mut out);
         host.flush(&mut out);
+        store.check_reads().unwrap();
         if let Some(due) = host.strong_mut().and_then(strong::Strong::take_due) {
             host.strong_mut().unwrap().snapshot_written(due, &mut out);
         }
@@ -290,6 +292,7 @@ pub(super) struct Beds {
     earlier: Vec<PathBuf>,
     last: Vec<PathBuf>,
     written: Written,
+    paxos: paxos::Options,
 }
 
 /// The newest file with states.
@@ -307,13 +310,23 @@ fn subdirectories(root: &Path, name: &str) -> Vec<PathBuf> {
 }
 
 impl Beds {
+    /// Nodes that keep the state of all instances, as in a lab.
     pub(super) fn new() -> Self {
+        Self::with(paxos::Options::default())
+    }
+
+    /// Nodes that use the fast ballot and the archive, as in production.
+    pub(super) fn archiving() -> Self {
+        Self::with(paxos::Options::default().for_service())
+    }
+
+    fn with(paxos: paxos::Options) -> Self {
         let root = TempDir::new().unwrap();
         let [now, earlier, last] = ["now", "earlier", "last"].map(|name| subdirectories(root.path(), name));
         now.iter().for_each(|dir| fs::create_dir_all(dir).unwrap());
         let mut written = Written::default();
         for time in 1..=3 {
-            let mut cluster = Cluster::start(&now, time == 1).unwrap();
+            let mut cluster = Cluster::start(&now, time == 1, paxos).unwrap();
             assert_eq!(cluster.settle(), Vec::<String>::new());
             write(&mut cluster, &mut written, time);
             // Until every replica is on its owner.
@@ -325,7 +338,7 @@ impl Beds {
                 _ => {}
             }
         }
-        Self { _root: root, earlier, last, written }
+        Self { _root: root, earlier, last, written, paxos }
     }
 
     /// The file with the state of a node's snapshot, at the end and at the earlier time.
@@ -453,7 +466,7 @@ pub(super) fn try_harm(beds: &Beds, harm: impl FnOnce(&[PathBuf]) -> bool) -> Op
         return None;
     }
     // A node that refuses to start gives its reason, and leaves its directory unchanged.
-    let Ok(mut cluster) = Cluster::start(&dirs, false) else { return Some(Ok(End::Refused)) };
+    let Ok(mut cluster) = Cluster::start(&dirs, false, beds.paxos) else { return Some(Ok(End::Refused)) };
     let missing = cluster.settle();
     let ended = read_and_write(&mut cluster, beds).and_then(|refused| match (refused.first(), missing.first()) {
         (None, None) => Ok(End::Repaired),

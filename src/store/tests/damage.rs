@@ -34,7 +34,16 @@ fn records(time: u64) -> Vec<Vec<Record>> {
     let ballot = Ballot { round: time, node: id(8000) };
     let value = |name: &str| Value::new(&format!("<string>{name} {time} {}</string>", "x".repeat(300)));
     let mut batches = Vec::new();
+    // These also move the decision of the previous period to the archive.
     for at in 0..12 {
+        let instance: Instance = format!("archived {at}.{time}").parse().unwrap();
+        batches.push(vec![Record::Accept { instance: instance.clone(), ballot, value: value("archived") }]);
+        batches.push(vec![Record::Archive { instance, ballot, value: value("archived") }]);
+    }
+    for peer in [8001, 8002] {
+        batches.push(vec![Record::Cursor { peer: id(peer), cursor: Cursor { number: 12 * time, digest: !time } }]);
+    }
+    for at in (0..12).filter(|at| !(1..time).contains(at)) {
         let instance: Instance = format!("i{at}").parse().unwrap();
         batches.push(vec![Record::Promise { instance: instance.clone(), ballot }]);
         batches.push(vec![Record::Accept { instance: instance.clone(), ballot, value: value("value") }]);
@@ -130,7 +139,7 @@ impl Bed {
                 bed.expected.apply(&record);
                 store.write(&[record], "now", true).unwrap();
             }
-            assert_eq!(store.load().unwrap(), bed.expected);
+            assert_eq!(load_all(&mut store), bed.expected);
             drop(store);
             if time == 2 {
                 copy(bed.dir.path(), bed.earlier.path());
@@ -150,11 +159,12 @@ impl Bed {
     /// The memory after each of two starts.
     pub(super) fn load(&self, dir: &Path, what: &str) -> Durable {
         let report = verify::verify(dir, None).unwrap();
-        let found = Sqlite::open(dir, id(8000)).unwrap_or_else(|error| panic!("{what}: {error}")).load().unwrap();
+        let start = || load_all(&mut Sqlite::open(dir, id(8000)).unwrap_or_else(|error| panic!("{what}: {error}")));
+        let found = start();
         self.is_right_or_known(&found, what);
         self.is_told(&found, what);
         assert_eq!(report.is_whole(), found.recovery.damages.is_empty(), "{what}: {report} {:?}", found.recovery);
-        let again = Sqlite::open(dir, id(8000)).unwrap_or_else(|error| panic!("{what}: {error}")).load().unwrap();
+        let again = start();
         self.is_right_or_known(&again, &format!("{what}, at the second start"));
         // At the second start, damage that was reported once may be gone; the rest is the same, and nothing new
         // appears.
@@ -174,6 +184,11 @@ impl Bed {
         assert_eq!((found.generation, found.followed), (expected.generation, expected.followed), "{what}");
         if knows(Part::Single) {
             assert_eq!((&found.instances, &found.decided), (&expected.instances, &expected.decided), "{what}");
+        }
+        // A cursor claims that the node has all values up to it.
+        assert!(found.cursors.is_empty() || (knows(Part::Single) && found.cursors == expected.cursors), "{what}");
+        for instance in &found.decided {
+            assert_eq!(found.instances[instance].decided, expected.instances[instance].decided, "{what}");
         }
         if knows(Part::Register) {
             assert_eq!(found.registered.register, expected.registered.register, "{what}");
@@ -249,10 +264,12 @@ fn what_was_not_damaged_is_whole() {
 }
 
 /// Each table, the field to change, and the parts that are forgotten then.
-const TABLES: [(&str, &str, &[Part]); 15] = [
+const TABLES: [(&str, &str, &[Part]); 17] = [
     ("promised", "ballot = '9.8000'", &[Part::Single]),
     ("accepted", "value = '<int>9</int>'", &[Part::Single]),
     ("decided", "at = ''", &[Part::Single]),
+    ("archive", "value = '<int>9</int>'", &[Part::Single]),
+    ("cursors", "seq = 1000", &[]),
     ("register", "timestamp = '9.8001'", &[Part::Register]),
     ("eventual", "text = 'another'", &[Part::Board]),
     ("eventual_reach", "value = '8000:9'", &[Part::Board]),
@@ -305,9 +322,12 @@ fn rows_of(file: &Path, table: &str) -> Vec<Vec<rusqlite::types::Value>> {
 fn a_repair_sets_aside_every_row_that_it_removes() {
     let bed = Bed::new();
     let changes = TABLES.map(|(table, field, _)| format!("UPDATE {table} SET {field}"));
-    let of_log =
-        ["UPDATE log SET entries = x'00' WHERE first > 50", "UPDATE log SET hash = 7, crc = 7 WHERE first > 50"];
-    for what in changes.iter().map(String::as_str).chain(of_log) {
+    let others = [
+        "UPDATE log SET entries = x'00' WHERE first > 50",
+        "UPDATE log SET hash = 7, crc = 7 WHERE first > 50",
+        "UPDATE archive_names SET seq = seq + 1",
+    ];
+    for what in changes.iter().map(String::as_str).chain(others) {
         let dir = bed.again();
         assert!(change(dir.path(), what) > 0, "{what}");
         let (database, quarantine) = (dir.path().join("node.db"), dir.path().join("quarantine-1.db"));
@@ -354,7 +374,7 @@ fn a_row_as_it_was_earlier_is_known() {
     let bed = Bed::new();
     let earlier = bed.earlier.path().join("node.db");
     for (table, _, parts) in TABLES {
-        if table == "decided" || table == "eventual" || table == "node" {
+        if ["decided", "archive", "eventual", "node"].contains(&table) {
             // The rows of these tables never change, so they have no stale version.
             continue;
         }
@@ -390,7 +410,7 @@ fn fill(bed: &Bed, dir: &Path) -> Durable {
         store.write(&[record], "now", true).unwrap();
     }
     drop(store);
-    Sqlite::open(dir, id(8000)).unwrap().load().unwrap()
+    load_dir(dir)
 }
 
 #[test]
@@ -455,7 +475,7 @@ fn entries_of_an_earlier_time_are_not_believed() {
     connection.execute("ATTACH ?1 AS earlier", [earlier.to_str().unwrap()]).unwrap();
     connection.execute_batch("DELETE FROM log; INSERT INTO log SELECT * FROM earlier.log").unwrap();
     drop(connection);
-    let found = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap();
+    let found = load_dir(dir.path());
     assert!(!found.log.votes(), "{:?}", found.recovery);
 }
 
@@ -481,7 +501,7 @@ fn what_is_recovered_is_not_damaged_any_more() {
             store.write(&[Record::Log(restore), Record::Log(LogRecord::Prove)], "now", true).unwrap();
         }
         drop(store);
-        let found = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap();
+        let found = load_dir(dir.path());
         assert!(
             found.recovery.forgotten.is_empty() && found.recovery.damages.is_empty(),
             "{table}: {:?}",

@@ -202,9 +202,9 @@ fn a_format_of_the_future_is_refused() {
     let dir = TempDir::new().unwrap();
     drop(Sqlite::open(dir.path(), id(8000)).unwrap());
     let connection = Connection::open(dir.path().join("node.db")).unwrap();
-    connection.execute_batch("CREATE TABLE more (it TEXT); PRAGMA user_version = 8").unwrap();
+    connection.execute_batch(&format!("CREATE TABLE more (it TEXT); PRAGMA user_version = {}", FORMAT + 1)).unwrap();
     drop(connection);
-    assert!(matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::Format { found: 8, .. })));
+    assert!(matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::Format { found, .. }) if found == FORMAT + 1));
 }
 
 #[test]

@@ -74,7 +74,16 @@ fn next(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
         14 => {
             let (instance, ballot) =
                 (format!("i{}", size % 4).parse().unwrap(), Ballot { round: number + 1, node: id(1) });
-            return Some(Record::Accept { instance, ballot, value: Value::new(&format!("<int>{kind}</int>")) });
+            let value = Value::new(&format!("<int>{kind}</int>"));
+            return (!is_archived(durable, &instance)).then_some(Record::Accept { instance, ballot, value });
+        }
+        15 if size.is_multiple_of(3) => {
+            return Some(Record::Cursor { peer: epoch.node, cursor: Cursor { number, digest: !number } });
+        }
+        15 => {
+            let (instance, value) =
+                (format!("i{}", size % 8).parse().unwrap(), Value::new(&format!("<int>{kind}</int>")));
+            return Some(Record::Archive { instance, ballot: epoch, value });
         }
         _ => return None,
     };
@@ -115,24 +124,24 @@ proptest! {
                 drop(store);
                 store = Sqlite::open(dir.path(), id(8000)).unwrap();
                 let expected = memory.load().unwrap();
-                prop_assert_eq!(as_kept(store.load().unwrap(), &expected), expected);
+                prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
             } else if restarts >> (at % 16) & 3 == 2 {
                 // As SIGKILL leaves it.
                 let killed = killed(dir.path());
                 let expected = memory.load().unwrap();
-                let found = Sqlite::open(killed.path(), id(8000)).unwrap().load().unwrap();
+                let found = load_dir(killed.path());
                 prop_assert_eq!(as_kept(found, &expected), expected);
             }
         }
         let expected = memory.load().unwrap();
         let earlier = store.progress();
-        let found = store.load().unwrap();
+        let found = load_all(&mut store);
         prop_assert!(found.recovery.damages.is_empty(), "{:?}", found.recovery.damages);
         prop_assert_eq!(as_kept(found, &expected), expected.clone());
         drop(store);
         prop_assert!(verify::verify(dir.path(), None).unwrap().damages.is_empty());
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
-        prop_assert_eq!(as_kept(store.load().unwrap(), &expected), expected);
+        prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
         prop_assert_eq!(store.progress(), earlier);
     }
 }
@@ -169,7 +178,7 @@ fn any_wal_truncation_recovers_consistent_state() {
         // The seal is as old as that, or older.
         let cut = TempDir::new().unwrap();
         copy(files.path(), cut.path(), &["node.db", "node.db-wal"]);
-        let durable = Sqlite::open(cut.path(), id(8000)).unwrap().load().unwrap();
+        let durable = load_dir(cut.path());
         assert!(durable.recovery.damages.iter().all(|damage| damage.table == "seal"), "{:?}", durable.recovery.damages);
         let mut found = durable;
         found.recovery.damages.clear();

@@ -86,14 +86,13 @@ impl Harm {
     }
 }
 
-fn pages(harms: &[Harm]) -> Tally {
-    let beds = Beds::new();
+fn pages(beds: &Beds, harms: &[Harm]) -> Tally {
     let count = |at| usize::try_from(fs::metadata(beds.databases(at).0).unwrap().len()).unwrap() / PAGE;
     let mut tally = Tally::default();
     for page in 0..count(0) {
         for harm in harms {
             for (pattern, places) in PATTERNS {
-                let ended = try_harm(&beds, |dirs| {
+                let ended = try_harm(beds, |dirs| {
                     let harm = |&(node, further): &(usize, usize)| {
                         let page = (page + further) % count(node);
                         harm.to_page(&dirs[node], page, &beds.databases(node).1)
@@ -110,13 +109,13 @@ fn pages(harms: &[Harm]) -> Tally {
 #[test]
 #[ignore = "slow"]
 fn pages_that_are_flipped_or_zeroed() {
-    pages(&HARMS[..2]).end("pages flipped or zeroed", 120);
+    pages(&Beds::new(), &HARMS[..2]).end("pages flipped or zeroed", 120);
 }
 
 #[test]
 #[ignore = "slow"]
 fn pages_that_are_put_back_or_cut() {
-    pages(&HARMS[2..]).end("pages put back or cut", 120);
+    pages(&Beds::new(), &HARMS[2..]).end("pages put back or cut", 120);
 }
 
 /// The state of the snapshot: the entries before it are gone.
@@ -217,15 +216,14 @@ impl Table {
     }
 }
 
-fn rows(harms: &[Harm]) -> Tally {
-    let beds = Beds::new();
+fn rows(beds: &Beds, harms: &[Harm], is_wanted: fn(&str) -> bool) -> Tally {
     let mut tally = Tally::default();
-    for table in tables(&beds.databases(0).0) {
+    for table in tables(&beds.databases(0).0).into_iter().filter(|table| is_wanted(&table.name)) {
         let rows: Vec<Vec<String>> = (0..NODES).map(|at| table.rows(&beds.databases(at).0)).collect();
         for number in 0..rows[0].len() {
             for harm in harms {
                 for (pattern, places) in PATTERNS {
-                    let ended = try_harm(&beds, |dirs: &[PathBuf]| {
+                    let ended = try_harm(beds, |dirs: &[PathBuf]| {
                         let harm = |&(node, further): &(usize, usize)| {
                             let Some(row) = rows[node].get((number + further) % rows[node].len().max(1)) else {
                                 return false;
@@ -246,11 +244,31 @@ fn rows(harms: &[Harm]) -> Tally {
 #[test]
 #[ignore = "slow"]
 fn rows_that_are_changed_or_zeroed() {
-    rows(&HARMS[..2]).end("rows changed or zeroed", 300);
+    rows(&Beds::new(), &HARMS[..2], |_| true).end("rows changed or zeroed", 300);
 }
 
 #[test]
 #[ignore = "slow"]
 fn rows_that_are_put_back_or_gone() {
-    rows(&HARMS[2..]).end("rows put back or gone", 250);
+    rows(&Beds::new(), &HARMS[2..], |_| true).end("rows put back or gone", 250);
+}
+
+#[test]
+#[ignore = "slow"]
+fn pages_of_nodes_with_an_archive() {
+    pages(&Beds::archiving(), &HARMS).end("pages with an archive", 240);
+}
+
+#[test]
+#[ignore = "slow"]
+fn rows_of_the_archive() {
+    rows(&Beds::archiving(), &HARMS, |table| table == "archive").end("rows of the archive", 135);
+}
+
+#[test]
+#[ignore = "slow"]
+fn rows_of_names_and_cursors_are_always_repaired() {
+    let tally = rows(&Beds::archiving(), &HARMS, |table| ["archive_names", "cursors"].contains(&table));
+    tally.end("rows of names and cursors", 150);
+    assert!(tally.ends.keys().all(|(_, end)| *end == End::Repaired));
 }

@@ -47,16 +47,31 @@ fn recovery_records() -> Vec<Record> {
     records.map(Record::Recovery).into()
 }
 
-fn records() -> Vec<Record> {
+fn archive_records() -> Vec<Record> {
+    let archive = |instance: &str, ballot: &str, value| Record::Archive {
+        instance: instance.parse().unwrap(),
+        ballot: ballot.parse().unwrap(),
+        value: Value::new(value),
+    };
+    vec![
+        archive("fast", "0.0", "<int>1</int>"),
+        archive("classic", "2.8001", "<string>it's 2</string>"),
+        Record::Cursor { peer: id(8001), cursor: Cursor { number: 2, digest: u64::MAX >> 1 } },
+    ]
+}
+
+/// The records in the file of a format.
+fn records(format: i64) -> Vec<Record> {
     let (instance, ballot) = (Instance::default(), Ballot { round: 1, node: id(8000) });
     let value = Value::new("<string>it's 5</string>");
     let inherited: Instance = "another".parse().unwrap();
-    let mut records = vec![
+    let mut records = if format >= 8 { archive_records() } else { Vec::new() };
+    records.extend([
         Record::Promise { instance: instance.clone(), ballot },
         Record::Accept { instance: instance.clone(), ballot, value: value.clone() },
         Record::Decide { instance, ballot, value: value.clone() },
         Record::Inherit { instance: inherited, ballot, value },
-    ];
+    ]);
     for more in [changed_members(), weak_records(), overlay_records(), recovery_records()] {
         records.extend(more);
     }
@@ -65,11 +80,11 @@ fn records() -> Vec<Record> {
 
 /// Writes a database with rows in all tables. One table describes a lost entry at the end of the log, so the test loses
 /// one.
-fn write(dir: &Path) {
+fn write(dir: &Path, records: &[Record]) {
     let (mut memory, mut store) = (MemoryStore::default(), Sqlite::open(dir, id(8000)).unwrap());
-    memory.write(&records(), AT, true).unwrap();
-    store.write(&records(), AT, true).unwrap();
-    assert_eq!(store.load().unwrap(), memory.load().unwrap());
+    memory.write(records, AT, true).unwrap();
+    store.write(records, AT, true).unwrap();
+    assert_eq!(load_all(&mut store), memory.load().unwrap());
     let log = store.load().unwrap().log;
     let last = Entry::after(log.entries.last_hash(), Ballot { round: 1, node: id(8000) }, Command::Noop);
     let (after, entries) = (log.length(), vec![last]);
@@ -156,24 +171,62 @@ fn restore(dir: &Path, sql: &str) {
 
 fn load(dir: &Path) -> (Durable, Vec<Decision>) {
     let mut store = Sqlite::open(dir, id(8000)).unwrap();
-    (store.load().unwrap(), store.decisions().unwrap())
+    (load_all(&mut store), store.decisions().unwrap())
 }
 
 #[test]
 fn databases_are_written_and_read_as_recorded() {
     let dir = TempDir::new().unwrap();
-    write(dir.path());
+    write(dir.path(), &records(FORMAT));
     let (sql, empty) = dump(dir.path());
     golden(&format!("node_{FORMAT}.sql"), &sql);
     // Format 5 did not have this table, and comes to the same.
     assert_eq!(empty, ["protocol_rows"]);
-    let expected = load(dir.path());
-    for entry in fs::read_dir(synod_testkit::root().join("tests/record")).unwrap() {
-        let path = entry.unwrap().path();
-        if path.extension().is_some_and(|ending| ending == "sql") {
-            let dir = TempDir::new().unwrap();
-            restore(dir.path(), &fs::read_to_string(&path).unwrap());
-            assert_eq!(load(dir.path()), expected, "{}", path.display());
-        }
+    for format in 5..=FORMAT {
+        let written = TempDir::new().unwrap();
+        write(written.path(), &records(format));
+        assert_eq!(load(restored(format).path()), load(written.path()), "format {format}");
     }
+}
+
+fn restored(format: i64) -> TempDir {
+    let (dir, file) = (TempDir::new().unwrap(), format!("tests/record/node_{format}.sql"));
+    restore(dir.path(), &fs::read_to_string(synod_testkit::root().join(file)).unwrap());
+    dir
+}
+
+#[test]
+fn the_seal_of_format_7_still_matches_after_the_migration() {
+    let dir = restored(7);
+    let seal = fs::read(dir.path().join("seal")).unwrap();
+    let expected = load_dir(dir.path()).recovery.forgotten;
+    assert_eq!(fs::read(dir.path().join("seal")).unwrap(), seal);
+    // Without the row of digests, only the seal shows that the tables are intact.
+    Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM batches", []).unwrap();
+    assert_eq!(load_dir(dir.path()).recovery.forgotten, expected);
+}
+
+#[test]
+fn the_original_of_format_7_is_a_complete_directory() {
+    let dir = restored(7);
+    cluster_file::write(dir.path(), &Default::default()).unwrap();
+    let expected = load(dir.path());
+    let original = dir.path().join("before-upgrade");
+    assert!(original.join(cluster_file::FILE).exists());
+    assert_eq!(verify::verify(&original, None).unwrap().older_format, Some(7));
+    assert_eq!(load(&original), expected);
+}
+
+#[test]
+fn a_corrupt_directory_of_format_7_is_not_migrated() {
+    let assert_refused = |dir: &Path, reason: &str| {
+        let error = Sqlite::open(dir, id(8000)).unwrap_err();
+        assert!(matches!(&error, StoreError::Migration { found: 7, why, .. } if why.contains(reason)), "{error}");
+    };
+    let dir = restored(7);
+    Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM decided", []).unwrap();
+    assert_refused(dir.path(), "decided: rows are missing");
+    let dir = restored(7);
+    fs::write(dir.path().join("state-1"), "").unwrap();
+    assert_refused(dir.path(), "snapshot");
 }

@@ -97,7 +97,7 @@ fn files_that_are_gone() {
     assert!(found.recovery.forgotten == Part::ALL.into() && found.recovery.is_founded);
     let dir = bed.again();
     fs::remove_file(dir.path().join("seal")).unwrap();
-    let mut found = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap();
+    let mut found = load_dir(dir.path());
     assert_eq!(found.recovery.damages[0].table, "seal");
     found.recovery.damages.clear();
     assert_eq!(found, bed.expected);
@@ -111,7 +111,7 @@ fn files_that_are_gone() {
 
 impl Bed {
     fn load_unsealed(&self, dir: &Path) -> Durable {
-        let found = Sqlite::open(dir, id(8000)).unwrap().load().unwrap();
+        let found = load_dir(dir);
         self.is_right_or_known(&found, "without a seal");
         found
     }
@@ -128,7 +128,7 @@ fn a_file_that_is_no_database_is_kept_aside_and_everything_is_forgotten() {
     assert_eq!(fs::read_to_string(dir.path().join("node.db.damaged-1")).unwrap(), text);
     store.write(&[single_promise(1)], "now", true).unwrap();
     drop(store);
-    let durable = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap();
+    let durable = load_dir(dir.path());
     assert_eq!((durable.instances.len(), durable.recovery.forgotten), (1, Part::ALL.into()));
 }
 
@@ -156,7 +156,7 @@ fn the_seal_can_be_elsewhere() {
     let (dir, elsewhere) = (bed.again(), TempDir::new().unwrap());
     let open = || Sqlite::open_with(dir.path(), id(8000), Some(elsewhere.path())).unwrap();
     let mut store = open();
-    assert_eq!(store.load().unwrap(), bed.expected);
+    assert_eq!(load_all(&mut store), bed.expected);
     store.write(&[single_promise(9)], "now", true).unwrap();
     drop(store);
     assert!(elsewhere.path().join("seal-8000").exists());
@@ -176,7 +176,7 @@ fn an_exchange_that_was_interrupted_is_ended() {
     assert!(!at("node.db.new").exists());
     fs::rename(at("node.db"), at("node.db.new")).unwrap();
     fs::write(at("node.db-wal"), "of the old one").unwrap();
-    assert_eq!(Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap(), bed.expected);
+    assert_eq!(load_dir(dir.path()), bed.expected);
 }
 
 #[test]

@@ -1,0 +1,338 @@
+//! The archive: its reader against a model, its corruption, and the records that move or delete its values.
+
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::{Range, RangeBounds};
+
+use synod_protocol::paxos::archive::{Source, Summary};
+use synod_protocol::paxos::learner::Known;
+
+use super::*;
+
+/// The order of the names differs from that of the numbers.
+fn known(number: u64) -> Known {
+    let instance = format!("i{}", number * 7919 % 10_007).parse().unwrap();
+    Known {
+        instance,
+        ballot: Ballot { round: number % 3, node: id(8001) },
+        value: Value::new(&format!("<int>{number}</int>")),
+    }
+}
+
+fn archive(Known { instance, ballot, value }: Known) -> Record {
+    Record::Archive { instance, ballot, value }
+}
+
+fn decide(Known { instance, ballot, value }: Known) -> Record {
+    Record::Decide { instance, ballot, value }
+}
+
+fn archive_all(numbers: Range<u64>) -> Vec<Record> {
+    numbers.map(known).map(archive).collect()
+}
+
+/// The expected rows, by number.
+fn model(numbers: impl IntoIterator<Item = u64>) -> Vec<(u64, Known)> {
+    numbers.into_iter().map(|number| (number, known(number))).collect()
+}
+
+fn open(dir: &TempDir) -> Sqlite {
+    Sqlite::open(dir.path(), id(8000)).unwrap()
+}
+
+/// A directory with these values and two cursors.
+fn directory(numbers: Range<u64>) -> TempDir {
+    let dir = TempDir::new().unwrap();
+    let mut records = archive_all(numbers);
+    records.extend([8001, 8002].map(|peer| Record::Cursor { peer: id(peer), cursor: Cursor { number: 5, digest: 7 } }));
+    records.push(Record::Recovery(Recovery::Found));
+    open(&dir).write(&records, "then", true).unwrap();
+    dir
+}
+
+fn execute(dir: &TempDir, sql: &str) {
+    Connection::open(dir.path().join("node.db")).unwrap().execute_batch(sql).unwrap();
+}
+
+fn count_rows(dir: &TempDir, table: &str) -> u32 {
+    let connection = Connection::open(dir.path().join("node.db")).unwrap();
+    connection.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get(0)).unwrap()
+}
+
+fn summary(rows: &[(u64, Known)]) -> Summary {
+    let mut summary = Summary::default();
+    rows.iter().for_each(|(number, known)| summary.add(*number, known.instance.as_str().as_bytes()));
+    summary
+}
+
+/// A page is a prefix of the remaining rows, and empty only at the end.
+#[track_caller]
+fn assert_page<T: PartialEq + std::fmt::Debug>(page: &[T], rest: &[T]) {
+    assert_eq!(Some(page), rest.get(..page.len()));
+    assert_eq!(page.is_empty(), rest.is_empty());
+}
+
+/// Compares every method of the reader with a list of rows.
+#[track_caller]
+fn assert_reads(store: &Sqlite, rows: &[(u64, Known)]) {
+    let (reader, last) = (store.archive(), summary(rows).last);
+    assert_eq!(reader.last(), last);
+    for number in (0..=last + 1).chain([u64::MAX]) {
+        let (before, after) = rows.split_at(rows.partition_point(|row| row.0 <= number));
+        assert_eq!(reader.digest_at(number), summary(before).digest, "at {number}");
+        if number % 37 == 0 || after.len() < 2 {
+            assert_page(&reader.after(number), after);
+        }
+    }
+    let mut by_name: Vec<Known> = rows.iter().map(|(_, known)| known.clone()).collect();
+    by_name.sort_by(|a, b| a.instance.cmp(&b.instance));
+    let names = by_name.iter().step_by(97).chain(by_name.last()).map(|known| known.instance.as_str());
+    let bounds = names.chain(["", "i5", "z"]).flat_map(|name| [Included(name), Excluded(name)]);
+    for first in bounds.chain([Unbounded]) {
+        let rest =
+            by_name.iter().filter(|known| RangeBounds::<str>::contains(&(first, Unbounded), known.instance.as_str()));
+        assert_page(&reader.named_from(first), &rest.cloned().collect::<Vec<_>>());
+    }
+    for instance in (1..last + 100).map(|number| known(number).instance) {
+        assert_eq!(reader.get(&instance).as_ref(), by_name.iter().find(|known| known.instance == instance));
+    }
+    store.check_reads().unwrap();
+}
+
+#[test]
+fn the_reader_agrees_with_a_list() {
+    let dir = TempDir::new().unwrap();
+    let mut store = open(&dir);
+    assert_reads(&store, &[]);
+    // Batches that end before, at and after a stored digest. Each repeats a value of the previous one.
+    for (numbers, sync) in [(1..2, true), (1..256, false), (255..257, false), (256..600, true)] {
+        store.write(&archive_all(numbers.clone()), "now", sync).unwrap();
+        assert_reads(&store, &model(1..numbers.end));
+    }
+    drop(store);
+    let mut store = open(&dir);
+    assert_eq!(store.load().unwrap().archive.loaded, summary(&model(1..600)));
+    assert_reads(&store, &model(1..600));
+}
+
+#[test]
+fn pages_are_bounded_in_bytes() {
+    let dir = TempDir::new().unwrap();
+    let large = |number| Known { value: Value::new(&"x".repeat(600_000)), ..known(number) };
+    let rows: Vec<(u64, Known)> = (1..=5).map(|number| (number, large(number))).collect();
+    let mut store = open(&dir);
+    store.write(&(1..=5).map(large).map(archive).collect::<Vec<_>>(), "now", false).unwrap();
+    assert_eq!((store.archive().after(0).len(), store.archive().named_from(Unbounded).len()), (2, 2));
+    assert_reads(&store, &rows);
+    assert_eq!(load_all(&mut store).decided.len(), 5);
+}
+
+#[test]
+fn corrupt_values_leave_holes_and_void_the_cursors() {
+    let lost = |number: &u64| [1, 255, 256, 599].contains(number) || (300..570).contains(number);
+    for change in ["DELETE FROM archive", "UPDATE archive SET value = ''", "UPDATE archive SET seq = seq + 1000"] {
+        let dir = directory(1..600);
+        execute(&dir, &format!("{change} WHERE seq IN (1, 255, 256, 599) OR seq BETWEEN 300 AND 569"));
+        let mut rows = model((1..600).filter(|number| !lost(number)));
+        for _ in 0..2 {
+            let mut store = open(&dir);
+            let durable = store.load().unwrap();
+            assert_eq!(durable.recovery.forgotten, [Part::Single].into(), "{change}");
+            assert!(durable.cursors.is_empty() && durable.recovery.damages.iter().all(|it| it.table == "archive"));
+            assert_eq!(durable.archive.loaded, summary(&rows));
+            assert_reads(&store, &rows);
+        }
+
+        // The values that peers send again get new numbers.
+        let mut store = open(&dir);
+        store.write(&archive_all(1..600), "now", false).unwrap();
+        store.write(&[Record::Recovery(Recovery::Recover { part: Part::Single })], "now", true).unwrap();
+        rows.extend((599..).zip((1..600).filter(lost).map(known)));
+        assert_reads(&store, &rows);
+        drop(store);
+        assert!(verify::verify(dir.path(), None).unwrap().is_whole(), "{change}");
+    }
+}
+
+#[test]
+fn a_stale_row_does_not_archive_an_instance_twice() {
+    let dir = directory(1..10);
+    execute(&dir, "DELETE FROM archive WHERE seq = 4");
+    open(&dir).write(&[archive(known(4))], "now", true).unwrap();
+    let earlier = directory(1..10);
+    let file = earlier.path().join("node.db");
+    execute(
+        &dir,
+        &format!("ATTACH '{}' AS old; INSERT OR IGNORE INTO archive SELECT * FROM old.archive", file.display()),
+    );
+    for _ in 0..2 {
+        let mut store = open(&dir);
+        assert_eq!(store.load().unwrap().archive.loaded, summary(&model(1..10)));
+        assert_reads(&store, &model(1..10));
+    }
+}
+
+#[test]
+fn names_and_cursors_are_repaired_without_a_peer() {
+    for (table, change) in [
+        ("archive_names", "DELETE FROM archive_names WHERE seq = 4"),
+        ("archive_names", "DELETE FROM archive_names"),
+        ("archive_names", "INSERT INTO archive_names VALUES ('another', 4)"),
+        ("archive_names", "UPDATE archive_names SET seq = 7 - seq WHERE seq IN (3, 4)"),
+        ("archive_names", "UPDATE archive_names SET seq = 'four' WHERE seq = 4"),
+        ("archive_names", "UPDATE archive_names SET instance = 'another' WHERE seq = 4"),
+        ("archive_names", "UPDATE archive_names SET instance = CAST(instance AS BLOB) WHERE seq = 4"),
+        ("cursors", "DELETE FROM cursors WHERE node = 8001"),
+        ("cursors", "UPDATE cursors SET seq = 9 WHERE node = 8001"),
+        ("cursors", "UPDATE cursors SET node = 8003 WHERE node = 8001"),
+    ] {
+        let dir = directory(1..10);
+        execute(&dir, change);
+        assert!(!verify::verify(dir.path(), None).unwrap().is_whole(), "{change}");
+        for reported in [vec![table], vec![]] {
+            let mut store = open(&dir);
+            let Durable { recovery, cursors, .. } = store.load().unwrap();
+            assert_eq!(recovery.damages.iter().map(|it| it.table.as_str()).collect::<Vec<_>>(), reported, "{change}");
+            assert!(recovery.forgotten.is_empty(), "{change}");
+            assert_eq!(cursors.len(), if table == "cursors" { 0 } else { 2 }, "{change}");
+            assert_reads(&store, &model(1..10));
+        }
+    }
+}
+
+#[test]
+fn corruption_in_an_open_store_fails_the_read() {
+    let reads: [fn(&ArchiveReader) -> bool; 4] = [
+        |reader| reader.get(&known(4).instance).is_none(),
+        |reader| reader.named_from(Unbounded).is_empty(),
+        |reader| reader.after(0).is_empty(),
+        |reader| reader.digest_at(5) == 0,
+    ];
+    for (change, reads) in [
+        ("UPDATE archive SET value = '<int>5</int>' WHERE seq = 4", &reads[..]),
+        // Only the reads by name pass through the names.
+        ("UPDATE archive_names SET seq = 5 WHERE seq = 4", &reads[..2]),
+        ("DELETE FROM archive WHERE seq = 4", &reads[..2]),
+    ] {
+        for returns_nothing in reads {
+            let dir = directory(1..10);
+            let mut store = open(&dir);
+            load_all(&mut store);
+            execute(&dir, change);
+            assert!(returns_nothing(&store.archive()) && store.archive().has_failed(), "{change}");
+            let error = store.check_reads().unwrap_err().to_string();
+            assert!(error.contains("corrupt row in table archive; restart the node"), "{error}");
+            assert!(store.decisions().is_err(), "{change}");
+            drop(store);
+            assert!(!load_dir(dir.path()).recovery.damages.is_empty(), "{change}");
+        }
+    }
+}
+
+#[test]
+fn a_read_after_the_store_is_closed_fails() {
+    let dir = directory(1..10);
+    let archive = open(&dir).load().unwrap().archive;
+    assert_eq!(archive.after(0).count(), 0);
+    assert!(archive.source.unwrap().has_failed());
+    assert!(!dir.path().join("node.db-wal").exists(), "the reader does not prevent the final checkpoint");
+}
+
+#[test]
+fn decided_rows_move_to_the_archive_with_their_time() {
+    let dir = TempDir::new().unwrap();
+    let mut store = open(&dir);
+    for (number, at) in [(1, "first"), (2, "second"), (1, "again")] {
+        let Known { instance, ballot, value } = known(number);
+        let promise = Record::Promise { instance: instance.clone(), ballot };
+        store.write(&[promise, Record::Accept { instance, ballot, value }, decide(known(number))], at, true).unwrap();
+    }
+    let archiving = store.load().unwrap().archiving().unwrap();
+    store.write(&[single_promise(1), archiving, archive(known(3))], "third", true).unwrap();
+    let times: Vec<String> = store.decisions().unwrap().into_iter().map(|decision| decision.at).collect();
+    assert_eq!(times, ["first", "second", "third"]);
+    assert_reads(&store, &model(1..4));
+    assert_eq!(["promised", "accepted", "decided"].map(|table| count_rows(&dir, table)), [1, 0, 0]);
+    let durable = store.load().unwrap();
+    assert!(durable.recovery.damages.is_empty() && durable.archiving().is_none(), "{durable:?}");
+}
+
+#[test]
+fn corrupt_decided_rows_do_not_move_to_the_archive() {
+    for change in ["UPDATE decided SET value = '<int>5</int>' WHERE seq = 2", "DELETE FROM decided WHERE seq = 2"] {
+        let dir = TempDir::new().unwrap();
+        let mut store = open(&dir);
+        store.write(&[decide(known(1)), decide(known(2))], "then", true).unwrap();
+        execute(&dir, change);
+        let error = store.write(&[archive(known(3))], "now", true).unwrap_err().to_string();
+        assert!(error.contains("corrupt row in table decided"), "{error}");
+        assert_reads(&store, &[]);
+        drop(store);
+        assert_eq!(load_dir(dir.path()).recovery.forgotten, [Part::Single].into(), "{change}");
+    }
+}
+
+/// A lab node on the directory of a production node writes such records.
+#[test]
+fn an_archived_value_supersedes_later_records_of_its_instance() {
+    let dir = directory(1..3);
+    let expected = load_dir(dir.path());
+    let (Known { instance, value, .. }, ballot) = (known(1), Ballot { round: 9, node: id(8000) });
+    let promise = Record::Promise { instance: instance.clone(), ballot };
+    let accept = Record::Accept { instance, ballot, value };
+    open(&dir).write(&[promise, accept, decide(known(1))], "now", true).unwrap();
+    assert_eq!(load_dir(dir.path()), expected);
+    let mut store = open(&dir);
+    store.write(&[archive(known(3))], "now", true).unwrap();
+    assert_reads(&store, &model(1..4));
+}
+
+#[test]
+fn a_restart_or_a_new_generation_empties_the_archive() {
+    for record in [Record::Restart { restarts: 1 }, Record::Generation { generation: 2, followed: false }] {
+        let dir = directory(10..400);
+        let mut store = open(&dir);
+        let mut expected = store.load().unwrap();
+        let records = [archive(known(9)), record, archive(known(1))];
+        records.iter().for_each(|record| expected.apply(record));
+        store.write(&records, "now", true).unwrap();
+        assert_reads(&store, &model([1]));
+        drop(store);
+        assert_eq!((expected.decided.len(), expected.cursors.len()), (1, 0));
+        assert_eq!(load_dir(dir.path()), expected);
+    }
+}
+
+#[test]
+fn a_reset_deletes_only_the_default_instance_from_the_archive() {
+    let dir = directory(1..3);
+    let default = Known { instance: Instance::default(), ..known(3) };
+    open(&dir).write(&[archive(default.clone()), archive(known(4))], "now", true).unwrap();
+    let mut store = open(&dir);
+    let mut expected = store.load().unwrap();
+    let records = [Record::Restart { restarts: RESET }, decide(Known { value: Value::new("<int>0</int>"), ..default })];
+    records.iter().for_each(|record| expected.apply(record));
+    store.write(&records, "now", true).unwrap();
+    assert_eq!((expected.decided.len(), expected.cursors.len()), (4, 0));
+    assert_eq!(load_all(&mut store), expected);
+    assert_reads(&store, &model([1, 2, 4]));
+}
+
+#[test]
+fn a_full_disk_leaves_the_catalog_unchanged() {
+    let dir = directory(1..10);
+    let mut store = open(&dir);
+    store.write(&[decide(known(10))], "now", true).unwrap();
+    let before = load_all(&mut store);
+    store.limit_pages(Some(1));
+    for first in [archive(known(11)), Record::Generation { generation: 2, followed: false }] {
+        let records = [vec![first], archive_all(11..2000)].concat();
+        let refused = store.write(&records, "now", false);
+        assert!(matches!(refused, Err(StoreError::NoRoom { .. })), "{refused:?}");
+        assert_reads(&store, &model(1..10));
+    }
+    assert_eq!(load_dir(killed(dir.path()).path()), before);
+    store.limit_pages(None);
+    store.write(&archive_all(11..300), "now", true).unwrap();
+    assert_reads(&store, &model(1..300));
+    assert!(store.load().unwrap().recovery.damages.is_empty());
+}
