@@ -206,7 +206,7 @@ impl Host {
     }
 
     fn on_inquiry_response(&mut self, from: NodeId, told: InquiryResponse, out: &mut Out) {
-        if !self.recovery.expects(from, &told) {
+        if !self.recovery.expects(from, &told) || told.learned.as_ref().is_some_and(|page| self.paxos.is_stale(page)) {
             return;
         }
         let has_advanced = told.learned.as_ref().is_some_and(|learned| self.paxos.take_page(from, learned, out));

@@ -114,6 +114,7 @@ mutants! {
     LearnerCountsOffers: "learns a value from a majority of acceptances in the fast ballot", Scripts;
     ArchiveHidesValue: "omits an archived value from a Promise", Seeds;
     CursorUnchecked: "trusts a catch-up cursor whose digest does not match", Scripts;
+    LatePageCounts: "trusts a catch-up page that it requested before a restart", Scripts;
     RecoversWithoutArchive: "completes a recovery or handoff before it has the peer's archive", Scripts;
     CopiedArchiveUnsynced: "completes a handoff before the copied archive is durable", Scripts;
     StrangersHeard: "handles messages from a non-member", Scripts;

@@ -66,6 +66,7 @@ impl Paxos {
             digest: all.digest,
             prefixes: shorter.map(|prefix| (prefix.count, prefix.digest)).collect(),
             open: Vec::new(),
+            nonce: self.nonce(),
             batches: self.options.fast,
         }
     }
@@ -88,6 +89,7 @@ impl Paxos {
             more: upto < last && !decided.is_empty(),
             decided,
             accepted: Vec::new(),
+            nonce: ask.nonce,
             batches: self.options.fast,
         }
     }
@@ -118,6 +120,9 @@ impl Paxos {
                 self.decide(instance, *ballot, value, out);
             }
         }
+        if self.is_stale(page) {
+            return false;
+        }
         let read = self.learner.read.entry(from).or_default();
         if read.life == Some(page.life) && read.number >= page.upto {
             return false;
@@ -130,6 +135,16 @@ impl Paxos {
             out.note(Record::Cursor { peer: from, cursor });
         }
         true
+    }
+
+    /// Whether a page was requested by an earlier start of this node, and so may skip values that it has lost since. A
+    /// peer of an earlier release returns no nonce, but its cursor is neither persistent nor used for recovery.
+    pub(crate) fn is_stale(&self, page: &Answer) -> bool {
+        page.upto_digest.is_some() && page.nonce != self.nonce() && !mutant!(LatePageCounts)
+    }
+
+    fn nonce(&self) -> Option<u64> {
+        self.options.archive.then_some(self.learner.life)
     }
 
     /// For recovery and handoffs between nodes that both archive: the page that goes with a response.

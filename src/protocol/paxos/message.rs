@@ -57,7 +57,7 @@ pub struct Ask {
     pub life: Option<u64>,
     /// The number of the last decision that the sender has read from this peer.
     pub after: u64,
-    /// The digest of the peer's instances up to `after`. Earlier releases omit this and the two last members.
+    /// The digest of the peer's instances up to `after`. Earlier releases omit this and the members after `open`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_digest: Option<u64>,
     /// How many decisions the sender knows.
@@ -69,6 +69,9 @@ pub struct Ask {
     /// Counts and digests of shorter prefixes of the sender's sequence, longest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prefixes: Vec<(u64, u64)>,
+    /// Identifies this start of the sender, if it archives.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nonce: Option<u64>,
     /// Whether the sender understands batches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub batches: bool,
@@ -81,7 +84,7 @@ pub struct Answer {
     pub life: u64,
     /// The number of the last decision on this page.
     pub upto: u64,
-    /// The digest of the peer's instances up to `upto`. Earlier releases omit this and the last member.
+    /// The digest of the peer's instances up to `upto`. Earlier releases omit this and the two last members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upto_digest: Option<u64>,
     /// Whether more pages follow.
@@ -90,6 +93,9 @@ pub struct Answer {
     pub decided: Vec<Known>,
     /// What the peer has accepted in the sender's open instances.
     pub accepted: Vec<Known>,
+    /// The nonce of the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nonce: Option<u64>,
     /// Whether the peer understands batches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub batches: bool,
