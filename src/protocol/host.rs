@@ -341,6 +341,9 @@ impl Host {
         self.tick_handoff(out);
         if self.decides() || self.paxos.running() > 0 {
             self.paxos.on_tick(out);
+        } else {
+            // A node that joins copies every learned value before it is an acceptor.
+            self.paxos.evict();
         }
         if let Some(strong) = &mut self.strong {
             strong.on_tick(out);

@@ -258,7 +258,7 @@ impl Paxos {
     }
 
     /// Shrinks the cache by the oldest values that the store has written.
-    pub(super) fn evict(&mut self) {
+    pub(crate) fn evict(&mut self) {
         let Sequence { archive, evicted, cached, cached_bytes } = &mut self.sequence;
         let Some(source) = archive.source.as_ref().filter(|_| *cached_bytes > CACHE_BYTES) else { return };
         let written = source.last();
