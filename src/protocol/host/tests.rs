@@ -2,6 +2,7 @@
 //! one by one.
 
 mod adapter;
+pub(crate) mod instances;
 pub(crate) mod lifecycle;
 #[cfg(feature = "testing")]
 mod model;

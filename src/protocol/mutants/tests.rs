@@ -10,10 +10,10 @@ use rayon::prelude::*;
 use super::{Finder, Mutant, failure};
 use crate::bully::tests::{non_members, properties as elections, scripts as bully};
 use crate::eventual::tests::scripts as weak;
-use crate::host::tests::{self as host, lifecycle, state_loss};
+use crate::host::tests::{self as host, instances, lifecycle, state_loss};
 use crate::log::tests as log;
 use crate::log::tests::{changes, recovering, replicas, state_transfer};
-use crate::paxos::tests::{acceptor, learning, proposing, scripts};
+use crate::paxos::tests::{acceptor, archive, catch_up, fast_ballot, learning, proposing, scripts};
 use crate::service::kv::history::tests as history;
 use crate::service::locks::tests as locks;
 use crate::service::sessions::tests as sessions;
@@ -35,6 +35,21 @@ const TABLES: &[(&str, fn())] = &[
     ("a_new_ballot_is_above_all", proposing::a_new_ballot_is_above_all_that_was_heard_of),
     ("acceptances_count_once", learning::acceptances_count_once_per_node_and_within_one_ballot),
     ("lessons_of_a_stranger", learning::lessons_of_a_stranger_are_ignored),
+    ("offers", fast_ballot::an_acceptor_accepts_an_offer_only_in_a_new_instance),
+    ("fast_quorum", fast_ballot::an_offer_needs_every_acceptor),
+    ("late_vote", fast_ballot::a_vote_counts_only_for_its_own_offer),
+    ("fast_acceptances", fast_ballot::learners_do_not_count_fast_acceptances),
+    ("fast_ballot_per_view", fast_ballot::each_view_has_its_own_fast_ballot),
+    ("offer_after_copy", fast_ballot::a_node_offers_in_a_new_view_only_after_copying),
+    ("offer_after_wipe", fast_ballot::an_offer_ends_when_an_acceptor_loses_its_state),
+    ("offer_after_rollback", fast_ballot::recovery_replaces_an_own_fast_acceptance),
+    ("copied_offer", fast_ballot::only_acceptors_copy_a_fast_acceptance),
+    ("archived_acceptor", archive::an_archived_instance_responds_as_if_it_had_accepted_the_value),
+    ("stale_cursor", catch_up::a_cursor_is_void_if_the_peer_has_renumbered_its_values),
+    ("late_page", catch_up::a_page_for_an_earlier_start_does_not_move_the_cursor),
+    ("late_handoff_page", instances::a_response_to_an_earlier_start_does_not_complete_a_handoff),
+    ("recovered_archive", instances::a_wiped_node_votes_only_after_it_has_every_instance),
+    ("synced_archive", instances::a_handoff_syncs_the_copied_archive),
     ("messages_across_generations", host::messages_across_generations),
     ("a_stranger_is_not_followed", host::a_stranger_is_not_followed_and_a_guest_has_no_generation),
     ("restarts", host::restarts),

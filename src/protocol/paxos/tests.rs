@@ -7,12 +7,19 @@ use crate::{Effect, Event, Record};
 
 pub(crate) mod acceptor;
 mod adapter;
+pub(crate) mod archive;
+mod batch;
+pub(crate) mod catch_up;
+pub(crate) mod fast_ballot;
+#[cfg(feature = "testing")]
+mod fast_model;
 mod format;
 pub(crate) mod learning;
 #[cfg(feature = "testing")]
 mod model;
 mod order;
 mod outcomes;
+mod production;
 pub(crate) mod proposing;
 pub(crate) mod scripts;
 

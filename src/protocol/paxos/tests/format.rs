@@ -52,10 +52,19 @@ pub(super) fn message(message: &HostMessage) -> String {
         HostMessage::Paxos(Message::Promise { accepted: Some((ballot, value)), .. }) => {
             format!("{head}, accepted {ballot} '{value}'")
         }
-        HostMessage::Paxos(Message::Accept { value, .. } | Message::Commit { value, .. }) => {
+        HostMessage::Paxos(
+            Message::Accept { value, .. } | Message::Commit { value, .. } | Message::Offer { value, .. },
+        ) => {
             format!("{head} '{value}'")
         }
         HostMessage::Paxos(Message::Reject { promised, .. }) => format!("{head}, promised {promised}"),
+        HostMessage::Paxos(Message::Vote { accepted, .. }) => {
+            format!("{head} {}", if *accepted { "yes" } else { "no" })
+        }
+        HostMessage::Paxos(Message::Batch(batch)) => {
+            let each: Vec<String> = batch.0.iter().map(|part| self::message(&part.clone().into())).collect();
+            format!("{head}({})", each.join("; "))
+        }
         HostMessage::Paxos(Message::Learn(ask)) => {
             let open: Vec<&str> = ask.open.iter().map(Instance::as_str).collect();
             let open = if open.is_empty() { String::new() } else { format!(", open: {}", open.join(" ")) };

@@ -1,0 +1,144 @@
+//! The fast ballot and the archive across recoveries and handoffs, with complete hosts.
+
+use super::adapter::HostCluster;
+use super::*;
+use crate::cluster::View;
+use crate::paxos::learner::Known;
+use crate::quorum::Configuration;
+use crate::recovery;
+use crate::recovery::state::PeerState;
+use crate::testing::archive::MockSource;
+
+const THREE: [u32; 3] = [1, 2, 3];
+
+fn named(number: u64) -> Instance {
+    format!("i{number}").parse().unwrap()
+}
+
+fn archived(number: u64) -> Record {
+    Record::Archive { instance: named(number), ballot: ballot(1, 1), value: Value::new("A") }
+}
+
+fn members(ids: &[u32]) -> Members {
+    Members::new(ids.iter().copied().map(node)).unwrap()
+}
+
+fn production(id: u32, durable: Durable, seed: u64) -> Host {
+    let options = Options { lab: false, paxos: paxos::Options::default().for_service(), ..Options::default() };
+    Host::new(node(id), members(&THREE), options, durable, seed)
+}
+
+/// The disk of a node during a handoff from node 1 to node 2, with this many learned values.
+fn in_handoff(count: u64) -> Durable {
+    let mut durable = Durable::default();
+    let acceptors = Configuration { members: members(&[2]), previous: Some(members(&[1])) };
+    durable.recovery.cluster.cluster.view = Some(View { number: 7, acceptors });
+    durable.recovery.heard = [1, 2].map(|id| (node(id), PeerState::default())).into();
+    (0..count).for_each(|number| durable.apply(&archived(number)));
+    durable
+}
+
+/// Delivers the recovery messages among a node's effects, and returns the receiver's effects.
+fn deliver(from: &Host, sent: Vec<Effect>, to: &mut Host) -> Vec<Effect> {
+    let sender = Sender { identity: Some(from.identity().clone()), ..of(from.id.number(), 1) };
+    effects(to, |host, out| {
+        for effect in sent {
+            if let Effect::Send { message: message @ Message::Recovery(_), .. } = effect {
+                host.on_message(sender.clone(), message, out);
+            }
+        }
+    })
+}
+
+/// Node 1, which has two learned values, and its responses to the first inquiries of node 2.
+fn response_to(new: &mut Host) -> (Host, Vec<Effect>) {
+    let mut old = production(1, in_handoff(2), 1);
+    let inquiry = effects(new, Host::on_tick);
+    let response = deliver(new, inquiry, &mut old);
+    (old, response)
+}
+
+/// The ballot in which a new instance is chosen.
+fn chosen_in(cluster: &mut HostCluster, id: u32, number: u64) -> Ballot {
+    let proposal = Proposal { instance: named(number), value: Value::new("A"), impatient: 0, ballot_ticks: None };
+    match cluster.call(id, Ask::Propose(proposal)) {
+        Done::Chosen(Outcome::Chosen { ballot, .. }) => ballot,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Both the learned values and the open instances take several pages.
+#[test]
+pub(crate) fn a_wiped_node_votes_only_after_it_has_every_instance() {
+    let mut cluster = HostCluster::of(&THREE, 1);
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Paxos(_)));
+    for id in [1, 2] {
+        let accepted =
+            |number| Record::Accept { instance: named(number), ballot: ballot(1, 1), value: Value::new("A") };
+        let records = (0..900).map(archived).chain((900..1200).map(accepted));
+        records.for_each(|record| cluster.write(node(id), record, true));
+        cluster.boot(id, &THREE);
+    }
+    cluster.wipe(3);
+    cluster.boot(3, &THREE);
+    cluster.until("readmission", |cluster| cluster.votes(3));
+    let paxos = cluster.host(3).paxos();
+    assert_eq!((paxos.decided_count(), paxos.instance_count()), (900, 1200));
+}
+
+/// The old acceptors may be deleted as soon as the new one reports.
+#[test]
+pub(crate) fn a_handoff_syncs_the_copied_archive() {
+    let mut new = production(2, in_handoff(0), 2);
+    let (old, response) = response_to(&mut new);
+    let done = deliver(&old, response, &mut new);
+    let mut after_values = done.iter().skip_while(|effect| **effect != Effect::Note(archived(1)));
+    assert!(after_values.any(|effect| matches!(effect, Effect::Save(Record::Archive { .. }))), "{done:?}");
+    assert!(new.recovery.finish_copying(&members(&[1])));
+}
+
+/// The response skips a value that the node had not synced when it sent the inquiry.
+#[test]
+pub(crate) fn a_response_to_an_earlier_start_does_not_complete_a_handoff() {
+    let (old, late) = response_to(&mut production(2, in_handoff(1), 2));
+    let mut restarted = production(2, in_handoff(0), 3);
+    effects(&mut restarted, Host::on_tick);
+    deliver(&old, late, &mut restarted);
+    assert!(!restarted.recovery.finish_copying(&members(&[1])));
+}
+
+#[test]
+fn the_fast_ballot_resumes_after_a_membership_change_once_the_node_has_copied() {
+    let mut cluster = HostCluster::of(&THREE, 1);
+    cluster.run(300);
+    assert_eq!(chosen_in(&mut cluster, 1, 0), Ballot { round: 0, node: NodeId::GUEST });
+    cluster.add(4, 1);
+    cluster.run(400);
+    let fast = ballot(0, cluster.host(1).cluster().view_number().try_into().unwrap());
+    for id in 1..=4 {
+        assert_eq!(chosen_in(&mut cluster, id, id.into()), fast, "node {id}");
+    }
+    // A node copies again after each start.
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(recovery::Message::Told(_))));
+    cluster.boot(4, &[1]);
+    cluster.run(100);
+    assert_eq!(chosen_in(&mut cluster, 4, 5), ballot(1, 4));
+    cluster.adapter.is_lost = None;
+    cluster.run(100);
+    assert_eq!(chosen_in(&mut cluster, 4, 6), fast);
+}
+
+/// A node that joins copies every value before it becomes an acceptor, if it ever does.
+#[test]
+fn a_node_that_is_not_an_acceptor_evicts_too() {
+    let source = Arc::new(MockSource::default());
+    let mut durable = Durable { archive: source.load(), ..Durable::default() };
+    let (ballot, value) = (ballot(1, 1), Value::new(&"x".repeat(1 << 20)));
+    for instance in (0..10).map(named) {
+        durable.apply(&Record::Archive { instance: instance.clone(), ballot, value: value.clone() });
+        source.write(Known { instance, ballot, value: value.clone() });
+    }
+    let mut host = production(4, durable, 1);
+    effects(&mut host, Host::on_tick);
+    assert_eq!((host.decides(), host.paxos().instances().len()), (false, 7));
+}
