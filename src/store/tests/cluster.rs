@@ -302,7 +302,7 @@ fn state_file(dir: &Path) -> PathBuf {
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
-    super::copy(from, to, &["node.db", "seal"]);
+    super::copy(from, to, &["node.db", "seal", cluster_file::FILE]);
 }
 
 fn subdirectories(root: &Path, name: &str) -> Vec<PathBuf> {
@@ -331,6 +331,8 @@ impl Beds {
             write(&mut cluster, &mut written, time);
             // Until every replica is on its owner.
             (0..1500).for_each(|_| cluster.tick());
+            // An idle store indexes its archive; the names of the last period stay in memory.
+            cluster.nodes.iter_mut().filter(|_| time < 3).for_each(|node| node.store.idle().unwrap());
             drop(cluster);
             match time {
                 2 => now.iter().zip(&earlier).for_each(|(from, to)| copy(from, to)),

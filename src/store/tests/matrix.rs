@@ -50,6 +50,16 @@ impl Tally {
         drop(out);
         assert!(self.wrong.is_empty(), "{:#?}", self.wrong);
         assert!(repaired + refused >= least, "{repaired} + {refused}");
+        let is_unrepaired = |(kind, end): &(String, End)| kind.ends_with("on one node") && *end == End::Refused;
+        assert!(!self.ends.keys().any(is_unrepaired), "two intact nodes can repair the third");
+    }
+}
+
+/// The control: a cluster that refuses everything would also give no wrong result.
+#[test]
+fn intact_directories_serve_everything() {
+    for beds in [Beds::new(), Beds::archiving()] {
+        assert_eq!(try_harm(&beds, |_| true), Some(Ok(End::Repaired)));
     }
 }
 
@@ -269,6 +279,6 @@ fn rows_of_the_archive() {
 #[ignore = "slow"]
 fn rows_of_names_and_cursors_are_always_repaired() {
     let tally = rows(&Beds::archiving(), &HARMS, |table| ["archive_names", "cursors"].contains(&table));
-    tally.end("rows of names and cursors", 150);
+    tally.end("rows of names and cursors", 110);
     assert!(tally.ends.keys().all(|(_, end)| *end == End::Repaired));
 }

@@ -84,6 +84,7 @@ fn write(dir: &Path, records: &[Record]) {
     let (mut memory, mut store) = (MemoryStore::default(), Sqlite::open(dir, id(8000)).unwrap());
     memory.write(records, AT, true).unwrap();
     store.write(records, AT, true).unwrap();
+    store.idle().unwrap();
     assert_eq!(load_all(&mut store), memory.load().unwrap());
     let log = store.load().unwrap().log;
     let last = Entry::after(log.entries.last_hash(), Ballot { round: 1, node: id(8000) }, Command::Noop);
