@@ -5,7 +5,7 @@ use super::description::{Description, shortened};
 use super::paxos::proposal::Outcome;
 use super::restart_count::RestartCount;
 use super::types::Instance;
-use super::{Event, Message, Record, paxos};
+use super::{Event, Message, Record};
 
 impl Message {
     /// What it is about.
@@ -27,8 +27,8 @@ impl Message {
     #[must_use]
     pub fn in_full(&self) -> Option<String> {
         match self {
-            Self::Paxos(paxos::Message::Batch(batch)) => Some(format!("{batch:?}")),
-            Self::Paxos(_) | Self::Elsewhere => None,
+            Self::Paxos(message) => message.in_full(),
+            Self::Elsewhere => None,
             Self::Bully(message) => Some(message.in_full()),
             Self::Log(message) => Some(message.in_full()),
             Self::Strong(message) => Some(message.in_full()),

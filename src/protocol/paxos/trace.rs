@@ -4,6 +4,11 @@ use super::Message;
 use crate::description::Description;
 
 impl Message {
+    /// The messages of a batch, which its description only counts.
+    pub(crate) fn in_full(&self) -> Option<String> {
+        if let Self::Batch(batch) = self { Some(format!("{batch:?}")) } else { None }
+    }
+
     pub(crate) fn about(&self) -> Description {
         match self {
             Self::Prepare { instance, ballot } => Description::single("Prepare", instance, *ballot),

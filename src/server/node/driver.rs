@@ -50,10 +50,9 @@ use super::input::{Action, Completion, Input, PeerResponse, Responder, Watch};
 use super::latency::LatencyEstimator;
 use super::reports::Reports;
 use super::snapshot_writer::SnapshotWriter;
-use super::status::{self, Counters, InstanceStatus, RecoveryStatus, StrongStatus};
+use super::status::{self, Counters, InstanceStatus, RecoveryStatus, STATUS_BYTES, StrongStatus};
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
-use crate::rpc::node::STATUS_BYTES;
 
 /// The length of a tick.
 pub const TICK: Duration = Duration::from_millis(10);

@@ -19,6 +19,9 @@ use synod_protocol::types::{Ballot, Instance, NodeId};
 use super::measure::Histogram;
 pub use crate::compat::in_node_status::*;
 
+/// The list of instances ends early when their values exceed this size.
+pub(crate) const STATUS_BYTES: usize = 8 << 20;
+
 /// The state of a node's protocols at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {

@@ -16,8 +16,8 @@ use synod_testkit::golden_tables;
 use synod_xmlrpc as xmlrpc;
 
 use crate::guide::{self, Chapter};
+use crate::node::status::STATUS_BYTES;
 use crate::rpc::methods::{METHODS, Method};
-use crate::rpc::node::STATUS_BYTES;
 
 #[test]
 fn tables_say_what_the_definitions_say() {

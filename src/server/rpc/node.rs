@@ -21,12 +21,10 @@ use synod_xmlrpc::Fault;
 use super::http::ServerCertificate;
 use super::run::stopped;
 use crate::formats::{self, Versions};
-use crate::node::status::{InstanceStatus, RecoveryStatus, Snapshot};
+use crate::node::status::{InstanceStatus, RecoveryStatus, STATUS_BYTES, Snapshot};
 use crate::rpc::handle::Handle;
 
 const STATUS_INSTANCES: usize = 100;
-/// The list of instances ends early when their values exceed this size.
-pub(crate) const STATUS_BYTES: usize = 8 << 20;
 
 methods! {
     /// The methods about a node itself.
