@@ -368,8 +368,8 @@ fn the_shell_and_the_page_count_and_look_back() {
 
     let next = first + 1;
     let ran = shell().commands([&format!("compact {next}"), "limits history_ms 600000", "limits"]);
-    let last = *ran.good().last().unwrap();
-    assert!(last.contains(&format!("starts at revision {next}:")) && last.ends_with("for 600000 ms."), "{last}");
+    let line = *ran.good().iter().rfind(|line| line.starts_with("Key history")).unwrap();
+    assert!(line.contains(&format!("starts at revision {next}:")) && line.ends_with("for 600000 ms."), "{line}");
     for command in [format!("get n at {first}"), format!("watch n 0.1 since {first}")] {
         shell().commands([command]).ended_with(1);
     }

@@ -1,5 +1,6 @@
 //! Bootstrap, membership and recovery on real processes.
 //!
+//! - [`archive`]: chosen values outlive restarts, downtime, state loss and membership changes.
 //! - [`bootstrap`]: a new cluster forms whatever is emptied before its first write, and keeps apart from other clusters.
 //! - [`contacts`]: start options are addresses to contact, never the membership.
 //! - [`readmission`]: a node that lost state votes again only when no acknowledged write can be lost by that.
@@ -10,6 +11,7 @@
 //!
 //! [`cluster`] starts nodes with any options, and [`proxy`] stands between them.
 
+mod archive;
 mod bootstrap;
 mod cluster;
 mod contacts;

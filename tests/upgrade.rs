@@ -9,6 +9,7 @@ mod migration;
 use std::fs;
 use std::process::Command;
 
+use rusqlite::Connection;
 use serde_json::json;
 use synod::api::Status;
 
@@ -20,27 +21,28 @@ use crate::support::until_so;
 
 #[test]
 fn directories_of_2ffe049_open_whole() {
-    directories_open_whole("2ffe049", true);
+    directories_open_whole("2ffe049", 4);
 }
 
 #[test]
 fn directories_of_fa7ad32_open_whole() {
-    directories_open_whole("fa7ad32", false);
+    directories_open_whole("fa7ad32", 7);
 }
 
 /// The first commit with version 6 of the log's commands in its final form.
 #[test]
 fn directories_of_1429ac8_open_whole() {
-    directories_open_whole("1429ac8", false);
+    directories_open_whole("1429ac8", 7);
 }
 
 /// The same for version 7, and for the file `cluster`.
 #[test]
 fn directories_of_eb0803e_open_whole() {
-    directories_open_whole("eb0803e", false);
+    directories_open_whole("eb0803e", 7);
 }
 
-fn directories_open_whole(release: &str, is_migrated: bool) {
+fn directories_open_whole(release: &str, format: i64) {
+    let is_migrated = format < synod_store::FORMAT;
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
         let fixture = Fixture::unpack(release, name);
         let nodes = &fixture.recorded.nodes;
@@ -48,7 +50,8 @@ fn directories_open_whole(release: &str, is_migrated: bool) {
         for node in nodes {
             let report = Ran::of(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "");
             assert_eq!(report.good().last(), Some(&"intact"), "{name}: {}", report.stdout);
-            assert_eq!(report.stdout.contains("format 4, from an older release"), is_migrated, "{}", report.stdout);
+            let note = format!("format {format}, from an older release");
+            assert_eq!(report.stdout.contains(&note), is_migrated, "{}", report.stdout);
 
             let _alone = fixture.start(node);
             fixture.assert_intact(node);
@@ -64,6 +67,38 @@ fn directories_open_whole(release: &str, is_migrated: bool) {
         until_so("all nodes to vote and delete their originals", || !nodes.iter().any(has_original));
         let state = |node| call(&fixture.client(node), "bully.status", &json!([]))["state_hash"].clone();
         until_so("equal state hashes", || nodes.iter().all(|node| state(node) == state(&nodes[0])));
+    }
+}
+
+#[test]
+fn decisions_of_fa7ad32_move_to_the_archive_with_their_time() {
+    let fixture = Fixture::unpack("fa7ad32", "snapshot");
+    let node = &fixture.recorded.nodes[0];
+    let rows = |table: &str| -> Vec<[String; 4]> {
+        let database = Connection::open(fixture.data(node).join("node.db")).unwrap();
+        let mut rows =
+            database.prepare(&format!("SELECT instance, ballot, value, at FROM {table} ORDER BY seq")).unwrap();
+        let rows = rows.query_map([], |row| Ok([0, 1, 2, 3].map(|column| row.get_unwrap(column)))).unwrap();
+        rows.map(Result::unwrap).collect()
+    };
+    let mut decided = rows("decided");
+    // A decision can have two rows.
+    decided.dedup_by(|later, earlier| later[0] == earlier[0]);
+    assert_eq!(decided.len(), 3, "{decided:?}");
+    let files = fixture.data(node).join("decided");
+    fs::remove_dir_all(&files).unwrap();
+    for _ in 0..2 {
+        let _cluster = fixture.start_all();
+        assert_eq!((rows("archive"), rows("decided")), (decided.clone(), Vec::new()));
+        let client = fixture.client(node);
+        fixture.recorded.replay(&client, |method| method == "decided");
+        for [instance, _, _, at] in &decided {
+            let proposed = call(&client, "propose", &json!(["another value", instance]));
+            assert_eq!(proposed["value"], call(&client, "decided", &json!([instance]))["value"]);
+            assert_eq!(proposed["outcome"], "another's");
+            let file = files.join(format!("{instance}.txt"));
+            until_so("a rebuilt file", || fs::read_to_string(&file).is_ok_and(|line| line.starts_with(at)));
+        }
     }
 }
 

@@ -26,6 +26,10 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
             let ask = record(&[&zeros[..], &[("open", Value::Array(vec![]))]].concat());
             vec![ask, record(&[("from", to.clone()), ("to", to), ("generation", number(1))])]
         }
+        "paxos.batch" => {
+            let no_messages = Value::Base64(vec![0]);
+            vec![no_messages, record(&[("from", to.clone()), ("to", to), ("generation", number(1))])]
+        }
         "propose" | "lab.propose" | "lab.trace.mark" => vec!["x".into()],
         "lab.gate.hold" | "lab.gate.release" => vec!["learn".into(), to],
         "lab.trace" => vec![number(0), number(0)],
@@ -214,7 +218,8 @@ fn each_method_is_for_its_role() {
                 // Refused or not for other reasons, but not for who calls; that a test of the suite takes more than a
                 // bare struct, that only nodes have an envelope, and that what is asked for is not there, is known.
                 let code = if let CallError::Fault(fault) = &error { fault.code } else { 0 };
-                let is_known = (method.name == "learn" || is_said(method.name)) && roles.contains(&Role::Admin)
+                let has_envelope = ["learn", "paxos.batch"].contains(&method.name) || is_said(method.name);
+                let is_known = has_envelope && roles.contains(&Role::Admin)
                     || method.name.starts_with("validator1.") && code == BAD_OPTION.code
                     // The account is there from the call before, and holds too little.
                     || method.name == "tpc.open" && code == BAD_OPTION.code
