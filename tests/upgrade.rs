@@ -41,6 +41,12 @@ fn directories_of_eb0803e_open_whole() {
     directories_open_whole("eb0803e", 7);
 }
 
+/// The same for format 8 of the database: its production nodes have archived values.
+#[test]
+fn directories_of_7fbd2e2_open_whole() {
+    directories_open_whole("7fbd2e2", 8);
+}
+
 fn directories_open_whole(release: &str, format: i64) {
     let is_migrated = format < synod_store::FORMAT;
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
