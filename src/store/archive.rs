@@ -6,7 +6,8 @@
 //! | `archive_names` | the number of each instance | rebuilt from `archive` |
 //! | `cursors` | how far the node has read each peer's values | emptied |
 //!
-//! `archive_names` has no checksums. Loading compares a sum over its rows with the same sum over `archive`.
+//! A name that is added by itself dirties a whole page, so names are added in bulk; until then the newest are only in
+//! memory. `archive_names` has no checksums. Loading compares a sum over its rows with the same sum over `archive`.
 //!
 //! *Caveat*: a value is verified whenever it is read, but a name only at a start. Until then, a name that the disk has
 //! lost hides its value from this node.
@@ -18,7 +19,7 @@ pub(super) use catalog::{Catalog, Changes};
 pub use reader::ArchiveReader;
 pub(super) use reader::OwnedReader;
 use rusqlite::types::ValueRef;
-use rusqlite::{Connection, OptionalExtension, params};
+use rusqlite::{Connection, OptionalExtension};
 use synod_protocol::durable::Durable;
 use synod_protocol::paxos::catch_up::Cursor;
 use synod_protocol::types::{Ballot, NodeId};
@@ -28,6 +29,9 @@ use super::schema::{Table, as_bits, as_int, as_text, bits, int, text};
 
 /// The table that finds an instance in `archive`.
 pub(super) const NAMES: &str = "archive_names";
+
+/// The most names that are only in memory. Adding them to `archive_names` writes at most as many pages.
+const MAX_UNINDEXED: u64 = 2048;
 
 /// Archives a value, after those of the table `decided`. The fields are instance, ballot, value and time.
 pub(super) fn write(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&str; 4]) -> rusqlite::Result<()> {
@@ -52,25 +56,39 @@ pub(super) fn write(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&st
 
 fn append(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&str; 4]) -> rusqlite::Result<()> {
     let (number, [instance, ballot, value, at]) = (changes.next_number(), fields);
-    let mut insert = writer.connection.prepare_cached("INSERT OR IGNORE INTO archive_names VALUES (?1, ?2)")?;
-    if insert.execute(params![instance, number.cast_signed()])? > 0 {
+    let is_indexed =
+        || writer.connection.prepare_cached("SELECT 1 FROM archive_names WHERE instance = ?1")?.exists([instance]);
+    if !changes.contains(instance).map_or_else(is_indexed, Ok)? {
         writer.add(Table::Archive, &[bits(number), text(instance), text(ballot), text(value), text(at)])?;
         changes.add(instance);
+    }
+    if number - changes.indexed >= MAX_UNINDEXED {
+        index(writer.connection, changes)?;
     }
     writer.remove(Table::Promised, &[text(instance)])?;
     writer.remove(Table::Accepted, &[text(instance)])
 }
 
+/// Adds the newest names to `archive_names`.
+pub(super) fn index(connection: &Connection, changes: &mut Changes) -> rusqlite::Result<()> {
+    let insert =
+        "INSERT OR IGNORE INTO archive_names SELECT instance, seq FROM archive WHERE seq > ?1 ORDER BY instance";
+    connection.prepare_cached(insert)?.execute([changes.indexed.cast_signed()])?;
+    changes.indexed = changes.next_number() - 1;
+    Ok(())
+}
+
 /// Deletes all values and cursors.
 pub(super) fn clear(writer: &mut Writer<'_>, changes: &mut Changes) -> rusqlite::Result<()> {
-    *changes = Changes::clearing();
+    changes.clear();
     writer.connection.execute("DELETE FROM archive_names", [])?;
     writer.clear(Table::Archive)?;
     writer.clear(Table::Cursors)
 }
 
 /// Deletes one value and all cursors. Only a lab node does that, and it does not read its archive after the start.
-pub(super) fn remove(writer: &mut Writer<'_>, instance: &str) -> rusqlite::Result<()> {
+pub(super) fn remove(writer: &mut Writer<'_>, changes: &mut Changes, instance: &str) -> rusqlite::Result<()> {
+    index(writer.connection, changes)?;
     let delete = "DELETE FROM archive_names WHERE instance = ?1 RETURNING seq";
     if let Some(number) = writer.connection.query_row(delete, [instance], |row| row.get(0)).optional()? {
         writer.remove(Table::Archive, &[int(number)])?;
@@ -95,28 +113,28 @@ pub(super) fn read_row(row: &[ValueRef<'_>], catalog: &mut Catalog, durable: &mu
     let &[number, instance, ballot, ValueRef::Text(_), ValueRef::Text(_)] = row else { return None };
     let (number, instance) = (u64::try_from(as_int(number)?).ok()?, as_text(instance)?);
     as_text(ballot)?.parse::<Ballot>().ok()?;
-    catalog.add(number, instance.as_bytes())?;
+    catalog.load(number, instance)?;
     if durable.instances.remove(instance).is_some_and(|state| state.decided.is_some()) {
         durable.decided.retain(|decided| decided.as_str() != instance);
     }
     Some(())
 }
 
-/// Whether `archive_names` lists exactly the instances of the catalog, in the order that a search relies on.
-pub(super) fn has_right_names(connection: &Connection, catalog: &Catalog) -> rusqlite::Result<bool> {
+/// Reads `archive_names`, and returns the catalog to which the rows of `archive` are then added.
+pub(super) fn read_names(connection: &Connection) -> rusqlite::Result<Catalog> {
     let mut statement = connection.prepare("SELECT instance, seq FROM archive_names")?;
-    let (mut rows, mut previous, mut sum) = (statement.query([])?, Vec::new(), 0_u64);
+    let (mut rows, mut previous, mut catalog) = (statement.query([])?, Vec::new(), Catalog::default());
     while let Some(row) = rows.next()? {
-        let (ValueRef::Text(name), Some(number)) = (row.get_ref(0)?, as_bits(row.get_ref(1)?)) else {
-            return Ok(false);
-        };
-        if name <= &previous[..] {
-            return Ok(false);
+        match (row.get_ref(0)?, as_bits(row.get_ref(1)?)) {
+            // A search relies on the order.
+            (ValueRef::Text(name), Some(number)) if name > &previous[..] => {
+                name.clone_into(&mut previous);
+                catalog.expect(number, name);
+            }
+            _ => catalog.has_bad_name = true,
         }
-        name.clone_into(&mut previous);
-        sum = sum.wrapping_add(catalog::pair_hash(number, name));
     }
-    Ok(sum == catalog.pairs)
+    Ok(catalog)
 }
 
 /// Rebuilds `archive_names` from the intact rows of `archive`, and returns their catalog.
@@ -129,7 +147,7 @@ pub(super) fn rebuild_names(writer: &mut Writer<'_>) -> rusqlite::Result<Catalog
     let mut twins = connection.prepare("SELECT seq FROM archive EXCEPT SELECT seq FROM archive_names")?;
     let twins: Vec<i64> = twins.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
     twins.into_iter().try_for_each(|number| writer.remove(Table::Archive, &[int(number)]))?;
-    let (mut catalog, mut unused) = (Catalog::default(), Durable::default());
+    let (mut catalog, mut unused) = (read_names(connection)?, Durable::default());
     scan(connection, Table::Archive, writer.generation, |row| read_row(row, &mut catalog, &mut unused))?;
     Ok(catalog)
 }

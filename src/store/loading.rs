@@ -86,7 +86,6 @@ pub(super) struct Inspection {
     pub(super) is_snapshot_bad: bool,
     /// The intact rows of the archive.
     pub(super) catalog: Catalog,
-    has_right_names: bool,
 }
 
 /// The evidence of the seal and the row of counts, combined.
@@ -162,7 +161,7 @@ impl Inspection {
         let mut found = Digests::default();
         let mut scans = Vec::new();
         let mut unreadable = None;
-        let mut catalog = Catalog::default();
+        let mut catalog = archive::read_names(connection)?;
         for table in Table::all() {
             let scan = scan(connection, table, own.0, |row| match table {
                 Table::Node => read_own(row, id).map(|read| own = if read.0 > own.0 { read } else { own }),
@@ -228,7 +227,6 @@ impl Inspection {
             known_lost,
             is_committed_bad: false,
             is_snapshot_bad: false,
-            has_right_names: archive::has_right_names(connection, &catalog)?,
             catalog,
         };
         inspection.check_tables();
@@ -262,7 +260,7 @@ impl Inspection {
                 self.parts.extend(table.parts());
             }
         }
-        if !self.has_right_names && !self.is_damaged(Table::Archive) {
+        if !self.catalog.has_right_names() && !self.is_damaged(Table::Archive) {
             self.notes.push(Finding::repaired(archive::NAMES, "rows are corrupt, missing or stale".to_owned()));
         }
         for key in &self.bad_notes {
@@ -434,7 +432,7 @@ impl Inspection {
         if self.has_void_cursors() {
             writer.clear(Table::Cursors)?;
         }
-        let is_archive_intact = self.has_right_names && !self.is_damaged(Table::Archive);
+        let is_archive_intact = self.catalog.has_right_names() && !self.is_damaged(Table::Archive);
         let catalog = if is_archive_intact { self.catalog.clone() } else { archive::rebuild_names(&mut writer)? };
         for key in &self.bad_notes {
             connection.execute("DELETE FROM damage WHERE seq = ?1", [key])?;

@@ -15,6 +15,7 @@ const KEY: &str = "restarts";
 pub(super) fn write(writer: &mut Writer<'_>, archived: &mut Changes, restarts: u64) -> rusqlite::Result<()> {
     if RestartCount::from(restarts).is_reset() {
         delete_instance(writer, Instance::default().as_str())?;
+        archive::remove(writer, archived, Instance::DEFAULT)?;
     } else {
         [Table::Promised, Table::Accepted, Table::Decided].into_iter().try_for_each(|table| writer.clear(table))?;
         archive::clear(writer, archived)?;
@@ -25,7 +26,6 @@ pub(super) fn write(writer: &mut Writer<'_>, archived: &mut Changes, restarts: u
 fn delete_instance(writer: &mut Writer<'_>, instance: &str) -> rusqlite::Result<()> {
     writer.remove(Table::Promised, &[text(instance)])?;
     writer.remove(Table::Accepted, &[text(instance)])?;
-    archive::remove(writer, instance)?;
     // A decision can have two rows: see `Record::Decide`.
     let mut decisions = writer.connection.prepare("SELECT seq FROM decided WHERE instance = ?1")?;
     let rows: Vec<i64> = decisions.query_map([instance], |row| row.get(0))?.collect::<Result<_, _>>()?;

@@ -39,7 +39,7 @@ use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 use synod_protocol::log;
 use synod_protocol::log::state::Record::{Append, Commit, Compact};
-use synod_protocol::paxos::archive::{Archive, Source};
+use synod_protocol::paxos::archive::Archive;
 use synod_protocol::recovery::state::{self as recovery, Part};
 use synod_protocol::registry;
 use synod_protocol::types::{NodeId, Value};
@@ -233,14 +233,14 @@ impl Sqlite {
             _ => None,
         });
         let forgotten = forgotten.unwrap_or(self.forgotten);
-        let mut archived = Changes::after(self.archive.last());
+        let mut archived = Changes::of(&self.archive);
         let ((log, counts, end), is_more) = self.transact(|store| {
             let written = store.insert(records, at, sync, state, &mut archived)?;
             let forget = |through| log_tables::forget(&store.connection, through);
             Ok((written, forgotten.map_or(Ok(false), forget)?))
         })?;
         (self.log, self.counts, self.end) = (log, counts, end);
-        self.archive.apply(counts.generation, &archived);
+        self.archive.apply(counts.generation, archived);
         self.forgotten = forgotten.filter(|_| is_more);
         Ok(())
     }
@@ -592,6 +592,16 @@ impl Sqlite {
         Ok(())
     }
 
+    fn index_archive(&mut self) -> rusqlite::Result<()> {
+        let mut changes = Changes::of(&self.archive);
+        if !changes.is_indexed() {
+            self.transact(|store| archive::index(&store.connection, &mut changes))?;
+            self.archive.apply(self.counts.generation, changes);
+            self.since_checkpoint += 1;
+        }
+        Ok(())
+    }
+
     /// Runs a checkpoint, and writes something that changes nothing.
     fn try_to_write(&mut self) -> rusqlite::Result<()> {
         self.run_checkpoint()?;
@@ -694,6 +704,9 @@ impl Store for Sqlite {
     }
 
     fn idle(&mut self) -> Result<(), StoreError> {
+        if !self.is_disk_low {
+            self.checkpoint_with(Self::index_archive)?;
+        }
         if self.since_checkpoint > 0 || self.checkpointer.is_busy() || self.backlog.is_some() {
             self.checkpoint_with(|store| store.drain_backlog(true))?;
             self.checkpoint()?;

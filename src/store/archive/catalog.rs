@@ -1,9 +1,14 @@
-//! What a store keeps in memory about its archive: a Bloom filter of fixed size, and a digest per 256 values.
+//! What a store keeps in memory about its archive: a Bloom filter of fixed size, a digest per 256 values, and the
+//! names that `archive_names` still lacks.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use synod_protocol::paxos::archive::Summary;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::{ArchiveReader, MAX_UNINDEXED};
 
 /// 4 MiB. Of the lookups of new instances, about one in a thousand reads the disk when the archive has a million values.
 const FILTER_WORDS: usize = 1 << 19;
@@ -13,8 +18,13 @@ const VALUES_PER_DIGEST: u64 = 256;
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {
     pub(crate) summary: Summary,
-    /// The sum of [`pair_hash`] over all rows.
-    pub(super) pairs: u64,
+    /// `archive_names` has the rows up to this number.
+    indexed: u64,
+    /// The numbers of the later ones, by name.
+    pub(super) unindexed: BTreeMap<String, u64>,
+    /// The sum of hashes over the loaded rows of `archive_names`, less that over the same rows of `archive`.
+    difference: u64,
+    pub(super) has_bad_name: bool,
     /// Earlier summaries, in order.
     digests: Vec<Summary>,
     /// Empty until the first row.
@@ -28,11 +38,33 @@ impl fmt::Debug for Catalog {
 }
 
 impl Catalog {
-    /// Adds the next row; `None` if its number is not above the last one.
-    pub(super) fn add(&mut self, number: u64, name: &[u8]) -> Option<()> {
+    /// Notes a row of `archive_names`.
+    pub(super) fn expect(&mut self, number: u64, name: &[u8]) {
+        self.indexed = self.indexed.max(number);
+        self.difference = self.difference.wrapping_add(xxh3_64_with_seed(name, number));
+    }
+
+    /// Adds the next row of `archive`; `None` if its number is not above the last one.
+    pub(super) fn load(&mut self, number: u64, name: &str) -> Option<()> {
         (number > self.summary.last).then_some(())?;
+        if number <= self.indexed {
+            self.difference = self.difference.wrapping_sub(xxh3_64_with_seed(name.as_bytes(), number));
+        } else if self.unindexed.len() as u64 >= MAX_UNINDEXED
+            || self.unindexed.insert(name.to_owned(), number).is_some()
+        {
+            self.has_bad_name = true;
+        }
+        self.add(number, name.as_bytes());
+        Some(())
+    }
+
+    /// Whether the loaded rows of the two tables agree.
+    pub(crate) const fn has_right_names(&self) -> bool {
+        self.difference == 0 && !self.has_bad_name
+    }
+
+    fn add(&mut self, number: u64, name: &[u8]) {
         self.summary.add(number, name);
-        self.pairs = self.pairs.wrapping_add(pair_hash(number, name));
         if self.summary.count.is_multiple_of(VALUES_PER_DIGEST) {
             self.digests.push(self.summary);
         }
@@ -41,7 +73,6 @@ impl Catalog {
         }
         let (word, bits) = filter_bits(name);
         self.filter[word] |= bits;
-        Some(())
     }
 
     /// `false` if the archive certainly lacks this instance.
@@ -59,18 +90,20 @@ impl Catalog {
         self.digests[..earlier].last().copied().unwrap_or_default()
     }
 
-    pub(super) fn apply(&mut self, changes: &Changes) {
+    pub(super) fn apply(&mut self, changes: Changes) {
         if changes.is_clearing {
             *self = Self::default();
         }
-        for (number, name) in (changes.after + 1..).zip(&changes.added) {
+        let mut added = Vec::from_iter(changes.added);
+        added.sort_unstable_by_key(|(_, number)| *number);
+        for (name, number) in added {
             self.add(number, name.as_bytes());
+            self.unindexed.insert(name, number);
+        }
+        if std::mem::replace(&mut self.indexed, changes.indexed) != changes.indexed {
+            self.unindexed.retain(|_, number| *number > changes.indexed);
         }
     }
-}
-
-pub(super) fn pair_hash(number: u64, name: &[u8]) -> u64 {
-    xxh3_64_with_seed(name, number)
 }
 
 /// A name sets four bits of one word, so a lookup reads one cache line.
@@ -81,28 +114,49 @@ fn filter_bits(name: &[u8]) -> (usize, u64) {
 }
 
 /// What a transaction changes in the archive. The catalog follows after the commit.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Changes {
+    archive: Arc<ArchiveReader>,
     is_clearing: bool,
-    /// The number before the first added value.
-    after: u64,
-    added: Vec<String>,
+    /// The highest number, and the highest in `archive_names`.
+    last: u64,
+    pub(super) indexed: u64,
+    added: BTreeMap<String, u64>,
 }
 
 impl Changes {
-    pub(crate) fn after(number: u64) -> Self {
-        Self { after: number, ..Self::default() }
+    pub(crate) fn of(archive: &Arc<ArchiveReader>) -> Self {
+        let catalog = &archive.catalog.lock().1;
+        let (last, indexed) = (catalog.summary.last, catalog.indexed);
+        Self { archive: Arc::clone(archive), is_clearing: false, last, indexed, added: BTreeMap::new() }
     }
 
-    pub(super) fn clearing() -> Self {
-        Self { is_clearing: true, ..Self::default() }
+    pub(super) fn clear(&mut self) {
+        (self.is_clearing, self.last, self.indexed) = (true, 0, 0);
+        self.added.clear();
     }
 
     pub(super) const fn next_number(&self) -> u64 {
-        self.after + self.added.len() as u64 + 1
+        self.last + 1
+    }
+
+    pub(crate) const fn is_indexed(&self) -> bool {
+        self.indexed == self.last
+    }
+
+    /// Whether the archive has this instance now; `None` if only `archive_names` can show that.
+    pub(super) fn contains(&self, name: &str) -> Option<bool> {
+        let catalog = &self.archive.catalog.lock().1;
+        let may_be_old = !self.is_clearing && catalog.may_contain(name.as_bytes());
+        match self.added.get(name).or_else(|| may_be_old.then(|| catalog.unindexed.get(name))?) {
+            Some(number) if *number > self.indexed => Some(true),
+            None if !may_be_old => Some(false),
+            _ => None,
+        }
     }
 
     pub(super) fn add(&mut self, name: &str) {
-        self.added.push(name.to_owned());
+        self.last += 1;
+        self.added.insert(name.to_owned(), self.last);
     }
 }

@@ -41,7 +41,7 @@ pub struct ArchiveReader {
     /// `None` once the store is closed.
     connection: Mutex<Option<Connection>>,
     /// The generation, and the catalog of its rows.
-    catalog: Mutex<(u64, Catalog)>,
+    pub(super) catalog: Mutex<(u64, Catalog)>,
     failure: OnceLock<String>,
 }
 
@@ -69,6 +69,14 @@ impl ArchiveReader {
 
     fn numbered_after(&self, number: u64, most: usize) -> Vec<Stored> {
         i64::try_from(number).map_or_else(|_| Vec::new(), |number| self.read(BY_NUMBER, [number], most))
+    }
+
+    fn numbered(&self, number: u64) -> Option<Known> {
+        let found = self.numbered_after(number - 1, 1).pop().filter(|stored| stored.number == number);
+        if found.is_none() {
+            _ = self.failure.set(format!("row {number} of table archive is missing"));
+        }
+        found.map(|stored| stored.known)
     }
 
     fn read(&self, query: &str, params: impl Params, most: usize) -> Vec<Stored> {
@@ -106,8 +114,13 @@ impl Source for ArchiveReader {
     }
 
     fn get(&self, instance: &Instance) -> Option<Known> {
-        let may_contain = self.catalog.lock().1.may_contain(instance.as_str().as_bytes());
-        may_contain.then(|| self.read(by_name!("="), [instance.as_str()], 1))?.pop().map(|stored| stored.known)
+        let (name, catalog) = (instance.as_str(), self.catalog.lock());
+        let unindexed = catalog.1.may_contain(name.as_bytes()).then(|| catalog.1.unindexed.get(name).copied())?;
+        drop(catalog);
+        match unindexed {
+            Some(number) => self.numbered(number),
+            None => self.read(by_name!("="), [name], 1).pop().map(|stored| stored.known),
+        }
     }
 
     fn after(&self, number: u64) -> Vec<(u64, Known)> {
@@ -120,7 +133,22 @@ impl Source for ArchiveReader {
             Bound::Excluded(name) => (by_name!(">"), name),
             Bound::Unbounded => (by_name!(">"), ""),
         };
-        self.read(query, [name], PAGE_ROWS).into_iter().map(|stored| stored.known).collect()
+        let mut indexed = self.read(query, [name], PAGE_ROWS).into_iter().map(|stored| stored.known).peekable();
+        let has_indexed = indexed.peek().is_some();
+        let catalog = self.catalog.lock();
+        let unindexed = catalog.1.unindexed.range::<str, _>((first, Bound::Unbounded)).take(PAGE_ROWS);
+        let unindexed: Vec<u64> = unindexed.map(|(_, number)| *number).collect();
+        drop(catalog);
+        let mut unindexed = unindexed.into_iter().map_while(|number| self.numbered(number)).peekable();
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        // The merge ends with the last indexed row that was read, because others may follow it.
+        while page.len() < PAGE_ROWS && bytes < PAGE_BYTES && has_indexed == indexed.peek().is_some() {
+            let is_first = |known: &Known| indexed.peek().is_none_or(|next| known.instance < next.instance);
+            let Some(known) = unindexed.next_if(is_first).or_else(|| indexed.next()) else { break };
+            bytes += known.value.as_str().len();
+            page.push(known);
+        }
+        page
     }
 
     fn digest_at(&self, number: u64) -> u64 {
@@ -159,7 +187,7 @@ impl OwnedReader {
     }
 
     /// Follows a transaction that has committed.
-    pub(crate) fn apply(&self, generation: u64, changes: &Changes) {
+    pub(crate) fn apply(&self, generation: u64, changes: Changes) {
         let mut catalog = self.0.catalog.lock();
         catalog.0 = generation;
         catalog.1.apply(changes);

@@ -45,7 +45,9 @@ fn directory(numbers: Range<u64>) -> TempDir {
     let mut records = archive_all(numbers);
     records.extend([8001, 8002].map(|peer| Record::Cursor { peer: id(peer), cursor: Cursor { number: 5, digest: 7 } }));
     records.push(Record::Recovery(Recovery::Found));
-    open(&dir).write(&records, "then", true).unwrap();
+    let mut store = open(&dir);
+    store.write(&records, "then", true).unwrap();
+    store.idle().unwrap();
     dir
 }
 
@@ -175,7 +177,7 @@ fn a_stale_row_does_not_archive_an_instance_twice() {
 fn names_and_cursors_are_repaired_without_a_peer() {
     for (table, change) in [
         ("archive_names", "DELETE FROM archive_names WHERE seq = 4"),
-        ("archive_names", "DELETE FROM archive_names"),
+        ("archive_names", "DELETE FROM archive_names WHERE seq < 9"),
         ("archive_names", "INSERT INTO archive_names VALUES ('another', 4)"),
         ("archive_names", "UPDATE archive_names SET seq = 7 - seq WHERE seq IN (3, 4)"),
         ("archive_names", "UPDATE archive_names SET seq = 'four' WHERE seq = 4"),
@@ -197,6 +199,28 @@ fn names_and_cursors_are_repaired_without_a_peer() {
             assert_reads(&store, &model(1..10));
         }
     }
+}
+
+#[test]
+fn names_are_indexed_in_bulk_and_found_before_that() {
+    let dir = directory(1..300);
+    let mut store = open(&dir);
+    store.write(&archive_all(298..900), "then", true).unwrap();
+    assert_eq!(count_rows(&dir, "archive_names"), 299);
+    assert_reads(&store, &model(1..900));
+    drop(store);
+
+    let mut store = open(&dir);
+    assert!(store.load().unwrap().recovery.damages.is_empty());
+    assert_reads(&store, &model(1..900));
+    store.write(&archive_all(1..2500), "then", true).unwrap();
+    assert_eq!(count_rows(&dir, "archive_names"), 299 + 2048);
+    assert_reads(&store, &model(1..2500));
+    drop(store);
+
+    execute(&dir, "DELETE FROM archive_names");
+    assert_eq!(load_dir(dir.path()).recovery.damages[0].table, "archive_names");
+    assert_eq!(count_rows(&dir, "archive_names"), 2499);
 }
 
 #[test]

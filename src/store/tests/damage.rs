@@ -139,6 +139,7 @@ impl Bed {
                 bed.expected.apply(&record);
                 store.write(&[record], "now", true).unwrap();
             }
+            store.idle().unwrap();
             assert_eq!(load_all(&mut store), bed.expected);
             drop(store);
             if time == 2 {
