@@ -182,7 +182,9 @@ impl Paxos {
     /// the fast ballot.
     fn own_vote(&self, instance: &Instance) -> Option<&(Ballot, Value)> {
         let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.recovering)?;
-        own.accepted.as_ref().filter(|(ballot, _)| !is_fast(*ballot) || mutant!(LearnerCountsOffers))
+        own.accepted
+            .as_ref()
+            .filter(|(ballot, _)| !(self.options.fast && is_fast(*ballot)) || mutant!(LearnerCountsOffers))
     }
 
     pub(super) fn on_learned(&mut self, from: NodeId, answer: &Answer, out: &mut Out) {
@@ -198,7 +200,9 @@ impl Paxos {
         let learned_some = self.decided_count() > before;
         // Under load some instance is always open, and each further request would find a few new values.
         let may_learn_more = learned_some && !self.learner.open_since_long(self.now_ticks).is_empty();
-        if (answer.more && has_advanced) || may_learn_more {
+        // A recovery fetches the same pages.
+        let is_fetched_twice = self.recovering && self.options.archive;
+        if (answer.more && has_advanced && !is_fetched_twice) || may_learn_more {
             self.ask(from, out);
         }
     }
