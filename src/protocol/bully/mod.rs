@@ -25,9 +25,9 @@
 //!    coordinator or to a node that vouches for it. A partial partition (a ring, bridge or chain) therefore triggers no
 //!    second election.
 //! 4. A node without such a coordinator requests a heartbeat from all peers. With *evidence* that the previous
-//!    coordinator failed (its process exited, it resigned, or it was silent for 300 ms), the node becomes a candidate
+//!    coordinator failed (its process exited, it resigned, or it was silent for 230 ms), the node becomes a candidate
 //!    as soon as all connected peers have responded without vouching. Without evidence (it has just started, or had no
-//!    majority), it waits until it is connected to all members, or for 300 ms, so that a rejoining node first discovers
+//!    majority), it waits until it is connected to all members, or for 230 ms, so that a rejoining node first discovers
 //!    a live coordinator.
 //! 5. A candidate sends Election with its rank to all connected peers. The rank is (epoch, log index, node ID): the
 //!    more up-to-date log wins, and the ID breaks ties. A receiver of higher rank responds "ok" and becomes a candidate
@@ -78,8 +78,8 @@
 //! # Caveats
 //!
 //! - Under a partial partition, two candidates may be unaware of each other and both request an epoch. A candidate that
-//!   cannot reach some member therefore waits slightly longer, so that a common neighbour can stop it. If that fails,
-//!   the log's ballots resolve the conflict.
+//!   cannot reach some member therefore waits slightly longer if they have a common neighbour, which can stop it. If
+//!   that fails, the log's ballots resolve the conflict.
 //! - There are no leader leases: after a long pause, a coordinator considers itself current until it sees a higher
 //!   epoch. The log must therefore confirm leadership with a majority before serving a read.
 //! - With `preempt`, a node starts an election against a coordinator of lower rank. Under write load the coordinator
@@ -105,8 +105,9 @@ use super::Out;
 use super::quorum::Members;
 use super::types::{Ballot, NodeId};
 
-/// The shortest silence that can start an election, in ticks: overloaded machines stall for 140 to 220 ms.
-pub const MIN_SILENCE_TICKS: u64 = 30;
+/// The shortest silence that can start an election, in ticks. Overloaded machines stall for 140 to 220 ms. The silence
+/// of an idle coordinator begins up to one heartbeat interval before its stall.
+pub const MIN_SILENCE_TICKS: u64 = 23;
 
 /// The most latency that failed elections make a node assume, in ticks.
 const MAX_BACKOFF_TICKS: u64 = 16;
@@ -690,7 +691,10 @@ impl Bully {
     fn count(&mut self, out: &mut Out) {
         let Phase::Electing { since, answered, waiting, .. } = &self.phase else { return };
         let late = self.now - since >= self.options.answer_ticks;
-        let complete = waiting.is_empty() && (answered.len() == self.waited_for() || late);
+        let has_fallen_silent = |node: &NodeId| {
+            self.peers.get(node).is_some_and(|peer| !peer.dead && !peer.is_heard(self.now, self.options.silence_ticks))
+        };
+        let complete = waiting.iter().all(has_fallen_silent) && self.waited_for().all(|node| answered.contains(&node));
         let majority = self.are_majority(answered.iter().copied()) || mutant!(WinsUnanswered);
         let complete = complete || mutant!(WinsUnanswered);
         let complete = complete || mutant!(WinsByMajority);
@@ -704,10 +708,14 @@ impl Bully {
         }
     }
 
-    /// How many members must yield for an immediate victory: all except those known to have crashed. An unreachable
-    /// member may know a better candidate, which needs a moment to answer through a node that both hear.
-    fn waited_for(&self) -> usize {
-        self.addressed().filter(|peer| !self.peers[peer].dead).count()
+    /// The members that must yield for an immediate victory: those that this node or a connected peer hears. An
+    /// unreachable member may know a better candidate, which needs a moment to answer through a node that both hear.
+    fn waited_for(&self) -> impl Iterator<Item = NodeId> {
+        let is_heard = move |member: NodeId| {
+            self.peers[&member].is_heard(self.now, self.options.silence_ticks)
+                || self.linked().any(|peer| self.peers[&peer].says_it_hears(member))
+        };
+        self.addressed().filter(move |member| !self.peers[member].dead && is_heard(*member))
     }
 
     fn on_answer(&mut self, from: NodeId, answer: Answer) {

@@ -9,7 +9,7 @@
 //! A node becomes a candidate only once in each of its lives; with repeated heartbeats it could do so forever.
 //!
 //! **Time.** Each node has a clock of its own. It jumps by a *moment* (60 ms, long enough for an answer) or by a
-//! *while* (300 ms, after which silent nodes, a Coordinator message and an epoch count as overdue), at any point and as
+//! *while* (230 ms, after which silent nodes, a Coordinator message and an epoch count as overdue), at any point and as
 //! often as the test allows. A jump runs all its ticks, with no message in between. Since messages can be delayed at
 //! will and the clocks are independent, this covers every order in which timers can fire.
 
