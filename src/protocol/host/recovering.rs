@@ -235,12 +235,9 @@ impl Host {
         self.recover(out);
     }
 
-    /// Tells the recovery which learned values to request from a peer. Only a node that archives can do without the
-    /// promises and acceptances of those instances.
+    /// Tells the recovery which learned values to request from a peer.
     fn update_page_request(&mut self, peer: NodeId) {
-        if self.options.paxos.archive {
-            self.recovery.set_page_request(peer, self.paxos.page_request(peer));
-        }
+        self.recovery.set_page_request(peer, self.paxos.recovery_request(peer));
     }
 
     /// Notes the nodes that an answer names, and whether the cluster has been used.

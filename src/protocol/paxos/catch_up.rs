@@ -24,6 +24,9 @@ use crate::{Out, Record};
 const PAGE_DECISIONS: usize = 256;
 /// The most bytes of values per page, far below the limit of a message.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
+/// After this many consecutive pages without a new value, a recovery or handoff pages by name instead. The cluster may
+/// be choosing values faster than the pages arrive, and then the last page would never come.
+const MAX_FUTILE_PAGES: u32 = 64;
 /// How many of its newest values a node leaves out of each further prefix that it describes.
 const OMITTED: [usize; 3] = [64, 512, 4096];
 
@@ -44,18 +47,20 @@ pub(super) struct Position {
     number: u64,
     /// `None` for a peer of an earlier release.
     digest: Option<u64>,
+    /// How many pages in a row had no new value, and were not the last.
+    futile_pages: u32,
 }
 
 impl From<Cursor> for Position {
     fn from(Cursor { number, digest }: Cursor) -> Self {
-        Self { life: None, number, digest: Some(digest) }
+        Self { life: None, number, digest: Some(digest), futile_pages: 0 }
     }
 }
 
 impl Paxos {
     /// The request for the values that a peer has and this node lacks.
     pub(crate) fn page_request(&self, peer: NodeId) -> Ask {
-        let Position { life, number, digest } = self.learner.read.get(&peer).copied().unwrap_or_default();
+        let Position { life, number, digest, .. } = self.learner.read.get(&peer).copied().unwrap_or_default();
         let shorter = OMITTED.into_iter().filter_map(|omitted| self.sequence.summary_without(omitted));
         let all = self.sequence.summary();
         Ask {
@@ -69,6 +74,13 @@ impl Paxos {
             nonce: self.nonce(),
             batches: self.options.fast,
         }
+    }
+
+    /// The same for a recovery or handoff; `None` if it must request all instances by name. Only a node that archives
+    /// can do without the promises and acceptances of learned instances.
+    pub(crate) fn recovery_request(&self, peer: NodeId) -> Option<Ask> {
+        let is_futile = self.learner.read.get(&peer).is_some_and(|read| read.futile_pages >= MAX_FUTILE_PAGES);
+        (self.options.archive && !is_futile).then(|| self.page_request(peer))
     }
 
     /// The next values that the sender of a request may lack.
@@ -112,9 +124,10 @@ impl Paxos {
         if is_cursor_valid { ask.after.min(all.last) } else { by_count.unwrap_or(0) }
     }
 
-    /// Learns the values of a page. Returns whether it has moved the cursor: a page that has not is a duplicate, and
-    /// must not cause another request.
+    /// Learns the values of a page. Returns whether to request the next one at once: not after a duplicate, nor while
+    /// another peer is sending the same values.
     pub(crate) fn take_page(&mut self, from: NodeId, page: &Answer, out: &mut Out) -> bool {
+        let known = self.decided_count();
         for Known { instance, ballot, value } in &page.decided {
             if self.may_learn(instance) {
                 self.decide(instance, *ballot, value, out);
@@ -123,18 +136,23 @@ impl Paxos {
         if self.is_stale(page) {
             return false;
         }
+        let has_news = self.decided_count() > known;
         let read = self.learner.read.entry(from).or_default();
         if read.life == Some(page.life) && read.number >= page.upto {
             return false;
         }
         let before = Cursor { number: read.number, digest: read.digest.unwrap_or(0) };
-        *read = Position { life: Some(page.life), number: page.upto, digest: page.upto_digest };
+        let source = std::mem::replace(&mut self.learner.source, has_news.then_some(from));
+        let is_redundant = self.options.archive && !has_news && source.is_some_and(|source| source != from);
+        let futile_pages =
+            if has_news || !page.more { 0 } else { read.futile_pages.saturating_add(u32::from(!is_redundant)) };
+        *read = Position { life: Some(page.life), number: page.upto, digest: page.upto_digest, futile_pages };
         let cursor = page.upto_digest.map(|digest| Cursor { number: page.upto, digest });
         if let Some(cursor) = cursor.filter(|cursor| self.options.archive && *cursor != before) {
             // After the values, so that no crash keeps the cursor and loses them.
             out.note(Record::Cursor { peer: from, cursor });
         }
-        true
+        !is_redundant
     }
 
     /// Whether a page was requested by an earlier start of this node, and so may skip values that it has lost since. A

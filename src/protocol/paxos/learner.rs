@@ -48,6 +48,8 @@ pub(super) struct Learner {
     accepted_by: BTreeMap<Instance, BTreeMap<NodeId, Ballot>>,
     /// How far each peer's learned values were read.
     pub(super) read: BTreeMap<NodeId, Position>,
+    /// The peer whose page last had new values, until a page of another peer has none.
+    pub(super) source: Option<NodeId>,
     /// The last peer asked. At first it is `None`, and all peers are asked.
     last_asked: Option<NodeId>,
     ask_at_ticks: u64,
@@ -179,12 +181,10 @@ impl Paxos {
     }
 
     /// The acceptance that counts towards a majority. One that was copied from another node does not, nor does one in
-    /// the fast ballot.
+    /// the fast ballot; not even in a lab, whose directory may come from a production node.
     fn own_vote(&self, instance: &Instance) -> Option<&(Ballot, Value)> {
         let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.recovering)?;
-        own.accepted
-            .as_ref()
-            .filter(|(ballot, _)| !(self.options.fast && is_fast(*ballot)) || mutant!(LearnerCountsOffers))
+        own.accepted.as_ref().filter(|(ballot, _)| !is_fast(*ballot) || mutant!(LearnerCountsOffers))
     }
 
     pub(super) fn on_learned(&mut self, from: NodeId, answer: &Answer, out: &mut Out) {
@@ -200,9 +200,7 @@ impl Paxos {
         let learned_some = self.decided_count() > before;
         // Under load some instance is always open, and each further request would find a few new values.
         let may_learn_more = learned_some && !self.learner.open_since_long(self.now_ticks).is_empty();
-        // A recovery fetches the same pages.
-        let is_fetched_twice = self.recovering && self.options.archive;
-        if (answer.more && has_advanced && !is_fetched_twice) || may_learn_more {
+        if (answer.more && has_advanced) || may_learn_more {
             self.ask(from, out);
         }
     }
@@ -238,6 +236,7 @@ impl Learner {
             open,
             accepted_by: BTreeMap::new(),
             read: durable.cursors.iter().map(|(peer, cursor)| (*peer, (*cursor).into())).collect(),
+            source: None,
             last_asked: None,
             ask_at_ticks: 0,
         }

@@ -147,7 +147,7 @@ impl Paxos {
         if !is_promised_by_majority(promised, &self.acceptors) {
             return;
         }
-        let Some(value) = adopted_value(adopted.as_ref()).or(proposer.own_value()).cloned() else { return };
+        let Some(value) = adopted_value(adopted.as_ref()).or_else(|| proposer.own_value()).cloned() else { return };
         proposer.record_offer(ballot, &value);
         let phase = Phase::Accepting { ballot, value: value.clone(), accepted: Tally::default() };
         proposer.enter(phase, self.now_ticks, self.latency_ticks);

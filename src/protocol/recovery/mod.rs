@@ -537,8 +537,11 @@ impl Recovery {
     }
 
     /// Sets the learned values to request from a peer.
-    pub(super) fn set_page_request(&mut self, peer: NodeId, request: learner::Ask) {
-        self.page_requests.insert(peer, request);
+    pub(super) fn set_page_request(&mut self, peer: NodeId, request: Option<learner::Ask>) {
+        match request {
+            Some(request) => self.page_requests.insert(peer, request),
+            None => self.page_requests.remove(&peer),
+        };
     }
 
     /// Copies the Paxos instances of the acceptors although the node has lost nothing.

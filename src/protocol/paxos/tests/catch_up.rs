@@ -104,3 +104,34 @@ pub(crate) fn a_page_for_an_earlier_start_does_not_move_the_cursor() {
     receive(&mut wiped, 8001, Message::Learned(late));
     assert_eq!(peer.page(&wiped.page_request(node(8001))).decided.len(), 5);
 }
+
+#[test]
+fn only_one_peer_sends_the_missing_values() {
+    let (peer, mut paxos) = (peer_with(0..600), start(8000, Durable::default(), 1));
+    let pages = [8001, 8002].map(|id| (id, peer.page(&paxos.page_request(node(id)))));
+    let requests = pages.map(|(id, page)| sent_to(id, &receive(&mut paxos, id, Message::Learned(page))).count());
+    assert_eq!(requests, [1, 0]);
+}
+
+/// The node has all values in another order, as when several nodes propose. Under load the peer's sequence may grow faster
+/// than the pages arrive.
+#[test]
+fn a_recovery_stops_following_a_sequence_that_has_nothing_new() {
+    let disk = |numbers: Vec<u32>| {
+        let mut disk = Durable::default();
+        for learner::Known { instance, ballot, value } in numbers.iter().map(|number| known(&format!("i{number}"), "A"))
+        {
+            disk.apply(&Record::Archive { instance, ballot, value });
+        }
+        disk
+    };
+    let peer = start(8001, disk((0..20_000).collect()), 2);
+    let mut paxos = start(8000, disk((0..20_001).rev().collect()), 1);
+    let mut pages = 0;
+    while let Some(request) = paxos.recovery_request(node(8001)) {
+        let page = peer.page(&request);
+        assert!(page.more && paxos.take_page(node(8001), &page, &mut Out::default()));
+        pages += 1;
+    }
+    assert_eq!(pages, 64);
+}
