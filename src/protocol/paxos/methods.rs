@@ -189,6 +189,12 @@ impl Decided {
     }
 }
 
+/// The result of a read, unless the archive has failed.
+fn if_read<T>(result: T, paxos: &Paxos) -> Result<T, Fault> {
+    let failed = || UNAVAILABLE.fault("this node cannot read its archive and is stopping; call another node");
+    if paxos.has_read_failed() { Err(failed()) } else { Ok(result) }
+}
+
 impl Method for AskDecided {
     type Node = NodeInfo;
 
@@ -198,7 +204,9 @@ impl Method for AskDecided {
         Ok(Plan::Act {
             act: Box::new(move |host, out| Ok(Decided::of(host.tell(&instance, out)))),
             // What is on the disk can be told all the same.
-            disk_full_result: Box::new(Plan::Look(Box::new(move |host| Ok(Decided::of(host.paxos().state(&asked)))))),
+            disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
+                if_read(Decided::of(host.paxos().state(&asked)), host.paxos())
+            }))),
         })
     }
 }
@@ -285,7 +293,9 @@ impl Method for ListDecisions {
                 Ok(listed)
             }),
             // After a failed save the node holds only what is on its disk.
-            disk_full_result: Box::new(Plan::Look(Box::new(move |host| Ok(list_saved(host.paxos()))))),
+            disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
+                if_read(list_saved(host.paxos()), host.paxos())
+            }))),
         })
     }
 }

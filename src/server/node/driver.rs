@@ -19,6 +19,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
+use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
 
 use jiff::Zoned;
@@ -637,10 +638,18 @@ impl Driver {
             }
             Action::End(end, done) => end(Some(&self.host), done),
             Action::Look(look) => look(&self.host),
-            // The client may have gone.
-            Action::Status { from, limit, reply } => _ = reply.send(self.snapshot(from.as_ref(), limit)),
+            Action::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
             Action::Then(then) => then(true),
             Action::Save(_) | Action::Note(_) | Action::Write(_) => {}
+        }
+    }
+
+    fn send_status(&self, from: Option<&Instance>, limit: usize, reply: &SyncSender<status::Snapshot>) {
+        let snapshot = self.snapshot(from, limit);
+        // After a failed read it is incomplete, and the next turn stops the node.
+        if !self.host.paxos().has_read_failed() {
+            // The client may have gone.
+            _ = reply.send(snapshot);
         }
     }
 
@@ -717,7 +726,7 @@ impl Driver {
             Action::React(_, caller, _) => caller(self.ignored()),
             Action::End(end, done) => end(Some(&self.host), done.withheld(&self.host, reached)),
             Action::Look(look) => look(&self.host),
-            Action::Status { from, limit, reply } => _ = reply.send(self.snapshot(from.as_ref(), limit)),
+            Action::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
             Action::Then(then) => then(false),
             Action::Save(_) | Action::Note(_) | Action::Send(_) | Action::Write(_) => {}
         }
@@ -747,8 +756,7 @@ impl Driver {
             Input::Look(look) => look(&self.host),
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
             Input::Restart { reply, .. } | Input::Reset { reply } => reply(None),
-            // The client may have gone.
-            Input::Status { from, limit, reply } => _ = reply.send(self.snapshot(from.as_ref(), limit)),
+            Input::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
             Input::Arrived(_) | Input::Disconnected(_) | Input::StateWritten(_) | Input::Waiting | Input::Stop => {}
         }
     }
