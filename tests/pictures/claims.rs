@@ -285,6 +285,15 @@ fn lost_disks_and_restarts_do_not_make_a_correct_run_look_broken() {
     });
 }
 
+#[test]
+fn fast_ballots_are_not_explained_by_the_classic_rules() {
+    let (_, trace) = sim::traced(1, sim::Options { steps: 400, faults: "none".parse().unwrap(), ..<_>::default() });
+    assert!(explain::paragraphs(&trace).unwrap().concat().starts_with("These production nodes use fast ballots"));
+    for step in steps::of(&trace, &Picture::of(&trace, Scope::Fitting, usize::MAX)) {
+        assert!(!step.why.contains("majority") && step.chosen.is_none(), "{} {}", step.what, step.why);
+    }
+}
+
 /// The control: with any node or value replaced, an explanation must fail the check.
 #[test]
 fn falsified_sentences_are_found() {
@@ -303,7 +312,8 @@ fn falsified_sentences_are_found() {
 /// A simulated run in which the instance with the most ballots is the last; every third one ends in the middle.
 fn random_run(seed: u64, faults: &str) -> Trace {
     let options = sim::Options { steps: 400, faults: faults.parse().unwrap(), ..sim::Options::default() };
-    let (_, mut trace) = sim::traced(seed, options);
+    // These seeds use only classic ballots.
+    let (_, mut trace) = sim::traced(3 * seed, options);
     let begun: Vec<_> =
         trace.events.iter().filter(|it| it.is(Tell, "Proposing")).map(|it| it.about.instance.clone()).collect();
     let contested = begun.iter().max_by_key(|&name| begun.iter().filter(|&other| other == name).count()).unwrap();

@@ -27,6 +27,9 @@ use super::trace::Trace;
 /// The width at which texts are wrapped.
 pub const WIDTH: usize = 80;
 
+const PRODUCTION_RULES: &str = "These production nodes use fast ballots and batches, which 'synod help instances' \
+                                describes. Only the ballots of Basic Paxos can be explained: repeat the run in a lab.";
+
 /// The lines of [`paragraphs`], wrapped at [`WIDTH`].
 #[must_use]
 pub fn tell(trace: &Trace) -> Option<Vec<String>> {
@@ -39,7 +42,9 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
 #[must_use]
 pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     let other = trace.events.iter().rposition(|event| event.about.instance.is_some() || event.about.entry.is_some());
-    let decision = || Story::of(trace).map(|story| single::tell(&story)).or_else(|| board::tell(trace));
+    let declined = || story::has_production_rules(trace).then(|| vec![PRODUCTION_RULES.to_owned()]);
+    let decision =
+        || Story::of(trace).map(|story| single::tell(&story)).or_else(|| board::tell(trace)).or_else(declined);
     let election = || election(trace);
     let explanation =
         if leader::lost_at(trace) > other { election().or_else(decision) } else { decision().or_else(election) };

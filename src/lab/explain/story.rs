@@ -144,7 +144,8 @@ impl Ballot {
 }
 
 impl Story {
-    /// Reconstructs the last instance in a trace, decided or not; `None` if there is none.
+    /// Reconstructs the last instance in a trace, decided or not; `None` if there is none, or if the nodes use fast
+    /// ballots or batches.
     #[must_use]
     pub fn of(trace: &Trace) -> Option<Self> {
         let began = |event: &&Event| event.is(Kind::Tell, "Proposing") || event.is(Kind::Send, "Prepare");
@@ -330,6 +331,14 @@ impl Story {
     }
 }
 
+/// Whether the nodes use fast ballots or batches. A story follows the textbook's rules, and would be false for them.
+pub(super) fn has_production_rules(trace: &Trace) -> bool {
+    trace.events.iter().any(|event| {
+        matches!(event.name.as_deref(), Some("Offer" | "Vote" | "Batch"))
+            || event.is(Kind::Tell, "Proposing") && event.ballot().is_some_and(|(round, _)| round == 0)
+    })
+}
+
 /// Collects the nodes that have the same key.
 pub(crate) fn grouped<K: Ord>(pairs: impl Iterator<Item = (K, u32)>) -> BTreeMap<K, Vec<u32>> {
     let mut groups: BTreeMap<K, Vec<u32>> = BTreeMap::new();
@@ -351,7 +360,8 @@ impl<'a> Replay<'a> {
     pub(crate) fn new(trace: &'a Trace) -> Self {
         let story =
             |name: &str| Story { nodes: trace.header.nodes.clone(), instance: name.to_owned(), ..Story::default() };
-        let stories = trace.instances().into_iter().map(|name| (name, story(name))).collect();
+        let instances = if has_production_rules(trace) { BTreeSet::new() } else { trace.instances() };
+        let stories = instances.into_iter().map(|name| (name, story(name))).collect();
         Self {
             events: &trace.events,
             is_simulated: trace.header.seed.is_some(),

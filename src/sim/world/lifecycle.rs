@@ -63,6 +63,9 @@ impl World {
         let paxos = PaxosOptions { max_instances: 100, ..PaxosOptions::default() };
         // The options that `synod serve` uses.
         let paxos = if lab { paxos } else { paxos.for_service() };
+        // A third of the seeds keep the classic ballots of earlier releases, which `explain` can follow.
+        let is_current = !lab && !self.seed.is_multiple_of(3);
+        let paxos = PaxosOptions { fast: is_current, archive: is_current, ..paxos };
         let strong = self.replicated.map(|replicated| replicated.options);
         let registry = self.subjects[0].registry();
         let options = HostOptions { lab, paxos, strong, registry };
