@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+"""Measure how `propose` scales with the number of instances, on three production nodes.
+
+Prints a line per size, and then how long one node takes to stop, to restart, and to vote again after losing its directory.
+A million instances need 13 GB of disk space and three million inodes, or 2 GB without decided files.
+"""
+
+import argparse
+import json
+import re
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import xmlrpc.client
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+PATIENCE_SECONDS = 300
+# A rate is the median of the last slices before a size.
+SLICES = 5
+
+
+class Node:
+    def __init__(self, command: list[str], port: int) -> None:
+        self.command, self.port = command, port
+
+    def start(self, *options: str) -> None:
+        self.process = subprocess.Popen([*self.command, *options], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+    def stop(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+
+    def status(self) -> Any:
+        return xmlrpc.client.ServerProxy(f"http://127.0.0.1:{self.port}").status("default")
+
+    def peak_mib(self) -> int:
+        return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[0]) >> 10
+
+
+def seconds_until(holds: Callable[[], object]) -> float:
+    began = time.monotonic()
+    while time.monotonic() < began + PATIENCE_SECONDS:
+        try:
+            if holds():
+                return time.monotonic() - began
+        except (OSError, xmlrpc.client.Error):
+            pass  # Not listening yet.
+        time.sleep(0.02)
+    sys.exit(f"error: no result after {PATIENCE_SECONDS} s")
+
+
+def grow(synod: str, nodes: list[Node], sizes: list[int]) -> None:
+    load = [synod, "bench", "--connect", f"127.0.0.1:{nodes[0].port}", "--workload", "propose", "--clients", "64"]
+    total = 0
+    for size in sizes:
+        slices: list[dict[str, float]] = []
+        while total < size or len(slices) < SLICES:
+            result = json.loads(subprocess.run([*load, "--seconds", "1", "--json"], stdout=subprocess.PIPE).stdout)
+            if result["errors"]:
+                sys.exit(f"error: requests failed: {result}")
+            slices.append(result)
+            total = nodes[0].status()["counters"]["instances"]
+        lag = seconds_until(lambda: all(node.status()["counters"]["files_pending"] == 0 for node in nodes))
+        rate = statistics.median(result["ops_per_second"] for result in slices[-SLICES:])
+        longest = max(result["max_ms"] for result in slices)
+        peak = max(node.peak_mib() for node in nodes)
+        print(f"{total:,} instances: {rate:,.0f}/s, longest call {longest:.0f} ms, peak {peak} MiB, files {lag:.2f} s behind")
+
+
+def restart(node: Node, data: Path) -> None:
+    began = time.monotonic()
+    node.stop()
+    print(f"stop: {time.monotonic() - began:.2f} s")
+    node.start()
+    print(f"restart: {seconds_until(node.status):.2f} s")
+    instances = node.status()["counters"]["instances"]
+    node.stop()
+    data.rename(data.with_suffix(".lost"))
+    node.start()
+
+    def has_recovered() -> bool:
+        status = node.status()
+        return bool(status["counters"]["instances"] >= instances and not status["memory"]["forgotten"])
+
+    print(f"a wiped node votes again: {seconds_until(has_recovered):.1f} s, peak {node.peak_mib()} MiB")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("synod", help="the binary")
+    parser.add_argument("--instances", type=int, nargs="+", default=[10_000, 1_000_000])
+    parser.add_argument("--no-decided-files", action="store_true")
+    args = parser.parse_args()
+    with ExitStack() as stack:
+        ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
+    options = [f"--member={port}=127.0.0.1:{port}" for port in ports] + ["--no-decided-files"] * args.no_decided_files
+    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
+        nodes = []
+        for port in ports:
+            own = [f"--id={port}", f"--listen=127.0.0.1:{port}", f"--data={directory}/{port}"]
+            nodes.append(Node([args.synod, "serve", *own, *options], port))
+            nodes[-1].start("--new")
+            stack.callback(nodes[-1].stop)
+        seconds_until(lambda: all(node.status()["log"].get("leader") for node in nodes))
+        grow(args.synod, nodes, args.instances)
+        restart(nodes[0], Path(directory) / str(ports[0]))
+
+
+if __name__ == "__main__":
+    main()
