@@ -6,7 +6,7 @@
 //! # Caveats
 //!
 //! Proposals do not pass through the log. Each node checks the limit that it has applied against its own count, so
-//! concurrent proposals on several nodes can exceed the limit slightly.
+//! concurrent proposals can exceed the limit by their number.
 
 use crate::service::reply::{Refusal, Resource};
 

@@ -61,6 +61,7 @@ chapters! {
     "concepts" {
         guarantees: "consistency, the failure model, and how each is tested",
         walks: "each race, message by message",
+        instances: "the fast ballot, batches and the archive",
         log: "keys, transactions, locks, sessions and watches",
         consistency: "eventual consistency, quorum registers and overlays",
         membership: "how a cluster forms, changes and readmits nodes",

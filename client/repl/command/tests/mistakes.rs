@@ -275,7 +275,7 @@ fn members_and_what_has_no_leader() {
     check_errors(
         "limits [keys|bytes|value <n>]",
         &[
-            ("limits 5", "expected one of 'keys', 'bytes', 'value', 'history_ms', 'history_bytes'"),
+            ("limits 5", "expected one of 'keys', 'bytes', 'value', 'history_ms', 'history_bytes', 'instances'"),
             ("limits keys", "the limit is missing"),
             ("limits keys many", "the limit must be a number such as 3, not 'many'"),
         ],
