@@ -43,8 +43,8 @@ fn directories_of_eb0803e_open_whole() {
 
 /// The same for format 8 of the database: its production nodes have archived values.
 #[test]
-fn directories_of_7fbd2e2_open_whole() {
-    directories_open_whole("7fbd2e2", 8);
+fn directories_of_af4992b_open_whole() {
+    directories_open_whole("af4992b", 8);
 }
 
 fn directories_open_whole(release: &str, format: i64) {
