@@ -9,7 +9,7 @@
 //! the store reads its files directly and checks it again. On a read error it refuses to open and changes nothing.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, BufReader};
 use std::path::Path;
 
 use rusqlite::{Connection, ErrorCode};
@@ -70,6 +70,9 @@ impl Opening {
             // A file that may not be written is not damaged.
             File::options().write(true).open(&file).map_err(io_error(&file))?;
         }
+        // One sequential read fills the system's cache many times faster than SQLite's reads of single pages. It must
+        // precede the connection, because closing a file releases SQLite's locks on it.
+        _ = read_through(dir);
         let (mut notes, mut was_old, mut is_new, mut is_readable) = (Vec::new(), false, false, false);
         for _ in 0..ATTEMPTS {
             let connection = open_database(&file).map_err(failed)?;
@@ -116,7 +119,8 @@ impl Opening {
 fn read_through(dir: &Path) -> Result<(), StoreError> {
     for name in ["node.db", "node.db-wal"] {
         let file = dir.join(name);
-        let read = File::open(&file).and_then(|mut bytes| io::copy(&mut bytes, &mut io::sink()));
+        let read = File::open(&file)
+            .and_then(|bytes| io::copy(&mut BufReader::with_capacity(1 << 20, bytes), &mut io::sink()));
         if let Err(error) = read
             && error.kind() != io::ErrorKind::NotFound
         {
