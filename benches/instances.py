@@ -61,7 +61,7 @@ def grow(synod: str, nodes: list[Node], sizes: list[int]) -> None:
     for size in sizes:
         slices: list[dict[str, float]] = []
         while total < size or len(slices) < SLICES:
-            result = json.loads(subprocess.run([*load, "--seconds", "1", "--json"], stdout=subprocess.PIPE).stdout)
+            result = json.loads(subprocess.check_output([*load, "--seconds", "1", "--json"]))
             if result["errors"]:
                 sys.exit(f"error: requests failed: {result}")
             slices.append(result)

@@ -38,7 +38,7 @@ fn decisions_are_listed_by_prefix_and_page() {
     let ListedDecisions { entries, .. } = nodes.call(0, "decisions", &("c",));
     assert_eq!((&entries[0].value, entries[0].ballot), (&proposed[1].value, proposed[1].ballot));
 
-    let ran = Shell::connect(nodes.ports.at(0)).commands(&["decisions b/ limit 2", "decisions d"]);
+    let ran = Shell::connect(nodes.ports.at(0)).commands(["decisions b/ limit 2", "decisions d"]);
     let lines = ran.good();
     assert!(lines.contains(&"There are more; continue with: after b/1"), "{lines:?}");
     assert!(lines.last().unwrap().ends_with("has learned no matching decisions."), "{lines:?}");
@@ -53,7 +53,7 @@ fn pages_are_bounded_in_bytes_and_the_shell_joins_them() {
         decide(&nodes, instance, &value);
     }
     assert_eq!(page(&nodes, 0, "", None, None), ("a b".to_owned(), true));
-    let ran = Shell::connect(nodes.ports.at(0)).with(&["--output", "json"]).commands(&["decisions"]);
+    let ran = Shell::connect(nodes.ports.at(0)).with(["--output", "json"]).commands(["decisions"]);
     let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
     let names: Vec<&Json> = printed["entries"].as_array().unwrap().iter().map(|row| &row["instance"]).collect();
     assert_eq!((json!(names), &printed["more"]), (json!(["a", "b", "c"]), &json!(false)));

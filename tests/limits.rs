@@ -122,10 +122,10 @@ fn instance_limit_applies_on_all_nodes_and_survives_a_restart() {
     let alarm = "2 of 2 Paxos instances are in use;";
     assert!(get(port, "/", &["Accept: text/html"]).body.contains(alarm));
     for command in ["status", "limits"] {
-        let ran = Shell::connect(port).commands(&[command]);
+        let ran = Shell::connect(port).commands([command]);
         assert!(ran.stdout.contains(alarm), "{}", ran.stdout);
     }
-    let ran = Shell::connect(port).commands(&["limits instances 10", "limits"]);
+    let ran = Shell::connect(port).commands(["limits instances 10", "limits"]);
     assert!(ran.good().contains(&"Paxos instances: 2 of 10."), "{}", ran.stdout);
     await_usage(&nodes, 2, 10);
     until("a decision beyond the old limit", || propose(&nodes, 2, "c").ok());

@@ -468,7 +468,7 @@ impl Scenario {
         }
         if self.configuration(ballot.view).is_quorum(ballot.voters) {
             let highest = ballot.reported.values().flatten().max_by_key(|seen| (seen.ballot, seen.value == on_tie));
-            let value = ballot.value.or(highest.map(|seen| seen.value)).unwrap_or(number % 2 == 1);
+            let value = ballot.value.or_else(|| highest.map(|seen| seen.value)).unwrap_or(number % 2 == 1);
             let has_succeeded = ballot.value.is_some();
             *ballot = Classic { view: ballot.view, value: Some(value), has_succeeded, ..Classic::default() };
             if has_succeeded {

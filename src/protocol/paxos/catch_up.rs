@@ -10,7 +10,7 @@
 //!   Commits, so the peer can usually skip those without sending them.
 //!
 //! The response is a page of the values after the longest prefix that matches. Recovery and handoffs use the same
-//! pages, and depend on them for safety: see [`Paxos::pending_page`].
+//! pages, and depend on them for safety: see `Paxos::pending_page`.
 //!
 //! *Caveat*: while several nodes propose without a pause, their orders differ, and each node fetches every value from
 //! each peer once more.
