@@ -174,6 +174,7 @@ ask=$(struct after "$(i 0)" count "$(i 0)" digest "$(s 9223372036854775807)" ope
 call learn "$ask" "$(struct from "$(i "$second")" to "$(i "$first")" generation "$generation")"
 has "$result" "$(struct instance "$hand" ballot "$five" value "$(d 1.5)")" learn
 fault 111 'the message is addressed to' learn "$ask" "$(struct from "$(i "$second")" to "$(i "$third")" generation "$generation")"
+fault -32602 'is missing' paxos.batch
 echo 'learn'
 
 # --- gates ---

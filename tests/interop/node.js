@@ -124,6 +124,7 @@ async function learning() {
   const known = learned.decided.find((row) => row.instance === "node hand");
   same(known, { instance: "node hand", ballot: "5.0", value: 1.5 });
   await fault(111, "the message is addressed to", "learn", ask, { ...envelope, to: PORTS[1] });
+  await fault(-32602, "is missing", "paxos.batch");
   return "learn";
 }
 
@@ -265,7 +266,7 @@ async function credentials() {
 async function led() {
   const kinds = { leader: "number", epoch: "string", state: "string", eligible: "boolean", hears: "object" };
   Object.assign(kinds, { votes: "boolean", length: "number", committed: "number", applied: "number" });
-  Object.assign(kinds, { member: "boolean", learner: "boolean", snapshot: "number", state_hash: "string", waiting: "number", kv: "object" });
+  Object.assign(kinds, { member: "boolean", learner: "boolean", snapshot: "number", state_hash: "string", waiting: "number", kv: "object", instance_limit: "number" });
   await until("a leader", async () => {
     const rows = await Promise.all(NODES.map((_, node) => callOn(node, "bully.status")));
     if (rows.some((row) => !row.votes || row.leader === undefined || row.leader !== rows[0].leader)) return false;

@@ -152,6 +152,7 @@ sub learning {
     my $known = record(instance => text('perl hand'), ballot => text('5.0'), value => double(1.5));
     die shown($learned) . "\n" unless grep { shown($_) eq shown($known) } @{ $learned->{decided} };
     fault(111, 'the message is addressed to', 'learn', $ask, record(@envelope, to => int_($ports[1])));
+    fault(-32602, 'is missing', 'paxos.batch');
     return 'learn';
 }
 
@@ -318,7 +319,7 @@ sub led {
         my @rows = map { call_on($_, 'bully.status') } 0 .. 2;
         my %leaders = map { ($_->{leader} ? $_->{leader}->value : 'none') => 1 } @rows;
         return 0 if keys %leaders != 1 || $leaders{none} || grep { !$_->{votes}->value } @rows;
-        same(types($_), 'applied:int committed:int eligible:boolean epoch:string hears:array kv:struct leader:int learner:boolean '
+        same(types($_), 'applied:int committed:int eligible:boolean epoch:string hears:array instance_limit:int kv:struct leader:int learner:boolean '
                 . 'length:int member:boolean snapshot:int state:string state_hash:string votes:boolean waiting:int') for @rows;
         return 1;
     });

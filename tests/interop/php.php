@@ -160,6 +160,7 @@ $parts[] = function () use ($ports): string {
     $known = array_values(array_filter($learned['decided'], fn ($row) => $row['instance'] === 'php hand'));
     same($known[0], ['instance' => 'php hand', 'ballot' => '5.0', 'value' => 1.5]);
     fault(111, 'the message is addressed to', 'learn', $ask, ['to' => $ports[1]] + $envelope);
+    fault(-32602, 'is missing', 'paxos.batch');
     return 'learn';
 };
 
@@ -316,7 +317,7 @@ $led = function (): string {
         }
         $kinds = ['leader' => 'int', 'epoch' => 'string', 'state' => 'string', 'eligible' => 'bool', 'hears' => 'array'];
         $kinds += ['votes' => 'bool', 'length' => 'int', 'committed' => 'int', 'applied' => 'int', 'snapshot' => 'int'];
-        $kinds += ['member' => 'bool', 'learner' => 'bool', 'state_hash' => 'string', 'waiting' => 'int', 'kv' => 'array'];
+        $kinds += ['member' => 'bool', 'learner' => 'bool', 'state_hash' => 'string', 'waiting' => 'int', 'kv' => 'array', 'instance_limit' => 'int'];
         foreach ($rows as $row) {
             same(array_map('get_debug_type', $row), $kinds);
         }

@@ -132,6 +132,7 @@ def learning():
     same(type(learned["more"]), bool)
     fault(111, "the message is addressed to", "learn", ask, envelope | {"to": PORTS[1]})
     fault(-32602, "after", "learn", {}, envelope)
+    fault(-32602, "is missing", "paxos.batch")
     return "learn"
 
 
@@ -303,7 +304,7 @@ def led():
 
     for row in until("a leader", one_leader):
         kinds = {"leader": int, "epoch": str, "state": str, "eligible": bool, "hears": list, "votes": bool, "length": int}
-        kinds |= {"member": bool, "learner": bool, "committed": int, "applied": int, "snapshot": int, "state_hash": str, "waiting": int, "kv": dict}
+        kinds |= {"member": bool, "learner": bool, "committed": int, "applied": int, "snapshot": int, "state_hash": str, "waiting": int, "kv": dict, "instance_limit": int}
         same({name: type(value) for name, value in row.items()}, kinds)
         assert row["leader"] in PORTS and row["epoch"].endswith(f".{row['leader']}"), row
     return "a leader"

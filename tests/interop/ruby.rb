@@ -128,6 +128,7 @@ def learning
   known = { "instance" => "ruby hand", "ballot" => "5.0", "value" => 1.5 }
   raise learned.inspect unless learned["decided"].include?(known)
   fault(111, "the message is addressed to", "learn", ask, envelope.merge("to" => PORTS[1]))
+  fault(-32602, "is missing", "paxos.batch")
   "learn"
 end
 
@@ -273,7 +274,7 @@ def led
   kinds = { "leader" => Integer, "epoch" => String, "state" => String, "hears" => Array, "length" => Integer,
             "committed" => Integer, "applied" => Integer, "snapshot" => Integer, "state_hash" => String,
             "waiting" => Integer, "kv" => Hash, "eligible" => TrueClass, "member" => TrueClass,
-            "learner" => FalseClass, "votes" => TrueClass }
+            "learner" => FalseClass, "votes" => TrueClass, "instance_limit" => Integer }
   until_so("a leader") do
     rows = (0..2).map { |node| call_on(node, "bully.status") }
     next false unless rows.map { |row| row["leader"] }.uniq.then { |all| all.size == 1 && all[0] }
