@@ -41,10 +41,10 @@ fn directories_of_eb0803e_open_whole() {
     directories_open_whole("eb0803e", 7);
 }
 
-/// The same for format 8 of the database: its production nodes have archived values.
+/// The same for format 8 of the database, and for the limit on instances.
 #[test]
-fn directories_of_af4992b_open_whole() {
-    directories_open_whole("af4992b", 8);
+fn directories_of_e129a8c_open_whole() {
+    directories_open_whole("e129a8c", 8);
 }
 
 fn directories_open_whole(release: &str, format: i64) {
