@@ -332,7 +332,7 @@ impl Story {
 }
 
 /// Whether the nodes use fast ballots or batches. A story follows the textbook's rules, and would be false for them.
-pub(super) fn has_production_rules(trace: &Trace) -> bool {
+pub(crate) fn has_production_rules(trace: &Trace) -> bool {
     trace.events.iter().any(|event| {
         matches!(event.name.as_deref(), Some("Offer" | "Vote" | "Batch"))
             || event.is(Kind::Tell, "Proposing") && event.ballot().is_some_and(|(round, _)| round == 0)

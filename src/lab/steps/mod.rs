@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::diagram::{Arrow, Delivery, Picture, Row, Shape, Tone};
-use super::explain::story::{Acceptor, Ballot, Replay, Story};
+use super::explain::story::{Acceptor, Ballot, Replay, Story, has_production_rules};
 use super::names::Names;
 use super::trace::{Event, Kind, Trace};
 
@@ -108,6 +108,7 @@ pub fn of(trace: &Trace, picture: &Picture) -> Vec<Step> {
         trace,
         picture,
         replay: Replay::new(trace),
+        has_production_rules: has_production_rules(trace),
         instance: "",
         leader: None,
         held: BTreeMap::new(),
@@ -123,6 +124,7 @@ struct StepBuilder<'a> {
     trace: &'a Trace,
     picture: &'a Picture,
     replay: Replay<'a>,
+    has_production_rules: bool,
     /// The instance whose cells are shown.
     instance: &'a str,
     leader: Option<u32>,
@@ -194,6 +196,9 @@ impl<'a> StepBuilder<'a> {
         };
         let (what, why, lecture) = context.sentences();
         let question = context.question().filter(|(key, _)| self.asked.insert(*key)).map(|(_, question)| question);
+        // The reasons are those of the textbook.
+        let is_textbook = !self.has_production_rules || event.about.instance.is_none();
+        let (why, lecture, question) = if is_textbook { (why, lecture, question) } else { Default::default() };
         Step {
             what,
             why,
