@@ -1,5 +1,6 @@
 //! Small utilities that the crates of Synod share. Not a public interface: depend on `synod`.
 
+pub mod clock;
 pub mod logging;
 pub mod shrink;
 pub mod sync;

@@ -328,7 +328,7 @@ impl Host {
 
     /// Sets the measured latency: the slowest peer's round trip plus this node's sync, in ticks. Timeouts grow with it.
     pub fn set_latency(&mut self, ticks: u64) {
-        self.latency_ticks = ticks.min(MAX_LATENCY_TICKS);
+        self.latency_ticks = if mutant!(LatencyIgnored) { 0 } else { ticks.min(MAX_LATENCY_TICKS) };
         self.paxos.set_latency(self.latency_ticks);
         self.recovery.set_latency(self.latency_ticks);
         self.strong.iter_mut().for_each(|strong| strong.set_latency(self.latency_ticks));

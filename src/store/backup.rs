@@ -139,7 +139,7 @@ impl Writer {
             file.write_all(&[0; HEAD_BYTES])?;
             Ok(file)
         };
-        let now = Timestamp::now();
+        let now = crate::timestamp();
         // In whole seconds, as the head has it.
         let time = Timestamp::from_second(now.as_second()).unwrap_or(now);
         let end = FilePosition { end: HEAD_BYTES as u64, hash: 0 };
@@ -229,7 +229,7 @@ fn open(path: &Path) -> Result<(Head, File), BackupError> {
 pub fn restore(path: &Path, dirs: &[PathBuf], random: u64) -> Result<(u64, Vec<NodeId>), BackupError> {
     let ids = owners(dirs)?;
     let (head, mut state) = read(path)?;
-    let age = Timestamp::now().duration_since(head.time);
+    let age = crate::timestamp().duration_since(head.time);
     state.start_new_cluster(u64::try_from(age.as_millis()).unwrap_or(0));
     // Short enough to be typed. Not that of a cluster that began empty, and not the old cluster's own.
     let mut generation = 2 + random % 1_000_000;

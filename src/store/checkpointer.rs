@@ -51,8 +51,9 @@ impl Checkpointer {
                 }
             }
         };
-        // Without a thread the store runs all checkpoints itself.
-        let thread = thread::Builder::new().name("checkpointer".to_owned()).spawn(run).ok();
+        // Without a thread the store runs all checkpoints itself. A simulation has none, to be deterministic.
+        let spawn = || thread::Builder::new().name("checkpointer".to_owned()).spawn(run).ok();
+        let thread = synod_base::clock::virtual_time().is_none().then(spawn).flatten();
         Ok(Self { requests: Some(requests), outcomes, thread, is_busy: false, outcome: None })
     }
 

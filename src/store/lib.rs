@@ -63,8 +63,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use archive::ArchiveReader;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+#[doc(hidden)]
+pub use reserve::BYTES as RESERVE_BYTES;
 #[doc(hidden)]
 pub use schema::{FORMAT, OLDEST_FORMAT};
+use synod_base::clock;
 use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 use synod_protocol::service::Services;
@@ -134,6 +139,19 @@ pub trait Store: Send {
     fn idle(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
+}
+
+/// The local time as the store records it, `2026-11-20 09:44:00`.
+#[doc(hidden)]
+#[must_use]
+pub fn local_time() -> String {
+    // A simulation must write the same bytes in every time zone.
+    let zone = if clock::virtual_time().is_some() { TimeZone::UTC } else { TimeZone::system() };
+    timestamp().to_zoned(zone).strftime("%Y-%m-%d %H:%M:%S").to_string()
+}
+
+fn timestamp() -> Timestamp {
+    Timestamp::try_from(clock::wall()).unwrap_or_default()
 }
 
 /// One stored decision.

@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use rusqlite::Connection;
 use synod_protocol::log::entries::{Entries, Entry, decode};
 use synod_protocol::log::state::{Gap, Snapshot};
+use synod_protocol::mutant;
 use synod_protocol::types::Ballot;
 
 use super::entry_salvage::{self, Link, Run};
@@ -199,7 +200,7 @@ pub(super) fn read(connection: &Connection, known: &Evidence<'_>) -> rusqlite::R
             match row.leading(row.before) {
                 Some(entries) => found.add_gap(Gap { through: start, hash: row.before, rest: entries.to_vec() }, true),
                 None => {
-                    let bytes = as_blob(stored.get_ref(6)?).unwrap_or_default();
+                    let bytes = as_blob(stored.get_ref(6)?).filter(|_| !mutant!(RowLostWhole)).unwrap_or_default();
                     let accepted = known.epochs.accepted.filter(|_| known.is_epoch_intact);
                     let runs = entry_salvage::runs(bytes, (start, row.before), (row.last, row.hash), accepted);
                     found.replace_row(row.key, runs);

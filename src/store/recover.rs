@@ -5,7 +5,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use jiff::Zoned;
 use synod_protocol::recovery::forced::ForcedRecovery;
 use synod_protocol::types::NodeId;
 use tempfile::TempDir;
@@ -103,7 +102,7 @@ impl Plan {
 
     fn open(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<Self, RecoverError> {
         let mut store = Sqlite::open_migrating(dir, id, seal_dir, IfCorrupt::Migrate)?;
-        let at = Zoned::now().strftime("%Y-%m-%d %H:%M:%S").to_string();
+        let at = crate::local_time();
         let resort = store.load()?.give_up(&at, getrandom::u64().map_err(RecoverError::Random)?);
         Ok(Self { id, store, resort, at })
     }

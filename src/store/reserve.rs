@@ -18,7 +18,7 @@ use rustix::io::{Errno, retry_on_intr};
 use synod_base::warn;
 
 /// How much the write-ahead log may grow until the next checkpoint, and the database with it.
-const BYTES: u64 = 8 << 20;
+pub const BYTES: u64 = 8 << 20;
 const CHUNK: usize = 1 << 16;
 
 /// The reserve file.

@@ -31,7 +31,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Zoned;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ffi};
 use synod_base::warn;
@@ -395,7 +394,7 @@ impl Sqlite {
         }
         inspection.add(std::mem::take(&mut self.notes));
         (self.log, self.counts) = (inspection.batches, inspection.counts);
-        let at = Zoned::now().strftime("%Y-%m-%d %H:%M:%S").to_string();
+        let at = crate::local_time();
         if !inspection.is_whole() {
             for Finding { table, what, .. } in &inspection.notes {
                 warn!("{}: corruption in {table}: {what}", self.file.display());

@@ -700,7 +700,7 @@ impl Bully {
         let complete = complete || mutant!(WinsByMajority);
         if self.is_out() || (late && !majority) {
             self.look(true, self.options.answer_ticks, out);
-            if late && !mutant!(FixedTimeouts) {
+            if late && !mutant!(FixedTimeouts) && !mutant!(LatencyIgnored) {
                 self.back_off();
             }
         } else if majority && (complete || late) {

@@ -134,7 +134,9 @@ impl Host {
     }
 
     /// Whether this node holds a single value or a register.
-    fn has_accepted(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_accepted(&self) -> bool {
         self.paxos.decided_count() > 0
             || self.paxos.instances().values().any(|state| state.accepted.is_some())
             || self.registered.each().any(Recoverable::has_voted)

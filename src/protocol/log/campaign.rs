@@ -47,6 +47,11 @@ impl Campaign {
         self.holdings.remove(&node);
     }
 
+    /// The promises that count.
+    pub(super) fn votes(&self) -> impl Iterator<Item = (&NodeId, &Promised)> {
+        self.holdings.iter().filter(|(node, _)| self.promised.contains(**node))
+    }
+
     /// The memberships in the logs of the nodes that promised.
     pub(super) fn memberships(&self) -> impl Iterator<Item = &Membership> {
         self.holdings.values().flat_map(|log| log.members.iter().chain(&log.previous)).map(Arc::as_ref)
@@ -128,8 +133,7 @@ impl Log {
         if campaign.adopted.is_some() {
             return;
         }
-        let voted = campaign.holdings.iter().filter(|(node, _)| campaign.promised.contains(**node));
-        let best = voted.max_by_key(|(node, Promised { holds, previous, .. })| {
+        let best = campaign.votes().max_by_key(|(node, Promised { holds, previous, .. })| {
             // Of equal logs, one whose node knows that its last change is chosen needs fewer promises.
             let own = (previous.is_none(), **node == self.id);
             match () {

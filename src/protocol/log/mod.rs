@@ -391,6 +391,22 @@ impl Log {
         }
     }
 
+    /// The other nodes whose promise this candidate or leader holds, for observers. A candidate has only the voting ones
+    /// here, each with the log that it counts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn promises(&self) -> Vec<(NodeId, Option<Holding>)> {
+        match &self.role {
+            Role::Follower => Vec::new(),
+            Role::Candidate(campaign) => campaign
+                .votes()
+                .filter(|(node, _)| **node != self.id)
+                .map(|(node, log)| (*node, Some(log.holds)))
+                .collect(),
+            Role::Leader(leading) => leading.followers.keys().map(|node| (*node, None)).collect(),
+        }
+    }
+
     /// Whether this node is fetching missing entries.
     #[must_use]
     pub const fn is_fetching(&self) -> bool {
@@ -415,7 +431,9 @@ impl Log {
 
     /// The last slot that is on this node's disk or being written; later entries belong to a leader that has not sent
     /// them.
-    fn handed_out(&self) -> u64 {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn handed_out(&self) -> u64 {
         match &self.role {
             Role::Leader(leading) => leading.flushed(),
             Role::Follower | Role::Candidate(_) => self.durable.length(),

@@ -120,7 +120,9 @@ impl Log {
     }
 
     /// Whether no client has ever written to this log or changed its members.
-    pub(crate) fn is_unused(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
         let DurableState { entries, snapshot, gaps, .. } = &self.durable;
         let is_empty =
             |slot| entries.get(slot).is_some_and(|entry| matches!(entry.command, Command::Noop | Command::Identify(_)));

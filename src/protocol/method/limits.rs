@@ -122,6 +122,9 @@ impl Checker {
     /// Checks the strings that are present, each under its name.
     #[inline]
     pub(crate) fn strings(self, strings: &[(&str, &Option<String>)]) -> Result<(), Fault> {
+        if mutant!(OptionsUnlimited) {
+            return Ok(());
+        }
         let bytes = |string: &Option<String>| string.as_ref().map_or(0, String::len);
         strings.iter().try_for_each(|(name, string)| self.size(name, bytes(string), Unit::Bytes))
     }

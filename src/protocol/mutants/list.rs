@@ -31,6 +31,8 @@ pub enum Finder {
     Recovery,
     /// The seeds of the simulation of two-phase commit.
     TransferSeeds,
+    /// The seeds of the simulation of whole nodes.
+    NodeSeeds,
 }
 
 macro_rules! mutants {
@@ -59,8 +61,8 @@ macro_rules! mutants {
 }
 
 use Finder::{
-    ElectionSeeds, Elections, LogSeeds, LogSeedsByDisk, MemberSeeds, OverlaySeeds, Overlays, Recovery, Scripts, Seeds,
-    SeedsByDisk, TransferSeeds, Weak, WeakSeeds,
+    ElectionSeeds, Elections, LogSeeds, LogSeedsByDisk, MemberSeeds, NodeSeeds, OverlaySeeds, Overlays, Recovery,
+    Scripts, Seeds, SeedsByDisk, TransferSeeds, Weak, WeakSeeds,
 };
 
 mutants! {
@@ -332,6 +334,14 @@ mutants! {
     LogUninherited: "votes with an empty log after its peers have reported theirs", Recovery;
     RepairUnproven: "replaces corrupt entries without verifying the replacements", Scripts;
     StaleEpochBelieved: "trusts a stored epoch that is older than its log entries", Scripts;
+    OutcomeDeniesEarlier: "reports a client's earlier request as not applied", NodeSeeds;
+    QuietWatchFallsBehind: "fails a waiting watch when changes to other keys are compacted", NodeSeeds;
+    OptionsUnlimited: "accepts options of any size", NodeSeeds;
+    LatencyIgnored: "uses fixed timeouts on any network", NodeSeeds;
+    VoteByPosition: "credits a Paxos response to the request that it arrives for", NodeSeeds;
+    AcceptorsStay: "keeps Paxos instances and registers on the initial members", NodeSeeds;
+    RowLostWhole: "discards a whole row of log entries for one flipped bit", NodeSeeds;
+    GapAtEveryWrite: "register: skips timestamps at every write after a state loss, until peers reject them", NodeSeeds;
     RegisterUnsaved: "register: never persists its value", Weak;
     RegisterBeforeSave: "register: persists a value after acknowledging it", WeakSeeds;
     DhtOlderReplaces: "lets an older version of a key replace a newer one", Overlays;

@@ -150,7 +150,8 @@ pub fn switch_on(name: &str) -> Result<(), String> {
 
 /// From now on a panic of what runs with a defect makes no noise.
 #[cfg(any(test, feature = "testing"))]
-pub(crate) fn quiet() {
+#[doc(hidden)]
+pub fn quiet() {
     static QUIET: std::sync::Once = std::sync::Once::new();
     QUIET.call_once(|| {
         let loud = std::panic::take_hook();
@@ -164,7 +165,8 @@ pub(crate) fn quiet() {
 
 /// Runs a test with this defect, on this thread.
 #[cfg(any(test, feature = "testing"))]
-pub(crate) fn with<T>(mutant: Option<Mutant>, run: impl FnOnce() -> T) -> T {
+#[doc(hidden)]
+pub fn with<T>(mutant: Option<Mutant>, run: impl FnOnce() -> T) -> T {
     set_during(&TESTED, mutant, run)
 }
 

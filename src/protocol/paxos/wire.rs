@@ -196,7 +196,8 @@ impl Message {
             // The sender does not need to know that a Commit arrived.
             _ => return None,
         };
-        let (instance, ballot) = (answer.instance.unwrap_or_else(|| instance.clone()), answer.promised_ballot?);
+        let named = (answer.instance.unwrap_or_else(|| instance.clone()), answer.promised_ballot?);
+        let (instance, ballot) = if is_granted && mutant!(VoteByPosition) { (instance.clone(), asked) } else { named };
         Some(match self {
             _ if !is_granted => Self::Reject { instance, ballot: asked, promised: ballot },
             Self::Prepare { .. } => {

@@ -183,7 +183,7 @@ impl Register {
     /// counters it has used for values that reached too few nodes to be found; so it leaves a random gap. It leaves one, and
     /// not one for each write: those would soon add up to more than [`MAX_LEAP`], and a node that was down could not follow.
     fn next_counter(&mut self, name: &Arc<str>, top: u64) -> u64 {
-        let is_first = self.renewed && self.with_gap.insert(name.clone());
+        let is_first = self.renewed && (self.with_gap.insert(name.clone()) || mutant!(GapAtEveryWrite));
         top.saturating_add(1 + if is_first { self.rng.random_range(0..1 << RENEWED_GAP_BITS) } else { 0 })
     }
 

@@ -280,7 +280,7 @@ impl ClientTable {
             };
         };
         let last = kept.sequence;
-        if sequence > last {
+        if sequence > last || (sequence < last && mutant!(OutcomeDeniesEarlier)) {
             Outcome::NotApplied { last: Some(last) }
         } else if sequence == last {
             Outcome::Applied { at: kept.at, reply: kept.reply.clone() }

@@ -172,7 +172,9 @@ impl Strong {
 
     /// Whether the acceptors will follow the members: all members run a release that knows how.
     pub(crate) fn acceptors_follow(&self) -> bool {
-        (self.master.knows_initial || self.services.acceptors().number() > 0) && self.versions().is_known_to_all(V7)
+        (self.master.knows_initial || self.services.acceptors().number() > 0)
+            && self.versions().is_known_to_all(V7)
+            && !mutant!(AcceptorsStay)
     }
 
     /// Whether the log has an assignment of acceptors that is not applied yet.

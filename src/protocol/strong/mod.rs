@@ -684,7 +684,11 @@ impl Strong {
 
     /// How far that call is up to date, if it last looked at the slot `seen`.
     pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
-        if seen < self.reported.snapshot { seen } else { seen.max(self.reported.quiet) }
+        if seen < self.reported.snapshot || mutant!(QuietWatchFallsBehind) {
+            seen
+        } else {
+            seen.max(self.reported.quiet)
+        }
     }
 
     /// The leader and its epoch, as far as this node knows. A learner knows it by the log.

@@ -94,7 +94,7 @@ impl CombiningQueue {
             let Some(mut driver) = self.driver.try_lock() else { return };
             let after = self.turn(&mut driver);
             drop(driver);
-            if after != Some(TurnOutcome::More) && (race!(LostInput) || self.queue.lock().inputs.is_empty()) {
+            if after != Some(TurnOutcome::More) && (race!(LostInput) || self.is_empty()) {
                 return;
             }
         }
@@ -153,7 +153,12 @@ impl CombiningQueue {
         self.queue.lock().inputs.pop_front()
     }
 
-    fn batch(&self) -> VecDeque<Input> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queue.lock().inputs.is_empty()
+    }
+
+    /// Takes the inputs of one turn.
+    pub(crate) fn batch(&self) -> VecDeque<Input> {
         let inputs = &mut self.queue.lock().inputs;
         let rest = if inputs.len() > MAX_BATCH { inputs.split_off(MAX_BATCH) } else { VecDeque::new() };
         std::mem::replace(inputs, rest)

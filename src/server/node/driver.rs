@@ -22,8 +22,7 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
 
-use jiff::Zoned;
-use synod_base::{info, warn};
+use synod_base::{clock, info, warn};
 use synod_lab::links::FaultAction;
 use synod_lab::trace::Kind;
 use synod_lab::trace::ring::Ring;
@@ -42,7 +41,7 @@ use synod_protocol::strong::Strong;
 use synod_protocol::strong::snapshots::Due;
 use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
 use synod_protocol::{Effect, Event, Out, Record};
-use synod_store::{Decision, Store, StoreError};
+use synod_store::{Decision, Store, StoreError, local_time};
 
 use super::Transport;
 use super::batch_queue::{BatchQueues, Demand};
@@ -71,7 +70,7 @@ const IGNORED: &str = "this node's disk is full; it ignores all messages until s
 
 /// What the thread that ran a turn does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TurnOutcome {
+pub(crate) enum TurnOutcome {
     /// It runs another turn: a queue holds calls that the driver can use.
     More,
     /// It waits for the next input or tick.
@@ -186,8 +185,8 @@ impl Driver {
             // The shift leaves at least half of the range of an XML-RPC integer to count up.
             next_request: first_request >> 2,
             now_ticks: 0,
-            began: Instant::now(),
-            next_tick: Instant::now(),
+            began: clock::now(),
+            next_tick: clock::now(),
             idle_ticks: 0,
             out: Out::default(),
             actions: Vec::new(),
@@ -214,18 +213,22 @@ impl Driver {
     }
 
     /// Records the start in the trace.
-    pub(super) fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         let generation = self.host.generation();
         self.tracer.record(&mut self.clocks, Kind::Start, || Description::text(format!("generation {generation}")));
     }
 
+    pub(crate) const fn host(&self) -> &Host {
+        &self.host
+    }
+
     /// The time of the next tick, when the next turn must run at the latest.
-    pub(super) const fn next_tick(&self) -> Instant {
+    pub(crate) const fn next_tick(&self) -> Instant {
         self.next_tick
     }
 
     /// Steps the protocols with these inputs and with the calls in the batch queues, and carries out the effects.
-    pub(super) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<TurnOutcome, StoreError> {
+    pub(crate) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<TurnOutcome, StoreError> {
         if !batch.is_empty() {
             self.idle_ticks = 0;
         }
@@ -278,7 +281,7 @@ impl Driver {
     }
 
     fn set_clock(&mut self) {
-        let clock_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let clock_ms = u64::try_from(clock::since(self.began).as_millis()).unwrap_or(u64::MAX);
         self.host.strong_mut().into_iter().for_each(|strong| strong.set_clock(clock_ms));
     }
 
@@ -310,7 +313,7 @@ impl Driver {
     }
 
     fn ticks_due(&mut self) -> u32 {
-        let now = Instant::now();
+        let now = clock::now();
         let mut due = 0;
         while self.next_tick <= now && due < MAX_LATE_TICKS {
             self.next_tick += TICK;
@@ -586,7 +589,7 @@ impl Driver {
         if !records.is_empty() {
             self.counters.batches += 1;
             self.counters.records += records.len() as u64;
-            let (began, at) = (Instant::now(), local_time());
+            let (began, at) = (clock::now(), local_time());
             for task in &mut self.tasks {
                 if let Task::Write(decision) = task {
                     decision.at.clone_from(&at);
@@ -607,7 +610,7 @@ impl Driver {
             }
             if saves {
                 self.host.set_progress(self.store.progress());
-                took = began.elapsed();
+                took = clock::since(began);
                 self.counters.syncs.observe(took);
                 self.syncs.add(took);
             }
@@ -706,7 +709,7 @@ impl Driver {
         let reached = self.host.on_disk_full(durable, &mut self.out);
         self.records.clear();
         self.tasks.clear();
-        self.disk_space = DiskSpace::Exhausted { next_try: Instant::now() + DISK_RETRY };
+        self.disk_space = DiskSpace::Exhausted { next_try: clock::now() + DISK_RETRY };
         self.collect(None);
         let pending = std::mem::take(&mut self.actions);
         actions.into_iter().for_each(|action| self.withhold(action, reached));
@@ -764,21 +767,21 @@ impl Driver {
     /// Refuses clients' writes until the store has space again.
     fn enter_disk_low(&mut self) {
         self.host.set_disk_low(true);
-        self.disk_space = DiskSpace::Reserve { next_try: Instant::now() + DISK_RETRY };
+        self.disk_space = DiskSpace::Reserve { next_try: clock::now() + DISK_RETRY };
     }
 
     /// Asks the store whether the disk has become full, or has space again.
     fn check_disk_space(&mut self) -> Result<(), StoreError> {
         match self.disk_space {
             DiskSpace::Enough if self.store.is_short() => self.enter_disk_low(),
-            DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } if next_try <= Instant::now() => {
+            DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } if next_try <= clock::now() => {
                 if self.store.find_room()? {
                     warn!("disk space is available again; accepting writes");
                     self.host.set_disk_low(false);
                     self.disk_space = DiskSpace::Enough;
                 } else if let DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } = &mut self.disk_space
                 {
-                    *next_try = Instant::now() + DISK_RETRY;
+                    *next_try = clock::now() + DISK_RETRY;
                 }
             }
             _ => {}
@@ -801,9 +804,4 @@ impl Drop for Driver {
     fn drop(&mut self) {
         self.batch_queues.close();
     }
-}
-
-/// The local time, `2026-11-20 09:44:00`.
-fn local_time() -> String {
-    Zoned::now().strftime("%Y-%m-%d %H:%M:%S").to_string()
 }

@@ -21,15 +21,21 @@ use super::input::Input;
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 10;
 
+/// Work for which no client waits.
+pub type Job = Box<dyn FnOnce() + Send>;
+
+/// Starts a job in the background.
+pub(crate) type Spawn = Box<dyn Fn(Job) -> io::Result<()> + Send>;
+
 /// The driver's end.
 pub(crate) struct SnapshotWriter {
-    id: NodeId,
+    spawn: Spawn,
     inputs: Arc<CombiningQueue>,
 }
 
 impl SnapshotWriter {
-    pub(crate) const fn new(id: NodeId, inputs: Arc<CombiningQueue>) -> Self {
-        Self { id, inputs }
+    pub(crate) const fn new(spawn: Spawn, inputs: Arc<CombiningQueue>) -> Self {
+        Self { spawn, inputs }
     }
 
     /// Writes the state of a snapshot, and reports to the driver by an input.
@@ -47,7 +53,7 @@ impl SnapshotWriter {
             // If the driver has ended, the snapshot is not needed.
             _ = inputs.send(Input::StateWritten(written));
         };
-        if let Err(error) = self.spawn(run) {
+        if let Err(error) = (self.spawn)(Box::new(run)) {
             warn!("cannot start the snapshot thread: {error}; the snapshot will block the driver");
             _ = self.inputs.send(Input::StateWritten(Some(Box::new(due))));
         }
@@ -57,11 +63,13 @@ impl SnapshotWriter {
     /// wait for it.
     pub(crate) fn free(&self, old: Option<Snapshot>, entries: Compacted) {
         // Without a thread the closure is dropped here, and the copy with it.
-        _ = self.spawn(move || drop((old, entries)));
+        _ = (self.spawn)(Box::new(move || drop((old, entries))));
     }
+}
 
-    /// Runs something for which no client waits: where processors are few, the other threads go first.
-    fn spawn(&self, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+/// Runs each job in a thread of low priority.
+pub(crate) fn in_threads(id: NodeId) -> Spawn {
+    Box::new(move |run| {
         let run = move || {
             // On Linux each thread has a priority of its own. Elsewhere this would change the whole process.
             #[cfg(target_os = "linux")]
@@ -70,6 +78,6 @@ impl SnapshotWriter {
             }
             run();
         };
-        thread::Builder::new().name(format!("{} snapshot", self.id)).spawn(run).map(|_| ())
-    }
+        thread::Builder::new().name(format!("{id} snapshot")).spawn(run).map(|_| ())
+    })
 }

@@ -29,7 +29,7 @@ use super::combining_queue::CombiningQueue;
 use super::decided_files::{FileWriter, Stored};
 use super::driver::Driver;
 use super::input::{Completion, Input};
-use super::snapshot_writer::SnapshotWriter;
+use super::snapshot_writer::{SnapshotWriter, in_threads};
 use super::{NodeError, Transport};
 use crate::rpc::client::Calling;
 use crate::rpc::peers::Peers;
@@ -107,7 +107,8 @@ impl Alone {
         let host = Host::new(id, Members::new([id]).unwrap(), options, store.load().unwrap(), 1);
         let inputs = Arc::new(CombiningQueue::default());
         let ring = Arc::new(Ring::new(false));
-        let peers = Peers::start(id, &BTreeMap::new(), &Calling::plain(PATIENCE), inputs.clone(), (1, ring.clone()));
+        let peers =
+            Peers::start(id, &BTreeMap::new(), &Calling::plain(PATIENCE), inputs.clone(), (1, ring.clone()), true);
         let file_writer =
             FileWriter::start(DecidedFiles::open(dir.path()).unwrap(), Stored::default(), "files".to_owned()).unwrap();
         // The rebuild of an empty directory counts as a pending file.
@@ -117,7 +118,7 @@ impl Alone {
             thread::sleep(Duration::from_millis(1));
         }
         let batch_queues = Arc::new(BatchQueues::default());
-        let helpers = (file_writer, SnapshotWriter::new(id, inputs.clone()));
+        let helpers = (file_writer, SnapshotWriter::new(in_threads(id), inputs.clone()));
         let ways: (_, Arc<dyn Transport>) = (batch_queues.clone(), Arc::new(peers.unwrap()));
         let driver = Driver::new(host, Box::new(store), ways, helpers, (1, ring));
         let drives = inputs.clone();

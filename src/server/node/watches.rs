@@ -5,9 +5,10 @@
 //! Checks can be expensive, so they are queued, and each driver turn runs them for one time slice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{mem, ptr};
 
+use synod_base::clock;
 use synod_protocol::host::Host;
 use synod_protocol::method::Topic;
 use synod_protocol::service::reply::Notice;
@@ -155,11 +156,11 @@ impl Watches {
     fn check_queued(&mut self, host: &mut Host, now_ticks: u64) {
         let mut began = None;
         while let Some(id) = self.queue.pop_front() {
-            let began = *began.get_or_insert_with(Instant::now);
+            let began = *began.get_or_insert_with(clock::now);
             let quiet = self.waiting.get_mut(&id).and_then(|waiting| waiting.queued.take()).unwrap_or(0);
             host.strong_mut().into_iter().for_each(|strong| strong.set_quiet_through(quiet));
             self.check(id, host, now_ticks);
-            if began.elapsed() >= SLICE {
+            if clock::since(began) >= SLICE {
                 return;
             }
         }

@@ -6,7 +6,7 @@ pub(crate) mod audit;
 mod budget;
 pub mod client;
 pub mod cluster_id;
-mod connection;
+pub(crate) mod connection;
 mod encoders;
 #[cfg(test)]
 pub(crate) mod exchange;

@@ -20,6 +20,7 @@ use synod_protocol::host::Sender;
 use synod_protocol::types::NodeId;
 
 use super::client::{Calling, Traffic};
+use super::connection::stepped::PeerRequest;
 use super::connection::{PeerConnection, Reachability, Shared};
 pub use crate::compat::in_rpc_peers::*;
 use crate::node::Transport;
@@ -36,6 +37,8 @@ pub(crate) struct Peers {
     own: RwLock<Option<Arc<str>>>,
     connections: RwLock<BTreeMap<NodeId, Connections>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
+    /// Without sockets no thread is started, and the simulator calls [`Peers::take_requests`].
+    has_sockets: bool,
 }
 
 /// The connections to one peer.
@@ -67,6 +70,7 @@ impl Peers {
         calling: &Calling,
         inputs: Arc<CombiningQueue>,
         (seed, ring): (u64, Arc<Ring>),
+        has_sockets: bool,
     ) -> io::Result<Self> {
         let contacts: BTreeMap<NodeId, String> =
             addresses.iter().filter(|(peer, _)| **peer != me).map(|(peer, address)| (*peer, address.clone())).collect();
@@ -78,6 +82,7 @@ impl Peers {
             own: RwLock::default(),
             connections: RwLock::default(),
             threads: Mutex::default(),
+            has_sockets,
         };
         for (peer, address) in contacts {
             let connections = peers.open(peer, address)?;
@@ -96,6 +101,9 @@ impl Peers {
 
     fn connect(&self, peer: &Arc<Reachability>) -> io::Result<Arc<PeerConnection>> {
         let connection = Arc::new(PeerConnection::new(self.shared.clone(), peer.clone()));
+        if !self.has_sockets {
+            return Ok(connection);
+        }
         let running = connection.clone();
         let name = format!("{} to {}", self.shared.me, peer.peer());
         let thread = thread::Builder::new().name(name).spawn(move || running.run())?;
@@ -103,6 +111,13 @@ impl Peers {
         threads.retain(|thread| !thread.is_finished());
         threads.push(thread);
         Ok(connection)
+    }
+
+    /// Takes the requests that are ready for one peer, or for all.
+    pub(crate) fn take_requests(&self, to: Option<NodeId>, requests: &mut Vec<PeerRequest>) {
+        for (_, both) in self.connections.read().iter().filter(|(peer, _)| to.is_none_or(|to| to == **peer)) {
+            requests.extend([&both.elections, &both.others].into_iter().filter_map(PeerConnection::next_request));
+        }
     }
 
     /// Whether this node has a connection to `node`, or is that node.
@@ -301,7 +316,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addresses = [(peer, listener.local_addr().unwrap().to_string())].into();
         let (calling, ring) = (Calling::plain(Duration::from_secs(60)), Arc::new(Ring::new(false)));
-        let peers = Peers::start(me, &addresses, &calling, Arc::default(), (1, ring)).unwrap();
+        let peers = Peers::start(me, &addresses, &calling, Arc::default(), (1, ring), true).unwrap();
         let send = |message: Message| {
             let (identity, clock) = (Arc::default(), Stamp::default());
             peers.send(Outgoing { to: peer, generation: 1, identity, clock, message });

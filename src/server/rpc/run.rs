@@ -433,6 +433,16 @@ pub(super) fn words_of(cause: &(dyn Any + Send)) -> &str {
 }
 
 impl Waiter {
+    /// Whether [`Waiter::wait`] would return at once.
+    pub(super) fn is_ready(&self) -> bool {
+        self.answer.has_message() || self.answer.is_closed()
+    }
+
+    /// Cancels the call, if it can be cancelled, because its client has disconnected.
+    pub(super) fn abandon(&self, handle: &Arc<Handle>) {
+        self.if_gone.iter().for_each(|if_gone| cancel(if_gone, handle));
+    }
+
     /// Waits for the answer. The driver answers every call by its deadline, or drops the sender when it ends.
     pub(super) fn wait(self, handle: &Arc<Handle>) -> Outcome {
         let sent = match self.answer.try_recv() {
@@ -449,6 +459,12 @@ impl Waiter {
     }
 }
 
+fn cancel(if_gone: &Mutex<Option<IfGone>>, handle: &Arc<Handle>) {
+    let if_gone = if_gone.lock().take();
+    debug!("a waiting client disconnected from {}", handle.node_info.id);
+    if_gone.into_iter().for_each(|plan| carry_out(handle, boxed(plan()), Recipient::nobody()));
+}
+
 fn wait_and_look(
     answer: &Receiver<Sent>,
     if_gone: &Mutex<Option<IfGone>>,
@@ -461,9 +477,7 @@ fn wait_and_look(
             Err(RecvTimeoutError::Timeout) => {}
         }
         if if_gone.lock().is_some() && caller_is_gone() {
-            let if_gone = if_gone.lock().take();
-            debug!("a waiting client disconnected from {}", handle.node_info.id);
-            if_gone.into_iter().for_each(|plan| carry_out(handle, boxed(plan()), Recipient::nobody()));
+            cancel(if_gone, handle);
             return Err(UNKNOWN.fault("outcome unknown: the client disconnected and was removed from the wait queue"));
         }
     }

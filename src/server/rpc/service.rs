@@ -4,9 +4,8 @@
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
-use synod_base::error;
+use synod_base::{clock, error};
 use synod_lab::links::FaultAction;
 use synod_protocol::Message;
 use synod_protocol::acl;
@@ -54,6 +53,35 @@ enum Progress {
     Done(I8, Outcome),
 }
 
+/// A request whose calls have started.
+enum Begun {
+    One(I8, Started),
+    Many(Vec<Progress>),
+}
+
+/// An XML-RPC request that has no response yet.
+pub struct PendingCall(Result<Begun, Fault>);
+
+impl PendingCall {
+    /// Whether the response can be written without waiting for the driver.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        match &self.0 {
+            Ok(Begun::One(_, Started::Waits(waiter))) => waiter.is_ready(),
+            Ok(Begun::Many(calls)) => {
+                !calls.iter().any(|call| matches!(call, Progress::Running(_, it) if !it.is_ready()))
+            }
+            Ok(Begun::One(_, Started::Deferred(_))) | Err(_) => true,
+        }
+    }
+
+    pub(crate) fn abandon(self, handle: &Arc<Handle>) {
+        if let Ok(Begun::One(_, Started::Waits(waiter))) = self.0 {
+            waiter.abandon(handle);
+        }
+    }
+}
+
 impl Service {
     pub(crate) fn new(handle: Arc<Handle>) -> Self {
         Self { handle, limits: Limits::CALL, multicall: Default::default(), panics: AtomicU64::new(0) }
@@ -67,8 +95,18 @@ impl Service {
     /// The same, for a caller whose reply can be deferred. Then this returns the placeholder, and the driver sends the
     /// reply. `cluster` is the ID of the cluster that the caller expects.
     pub(crate) fn answer(&self, body: &[u8], known: &Principal, cluster: Option<&str>, defer: Defer<'_>) -> Reply {
+        self.reply(self.begin(body, known, cluster, defer))
+    }
+
+    /// Parses a request and starts its calls.
+    pub(crate) fn begin(&self, body: &[u8], known: &Principal, cluster: Option<&str>, defer: Defer<'_>) -> PendingCall {
+        PendingCall(guarded(&self.panics, || self.try_begin(body, known, cluster, defer)))
+    }
+
+    /// Waits for the results of a request, unless its reply is deferred.
+    pub(crate) fn reply(&self, call: PendingCall) -> Reply {
         let mut out = Vec::with_capacity(512);
-        match guarded(&self.panics, || self.answer_into(body, known, cluster, defer, &mut out)) {
+        match guarded(&self.panics, || self.finish(call.0?, &mut out)) {
             Ok(Some(deferred)) => return deferred,
             Ok(None) => {}
             Err(fault) => {
@@ -94,11 +132,12 @@ impl Service {
                 if calls.iter().flatten().any(|call| call.request.i8() == I8::Nowhere) {
                     i8 = I8::Nowhere;
                 }
-                return multicall::write(self.many(calls, known), self.multicall.output_bytes, &mut out).map(|()| None);
+                return self.finish(self.many(calls, known), &mut out);
             }
             let arguments = method.read_values(params)?;
             i8 = arguments.i8();
-            self.finish(method, arguments, known, &|| Some(json::defer(request, i8)), &mut out)
+            let started = self.start(method, arguments, known, None, &|| Some(json::defer(request, i8)))?;
+            self.finish(Begun::One(i8, started), &mut out)
         });
         match answered {
             Ok(Some(deferred)) => deferred,
@@ -111,14 +150,13 @@ impl Service {
         cluster_id::with_id(reply, self.handle.cluster_id().as_deref())
     }
 
-    fn answer_into(
+    fn try_begin(
         &self,
         body: &[u8],
         known: &Principal,
         cluster: Option<&str>,
         defer: Defer<'_>,
-        out: &mut Vec<u8>,
-    ) -> Result<Option<Reply>, Fault> {
+    ) -> Result<Begun, Fault> {
         let text = xmlrpc::text(body, &self.limits)?;
         let call = Call::parse(&text, &self.limits)?;
         let method = match Method::known(call.method()) {
@@ -131,40 +169,44 @@ impl Service {
         cluster_id::check(&self.handle, method.name, cluster)?;
         if method.is_multicall() {
             let calls = multicall::read(call, &text, &self.limits, self.multicall.calls)?;
-            return multicall::write(self.many(calls, known), self.multicall.output_bytes, out).map(|()| None);
+            return Ok(self.many(calls, known));
         }
         let request = method.arguments(call, &text, &self.limits)?;
-        self.finish(method, request, known, defer, out)
+        Ok(Begun::One(request.i8(), self.start(method, request, known, None, defer)?))
     }
 
-    /// Starts a call, and waits for its answer unless the reply is deferred.
-    fn finish(
-        &self,
-        method: &Method,
-        request: Request,
-        known: &Principal,
-        defer: Defer<'_>,
-        out: &mut Vec<u8>,
-    ) -> Result<Option<Reply>, Fault> {
-        let i8 = request.i8();
-        match self.start(method, request, known, None, defer)? {
-            Started::Deferred(reply) => Ok(Some(reply)),
-            Started::Waits(waiter) => {
-                waiter.wait(&self.handle)?.respond(i8, out).map_err(cannot_encode)?;
-                Ok(None)
+    /// Waits for the results and writes the response, or returns the placeholder of a deferred reply.
+    fn finish(&self, begun: Begun, out: &mut Vec<u8>) -> Result<Option<Reply>, Fault> {
+        match begun {
+            Begun::One(_, Started::Deferred(reply)) => return Ok(Some(reply)),
+            Begun::One(i8, Started::Waits(waiter)) => {
+                waiter.wait(&self.handle)?.respond(i8, out).map_err(cannot_encode)?
             }
+            Begun::Many(mut calls) => {
+                // When the driver has answered the last call it has answered the others, so this thread wakes once.
+                let last = calls.pop().map(|call| self.wait(call));
+                let results = calls.into_iter().map(|call| self.wait(call)).chain(last);
+                multicall::write(results, self.multicall.output_bytes, out)?;
+            }
+        }
+        Ok(None)
+    }
+
+    fn wait(&self, call: Progress) -> (I8, Outcome) {
+        match call {
+            Progress::Running(i8, waiter) => (i8, guarded(&self.panics, || waiter.wait(&self.handle))),
+            Progress::Done(i8, outcome) => (i8, outcome),
         }
     }
 
-    /// Starts all calls before it waits for any, so that the driver takes them in one batch. It waits for the last call
-    /// first: when the driver has answered that one, it has answered the others, so this thread does not wake for each.
+    /// Starts the calls of a multicall together, so that the driver takes them in one batch.
     ///
     /// Only calls that fetch values from other nodes are started in groups, each when the previous one is answered.
-    fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Principal) -> impl Iterator<Item = (I8, Outcome)> {
-        let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), Instant::now());
+    fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Principal) -> Begun {
+        let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), clock::now());
         let start = |call: Result<OneCall, Fault>, fetches: bool| {
             let OneCall { method, request } = call?;
-            if fetches && (budget.is_spent() || began.elapsed() > MAX_DEADLINE) {
+            if fetches && (budget.is_spent() || clock::since(began) > MAX_DEADLINE) {
                 return Err(not_started());
             }
             let (i8, share) =
@@ -174,10 +216,6 @@ impl Service {
                 // The calls of a multicall never defer their replies.
                 Started::Deferred(_) => Err(super::run::stopped()),
             }
-        };
-        let finish = |progress| match progress {
-            Progress::Running(i8, waiter) => (i8, guarded(&self.panics, || waiter.wait(&self.handle))),
-            Progress::Done(i8, outcome) => (i8, outcome),
         };
         let mut started = Vec::with_capacity(calls.len());
         let mut calls = calls.into_iter();
@@ -196,12 +234,12 @@ impl Service {
             });
             if !calls.as_slice().is_empty() {
                 for index in group {
-                    started[index] = started[index].take().map(finish).map(|(i8, outcome)| Progress::Done(i8, outcome));
+                    let result = started[index].take().map(|call| self.wait(call));
+                    started[index] = result.map(|(i8, outcome)| Progress::Done(i8, outcome));
                 }
             }
         }
-        let last = started.pop().flatten().map(finish);
-        started.into_iter().flatten().map(finish).chain(last)
+        Begun::Many(started.into_iter().flatten().collect())
     }
 
     /// Checks that the caller may make this call, and that this node serves the method. Every call comes by here: single

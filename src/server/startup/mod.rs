@@ -1,50 +1,39 @@
 //! Starts and stops a node: its store, its driver, its peer connections and its HTTP server.
 
+mod assembly;
 mod identity;
 mod local;
+#[doc(hidden)]
+pub mod stepped;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::sync_channel;
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use synod_base::{debug, error};
+use synod_base::error;
 use synod_lab::parent::Parent;
-use synod_lab::trace::ring::Ring;
-use synod_protocol::Record;
-use synod_protocol::durable::Durable;
-use synod_protocol::host::{self, Host};
-use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS, Membership};
-use synod_protocol::method::{NodeInfo, Topic};
+use synod_protocol::host::Host;
+use synod_protocol::method::Topic;
 use synod_protocol::paxos;
-use synod_protocol::recovery::StartContext;
-use synod_protocol::registry;
 use synod_protocol::strong::{self, Strong};
 use synod_protocol::types::NodeId;
-use synod_store::Store;
-use synod_store::decided_files::DecidedFiles;
-use synod_store::sqlite::Sqlite;
 
+use self::assembly::{Platform, assemble};
 pub use self::local::LocalSocket;
 use self::local::SocketFile;
-use crate::node::batch_queue::BatchQueues;
-use crate::node::combining_queue::CombiningQueue;
-use crate::node::decided_files::{FileWriter, Stored};
-use crate::node::driver::Driver;
+use crate::node::NodeError;
 use crate::node::input::Input;
-use crate::node::snapshot_writer::SnapshotWriter;
-use crate::node::{NodeError, Transport};
+use crate::node::snapshot_writer::in_threads;
 use crate::rpc::access::Access;
-use crate::rpc::audit::Refusals;
 use crate::rpc::client::{Calling, PEER_TIMEOUT};
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, Server};
-use crate::rpc::peers::Peers;
 use crate::web::{LocalWeb, Web};
 
 /// How long a stopping node waits for the calls in flight. The longest deadline of a call would keep the shell waiting,
@@ -145,106 +134,23 @@ impl Node {
     ///
     /// # Errors
     /// The settings contradict each other, the state cannot be read, or the system refuses a thread.
-    pub fn start(settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
-        let Settings {
-            id,
-            members,
-            join,
-            new,
-            generation,
-            data,
-            seal,
-            lab,
-            parent,
-            trace,
-            decided_files,
-            access,
-            open_metrics,
-            tls,
-            listen,
-            hosts,
-            local,
-            calling,
-            paxos,
-            strong,
-        } = settings;
-        // Clients and members call a joining node by its listen name before it is a member.
-        let known_hosts = members.values().chain(&listen).filter_map(|address| host_of(address));
-        let known_hosts = known_hosts.chain(hosts).collect();
-        // For a node with state the list is only addresses. An empty one must say that it does not bootstrap.
-        let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
-        let members: BTreeMap<NodeId, String> =
-            members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();
-        let contacts = contacts(id, &members, join)?;
+    pub fn start(mut settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
         let io = |doing| move |source| NodeError::Io { doing, source };
         let address = listener.local_addr().map_err(io("reading the bound address"))?;
-
-        if access.is_open() && !address.ip().is_loopback() {
-            return Err(NodeError::Settings(format!(
-                "{address} is reachable from other machines, and this node has no authentication; pass --credentials \
-                 and --cluster-secret (see 'synod credentials --help'), or listen on 127.0.0.1"
-            )));
-        }
-
-        let mut store = Sqlite::open_with(&data, id, seal.as_deref())?;
-        let mut durable = store.load()?;
-        let mut begun = entry(generation, &durable, &data)?;
-        begun.iter().for_each(|record| durable.apply(record));
-        let (was_empty, is_owned_lab) = (durable.recovery.is_empty(), lab && parent.is_some());
-        let random = || {
-            getrandom::u64().map_err(|error| NodeError::Io {
-                doing: "generating a random number",
-                source: io::Error::other(error.to_string()),
-            })
+        let Settings { id, open_metrics, .. } = settings;
+        let (calling, local) = (settings.calling.clone(), settings.local.take());
+        // Clients and members call a joining node by its listen name before it is a member.
+        let known_hosts = settings.members.values().chain(&settings.listen).filter_map(|address| host_of(address));
+        let known_hosts = known_hosts.chain(settings.hosts.iter().cloned()).collect();
+        let platform = Platform {
+            random: &mut || getrandom::u64().map_err(|error| io::Error::other(error.to_string())),
+            store: &|store| Box::new(store),
+            transport: &|peers| peers,
+            has_sockets: true,
+            spawn: in_threads(id),
         };
-        let beginning = StartContext { is_new: new, joins: join, progress: store.progress(), random: random()? };
-        let begins = durable.begin(beginning);
-        begins.iter().for_each(|record| durable.apply(record));
-        begun.extend(begins);
-        let start = identity::Start { contacts: &contacts, joins: join, was_empty, is_owned_lab };
-        begun.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
-        begun.extend(durable.archiving().filter(|_| paxos.archive && !lab).inspect(|record| durable.apply(record)));
-        store.write(&begun, "", true)?;
-        let contacts = identity::without_claim(id, contacts, &durable);
-        debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
-        let file_writer = if decided_files {
-            let files =
-                DecidedFiles::open(&data.join("decided")).map_err(io("creating the directory of decided files"))?;
-            let stored = Stored { unarchived: store.unarchived_decisions()?, archive: Some(store.archive()) };
-            FileWriter::start(files, stored, format!("{id} files"))
-                .map_err(io("starting the writer of the decided files"))?
-        } else {
-            FileWriter::default()
-        };
-
-        let seed = random()?;
-        let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
-        let host = Host::new(id, contacts, options, durable, seed);
-        let inputs = Arc::new(CombiningQueue::default());
-        let ring = Arc::new(Ring::new(trace));
-        let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()));
-        let peers = Arc::new(peers.map_err(io("starting the peer connection threads"))?);
-        let helpers = (file_writer, SnapshotWriter::new(id, inputs.clone()));
-        let batch_queues = Arc::new(BatchQueues::default());
-        let ways: (_, Arc<dyn Transport>) = (batch_queues.clone(), peers.clone());
-        let driver = Driver::new(host, Box::new(store), ways, helpers, (random()?, ring.clone()));
-        let since = Instant::now();
-        let node_info = NodeInfo { id, process: random()?, address, lab };
-        let handle = Arc::new(Handle {
-            node_info,
-            access,
-            since,
-            data,
-            peers,
-            parent,
-            ring,
-            inputs: inputs.clone(),
-            batch_queues,
-            tls,
-            refusals: Refusals::default(),
-            slow_calls: Mutex::default(),
-            slots: Arc::default(),
-        });
+        let (handle, driver) = assemble(settings, address, platform)?;
+        let inputs = Arc::clone(&handle.inputs);
         let web = Arc::new(Web::new(handle.clone(), &calling, open_metrics).map_err(io("preparing the web pages"))?);
         let driver = thread::Builder::new()
             .name(format!("{id} driver"))
@@ -298,27 +204,7 @@ impl Node {
     /// If this node leads, it hands the leader's place over, so that the others need no election when it stops. Returns
     /// when another node leads, or after a moment.
     pub fn retire(&self) {
-        let (sender, over) = sync_channel(1);
-        let handle = Arc::clone(&self.handle);
-        let wait = move |begun: Option<bool>| {
-            let me = handle.node_info.id;
-            let is_over = move |host: &Host, _: bool| {
-                let leader = host.strong().and_then(Strong::leader);
-                leader.filter(|(leader, _)| *leader != me).map(|_| ())
-            };
-            // Without a watch the sender is dropped, which ends the wait.
-            if begun == Some(true) {
-                handle.watch(
-                    &Arc::default(),
-                    Topic::Leader,
-                    RETIRE_TICKS,
-                    is_over,
-                    Box::new(move |()| _ = sender.send(())),
-                );
-            }
-        };
-        self.handle.act(|host, _| host.strong_mut().is_some_and(|strong| strong.retire()), Box::new(wait));
-        _ = over.recv_timeout(GRACE);
+        _ = retire(&self.handle).recv_timeout(GRACE);
     }
 
     /// Stops the node: it takes no new calls, answers those in flight, and writes what was decided. A second call does
@@ -344,39 +230,33 @@ impl Node {
     }
 }
 
+/// Starts a leadership transfer if the node leads. The receiver wakes when it is over.
+fn retire(own: &Arc<Handle>) -> Receiver<()> {
+    let (sender, over) = sync_channel(1);
+    let handle = Arc::clone(own);
+    let wait = move |begun: Option<bool>| {
+        let me = handle.node_info.id;
+        let is_over = move |host: &Host, _: bool| {
+            let leader = host.strong().and_then(Strong::leader);
+            leader.filter(|(leader, _)| *leader != me).map(|_| ())
+        };
+        // Without a watch the sender is dropped, which ends the wait.
+        if begun == Some(true) {
+            handle.watch(
+                &Arc::default(),
+                Topic::Leader,
+                RETIRE_TICKS,
+                is_over,
+                Box::new(move |()| _ = sender.send(())),
+            );
+        }
+    };
+    own.act(|host, _| host.strong_mut().is_some_and(|strong| strong.retire()), Box::new(wait));
+    over
+}
+
 fn host_of(address: &str) -> Option<String> {
     address.rsplit_once(':').map(|(host, _)| host.to_owned())
-}
-
-/// What has a node without a memory begin in this generation; nothing if it is there already.
-fn entry(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<Record>, NodeError> {
-    let Some(generation) = generation.filter(|generation| *generation != durable.generation) else {
-        return Ok(Vec::new());
-    };
-    durable.begin_in(generation).ok_or_else(|| {
-        NodeError::Settings(format!(
-            "{} holds generation {} of a cluster, not {generation}; omit --generation, or choose another directory \
-             with --data",
-            data.display(),
-            durable.generation
-        ))
-    })
-}
-
-/// The nodes in the start options.
-fn contacts(id: NodeId, members: &BTreeMap<NodeId, String>, join: bool) -> Result<Membership, NodeError> {
-    if !join && !members.contains_key(&id) {
-        return Err(NodeError::Settings(format!("node {id} is not in its member list; add it, or pass --join")));
-    }
-    if members.is_empty() {
-        return Err(NodeError::Settings(format!("node {id} cannot join: no member of the cluster was given")));
-    }
-    let addresses = members.iter().map(|(member, address)| (*member, Arc::from(&**address))).collect();
-    Membership::new(addresses).ok_or_else(|| {
-        NodeError::Settings(format!(
-            "a cluster has at most {MAX_MEMBERS} members, and an address at most {MAX_ADDRESS} bytes"
-        ))
-    })
 }
 
 impl Drop for Node {

@@ -59,6 +59,7 @@ const fn hunt(finder: Finder) -> Option<(Protocol, usize, u64)> {
         | Finder::Weak
         | Finder::WeakSeeds
         | Finder::Overlays
+        | Finder::NodeSeeds
         | Finder::Recovery => None,
     }
 }

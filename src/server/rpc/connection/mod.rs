@@ -11,6 +11,7 @@
 
 mod http;
 mod reachability;
+pub(crate) mod stepped;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::Serialize;
-use synod_base::{debug, warn};
+use synod_base::{clock, debug, warn};
 use synod_lab::links::{Late, Links};
 use synod_lab::trace::Kind as Happening;
 use synod_lab::trace::MessageId;
@@ -101,6 +102,10 @@ impl State {
         !self.messages.is_empty() && (self.due || self.messages.iter().any(|message| message.kind() != Kind::Commit))
     }
 
+    fn can_call(&self) -> bool {
+        self.asked.is_none() && self.is_ready()
+    }
+
     /// Takes the messages of the next call out of the queue.
     fn take(&mut self) -> Asked {
         let mut bytes = 0;
@@ -114,7 +119,7 @@ impl State {
         }
         self.due = false;
         let again = std::mem::take(&mut self.again);
-        Asked { messages: self.messages.drain(..count).collect(), since: Instant::now(), again }
+        Asked { messages: self.messages.drain(..count).collect(), since: clock::now(), again }
     }
 }
 
@@ -167,22 +172,29 @@ impl PeerConnection {
 
     /// Makes the next call, if there is a message to send and no call is under way.
     fn proceed(&self, mut state: MutexGuard<'_, State>) {
-        if state.asked.is_some() || !state.is_ready() {
+        if !state.can_call() {
             return;
         }
         let Some(stream) = state.stream.clone() else {
             self.filled.notify_one();
             return;
         };
+        if let Some(body) = self.begin_call(&mut state) {
+            http::send(&stream, http::request(&state.head, &body));
+        }
+    }
+
+    /// Moves queued messages into a pending call, and returns its body.
+    fn begin_call(&self, state: &mut State) -> Option<Vec<u8>> {
         let asked = state.take();
         let mut body = Vec::with_capacity(512 * asked.messages.len());
         if let Err(error) = self.encode(&asked.messages, &mut body) {
             warn!("cannot encode a message to {}: {error}", self.peer.peer());
-            return;
+            return None;
         }
         self.peer.traffic().sent.fetch_add(body.len() as u64, Ordering::Relaxed);
         state.asked = Some(asked);
-        http::send(&stream, http::request(&state.head, &body));
+        Some(body)
     }
 
     /// The loop of the connection's thread. It ends when the connection is closed or the driver has ended.
@@ -270,7 +282,7 @@ impl PeerConnection {
     /// Fails if the answer to the call under way has taken too long.
     fn may_wait(&self) -> io::Result<()> {
         match &self.state.lock().asked {
-            Some(asked) if asked.since.elapsed() > PEER_TIMEOUT => {
+            Some(asked) if clock::since(asked.since) > PEER_TIMEOUT => {
                 Err(io::Error::new(ErrorKind::TimedOut, "timed out"))
             }
             _ => Ok(()),
@@ -326,19 +338,24 @@ impl Thread<'_> {
             // Sends the next call before it handles this answer, which may take a while.
             connection.proceed(state);
             is_used = true;
-            connection.peer.traffic().received.fetch_add(answer.body.len() as u64, Ordering::Relaxed);
-            connection.peer.traffic().round_trips.lock().observe(asked.since.elapsed());
-            connection.peer.note_round_trip(asked.since.elapsed());
-            match connection.decode(&asked.messages, &answer.body) {
-                Ok(arrived) => self.deliver(arrived)?,
-                Err(error) => self.fails(&asked.messages, &error)?,
-            }
+            self.on_response(&asked, &answer.body)?;
             if answer.is_last {
                 break NoAnswer::Closed(io::Error::other("the peer closed the connection"));
             }
         };
         _ = stream.shutdown(Shutdown::Both);
         self.has_ended(no_answer, is_used)
+    }
+
+    fn on_response(&mut self, asked: &Asked, body: &[u8]) -> Result<(), Ended> {
+        let (peer, round_trip) = (&self.connection.peer, clock::since(asked.since));
+        peer.traffic().received.fetch_add(body.len() as u64, Ordering::Relaxed);
+        peer.traffic().round_trips.lock().observe(round_trip);
+        peer.note_round_trip(round_trip);
+        match self.connection.decode(&asked.messages, body) {
+            Ok(arrived) => self.deliver(arrived),
+            Err(error) => self.fails(&asked.messages, &error),
+        }
     }
 
     fn has_ended(&mut self, no_answer: NoAnswer, is_used: bool) -> Result<(), Ended> {
@@ -381,7 +398,7 @@ impl Thread<'_> {
         let mut body = Vec::with_capacity(512 * asked.messages.len());
         let arrived = self.connection.encode(&asked.messages, &mut body).map_err(CallError::from).and_then(|()| {
             let answer = client.post(&body, !once(&asked.messages))?;
-            self.connection.peer.note_round_trip(asked.since.elapsed());
+            self.connection.peer.note_round_trip(clock::since(asked.since));
             self.connection.decode(&asked.messages, &answer)
         });
         match arrived {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use synod_base::info;
+use synod_base::{clock, info};
 use synod_protocol::types::NodeId;
 
 use crate::node::latency::LatencyEstimator;
@@ -62,7 +62,7 @@ impl Reachability {
     pub(super) fn note_round_trip(&self, took: Duration) {
         let mut timing = self.timing.lock();
         timing.round_trips.add(took);
-        timing.last = Some(Instant::now());
+        timing.last = Some(clock::now());
     }
 
     pub(super) fn note_delay(&self, delay: Duration) {
@@ -72,12 +72,12 @@ impl Reachability {
     /// The typical round trip of recent calls, with the peer's sync; `None` if the peer has not responded lately.
     pub(in crate::rpc) fn round_trip(&self) -> Option<Duration> {
         let timing = self.timing.lock();
-        timing.last.filter(|last| last.elapsed() < STALE).map(|_| timing.round_trips.typical() + timing.delay)
+        timing.last.filter(|last| clock::since(*last) < STALE).map(|_| timing.round_trips.typical() + timing.delay)
     }
 
     pub(super) fn answers(&self) {
         let mut told = self.told.lock();
-        if told.is_down && told.back.allows(Instant::now()) {
+        if told.is_down && told.back.allows(clock::now()) {
             told.is_down = false;
             info!("node {} at {} is reachable again", self.peer, self.address);
         }
@@ -85,7 +85,7 @@ impl Reachability {
 
     pub(super) fn fails(&self, error: &dyn Display) {
         let mut told = self.told.lock();
-        if !told.is_down && told.lost.allows(Instant::now()) {
+        if !told.is_down && told.lost.allows(clock::now()) {
             told.is_down = true;
             info!("node {} at {} is unreachable: {error}", self.peer, self.address);
         }

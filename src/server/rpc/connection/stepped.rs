@@ -1,0 +1,86 @@
+//! A connection whose bytes the simulator carries, in place of a socket and a thread.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+use synod_protocol::types::NodeId;
+
+use super::http::NoAnswer;
+use super::{PeerConnection, Thread, once};
+use crate::rpc::client::CallError;
+
+/// The network's end of a connection to a peer.
+#[derive(Clone)]
+pub struct Link(Arc<PeerConnection>);
+
+/// A request to a peer. The link makes no other until it gets a response or an error.
+pub struct PeerRequest {
+    /// The link on which it is pending.
+    pub link: Link,
+    /// The XML-RPC call.
+    pub body: Vec<u8>,
+    /// Whether it has a message that must not arrive twice.
+    pub is_sent_once: bool,
+}
+
+/// How a socket fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkError {
+    /// It was closed before the response began.
+    Closed,
+    /// It timed out, or was closed within the response.
+    Broken,
+    /// No process listens at the address.
+    Refused,
+}
+
+impl PeerConnection {
+    pub(in crate::rpc) fn next_request(self: &Arc<Self>) -> Option<PeerRequest> {
+        let mut state = self.state.lock();
+        if state.closed || !state.can_call() {
+            return None;
+        }
+        let body = self.begin_call(&mut state)?;
+        let is_sent_once = state.asked.as_ref().is_some_and(|asked| once(&asked.messages));
+        Some(PeerRequest { link: Link(Arc::clone(self)), body, is_sent_once })
+    }
+}
+
+impl Link {
+    /// The receiver.
+    #[must_use]
+    pub fn peer(&self) -> NodeId {
+        self.0.peer.peer()
+    }
+
+    /// Takes the next request, if messages are queued and none is pending.
+    #[must_use]
+    pub fn next_request(&self) -> Option<PeerRequest> {
+        self.0.next_request()
+    }
+
+    /// Delivers the response to the pending request.
+    pub fn respond(&self, body: &[u8]) {
+        let mut state = self.0.state.lock();
+        let Some(asked) = state.asked.take().filter(|_| !state.closed) else { return };
+        drop(state);
+        _ = self.thread().on_response(&asked, body);
+    }
+
+    /// Fails the pending request.
+    pub fn fail(&self, error: LinkError) {
+        let mut thread = self.thread();
+        _ = match error {
+            LinkError::Closed => thread.has_ended(NoAnswer::Closed(ErrorKind::ConnectionReset.into()), true),
+            LinkError::Broken => thread.has_ended(NoAnswer::Broken(ErrorKind::TimedOut.into()), true),
+            LinkError::Refused => {
+                let messages = self.0.state.lock().asked.take().map(|asked| asked.messages).unwrap_or_default();
+                thread.fails(&messages, &CallError::Unreachable(ureq::Error::Io(ErrorKind::ConnectionRefused.into())))
+            }
+        };
+    }
+
+    fn thread(&self) -> Thread<'_> {
+        Thread { connection: &self.0, doubtful: false }
+    }
+}

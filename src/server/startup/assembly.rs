@@ -1,0 +1,153 @@
+//! Builds a node from its settings and its data directory, for production and for the simulator.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use synod_base::debug;
+use synod_lab::trace::ring::Ring;
+use synod_protocol::durable::Durable;
+use synod_protocol::host::{self, Host};
+use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS, Membership};
+use synod_protocol::method::NodeInfo;
+use synod_protocol::recovery::StartContext;
+use synod_protocol::types::NodeId;
+use synod_protocol::{Record, registry};
+use synod_store::Store;
+use synod_store::decided_files::DecidedFiles;
+use synod_store::sqlite::Sqlite;
+
+use super::{Settings, identity};
+use crate::node::batch_queue::BatchQueues;
+use crate::node::combining_queue::CombiningQueue;
+use crate::node::decided_files::{FileWriter, Stored};
+use crate::node::driver::Driver;
+use crate::node::snapshot_writer::{SnapshotWriter, Spawn};
+use crate::node::{NodeError, Transport};
+use crate::rpc::audit::Refusals;
+use crate::rpc::handle::Handle;
+use crate::rpc::peers::Peers;
+
+/// What the simulator replaces, besides the [clocks](synod_base::clock).
+pub(super) struct Platform<'a> {
+    pub(super) random: &'a mut dyn FnMut() -> io::Result<u64>,
+    /// Wraps the store for the driver.
+    pub(super) store: &'a dyn Fn(Sqlite) -> Box<dyn Store>,
+    /// Wraps the peer connections for the driver.
+    pub(super) transport: &'a dyn Fn(Arc<Peers>) -> Arc<dyn Transport>,
+    pub(super) has_sockets: bool,
+    pub(super) spawn: Spawn,
+}
+
+/// Checks the settings, opens the store and records the start. The caller runs the driver and serves the handle.
+pub(super) fn assemble(
+    settings: Settings,
+    address: SocketAddr,
+    platform: Platform<'_>,
+) -> Result<(Arc<Handle>, Driver), NodeError> {
+    let Settings { id, members, join, new, generation, data, seal, lab, parent, .. } = settings;
+    let Settings { trace, decided_files, access, tls, calling, paxos, strong, .. } = settings;
+    // For a node with state the list is only addresses. An empty one must say that it does not bootstrap.
+    let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
+    let members: BTreeMap<NodeId, String> =
+        members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();
+    let contacts = contacts(id, &members, join)?;
+    let io = |doing| move |source| NodeError::Io { doing, source };
+
+    if access.is_open() && !address.ip().is_loopback() {
+        return Err(NodeError::Settings(format!(
+            "{address} is reachable from other machines, and this node has no authentication; pass --credentials \
+                 and --cluster-secret (see 'synod credentials --help'), or listen on 127.0.0.1"
+        )));
+    }
+
+    let mut store = Sqlite::open_with(&data, id, seal.as_deref())?;
+    let mut durable = store.load()?;
+    let mut begun = entry(generation, &durable, &data)?;
+    begun.iter().for_each(|record| durable.apply(record));
+    let (was_empty, is_owned_lab) = (durable.recovery.is_empty(), lab && parent.is_some());
+    let mut random = || (platform.random)().map_err(io("generating a random number"));
+    let beginning = StartContext { is_new: new, joins: join, progress: store.progress(), random: random()? };
+    let begins = durable.begin(beginning);
+    begins.iter().for_each(|record| durable.apply(record));
+    begun.extend(begins);
+    let start = identity::Start { contacts: &contacts, joins: join, was_empty, is_owned_lab };
+    begun.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
+    begun.extend(durable.archiving().filter(|_| paxos.archive && !lab).inspect(|record| durable.apply(record)));
+    store.write(&begun, "", true)?;
+    let contacts = identity::without_claim(id, contacts, &durable);
+    debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
+    let file_writer = if decided_files {
+        let files = DecidedFiles::open(&data.join("decided")).map_err(io("creating the directory of decided files"))?;
+        let stored = Stored { unarchived: store.unarchived_decisions()?, archive: Some(store.archive()) };
+        FileWriter::start(files, stored, format!("{id} files"))
+            .map_err(io("starting the writer of the decided files"))?
+    } else {
+        FileWriter::default()
+    };
+
+    let seed = random()?;
+    let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
+    let host = Host::new(id, contacts, options, durable, seed);
+    let inputs = Arc::new(CombiningQueue::default());
+    let ring = Arc::new(Ring::new(trace));
+    let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()), platform.has_sockets);
+    let peers = Arc::new(peers.map_err(io("starting the peer connection threads"))?);
+    let helpers = (file_writer, SnapshotWriter::new(platform.spawn, inputs.clone()));
+    let batch_queues = Arc::new(BatchQueues::default());
+    let ways = (batch_queues.clone(), (platform.transport)(peers.clone()));
+    let driver = Driver::new(host, (platform.store)(store), ways, helpers, (random()?, ring.clone()));
+    let since = Instant::now();
+    let node_info = NodeInfo { id, process: random()?, address, lab };
+    let handle = Arc::new(Handle {
+        node_info,
+        access,
+        since,
+        data,
+        peers,
+        parent,
+        ring,
+        inputs,
+        batch_queues,
+        tls,
+        refusals: Refusals::default(),
+        slow_calls: Mutex::default(),
+        slots: Arc::default(),
+    });
+    Ok((handle, driver))
+}
+
+/// What has a node without a memory begin in this generation; nothing if it is there already.
+fn entry(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<Record>, NodeError> {
+    let Some(generation) = generation.filter(|generation| *generation != durable.generation) else {
+        return Ok(Vec::new());
+    };
+    durable.begin_in(generation).ok_or_else(|| {
+        NodeError::Settings(format!(
+            "{} holds generation {} of a cluster, not {generation}; omit --generation, or choose another directory \
+             with --data",
+            data.display(),
+            durable.generation
+        ))
+    })
+}
+
+/// The nodes in the start options.
+fn contacts(id: NodeId, members: &BTreeMap<NodeId, String>, join: bool) -> Result<Membership, NodeError> {
+    if !join && !members.contains_key(&id) {
+        return Err(NodeError::Settings(format!("node {id} is not in its member list; add it, or pass --join")));
+    }
+    if members.is_empty() {
+        return Err(NodeError::Settings(format!("node {id} cannot join: no member of the cluster was given")));
+    }
+    let addresses = members.iter().map(|(member, address)| (*member, Arc::from(&**address))).collect();
+    Membership::new(addresses).ok_or_else(|| {
+        NodeError::Settings(format!(
+            "a cluster has at most {MAX_MEMBERS} members, and an address at most {MAX_ADDRESS} bytes"
+        ))
+    })
+}

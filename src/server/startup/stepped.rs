@@ -1,0 +1,201 @@
+//! A node without threads or sockets, which the simulator steps in virtual time ([`synod_base::clock`]).
+//!
+//! It is assembled by the same code as [`super::Node`]. The caller does what that node's threads do: it carries request
+//! and response bodies, runs the driver's turns, and runs background jobs.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use synod_base::clock;
+use synod_lab::links::FaultAction;
+use synod_protocol::Message;
+use synod_protocol::delivery::Outgoing;
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::types::NodeId;
+use synod_store::sqlite::Sqlite;
+use synod_store::{Store, StoreError};
+
+use super::Settings;
+use super::assembly::{Platform, assemble};
+use crate::node::driver::{Driver, TurnOutcome};
+use crate::node::input::Input;
+pub use crate::node::snapshot_writer::Job;
+use crate::node::{NodeError, Transport};
+use crate::rpc::access::Principal;
+pub use crate::rpc::connection::stepped::{Link, LinkError, PeerRequest};
+use crate::rpc::handle::Handle;
+use crate::rpc::peers::Peers;
+pub use crate::rpc::service::PendingCall;
+use crate::rpc::service::Service;
+
+/// A node that runs only when it is called. Dropping it kills it.
+pub struct SteppedNode {
+    driver: Driver,
+    handle: Arc<Handle>,
+    service: Service,
+    caller: Principal,
+    outbox: Outbox,
+    jobs: Arc<Mutex<Vec<Job>>>,
+    has_backlog: bool,
+}
+
+impl SteppedNode {
+    /// Starts a node with this source of randomness. `disk` wraps the opened store, to delay or fail its writes.
+    ///
+    /// # Errors
+    /// As for [`super::Node::start`].
+    pub fn start(
+        settings: Settings,
+        random: &mut dyn FnMut() -> u64,
+        disk: &dyn Fn(Sqlite) -> Box<dyn Store>,
+    ) -> Result<Self, NodeError> {
+        let (outbox, jobs) = (Outbox::default(), Arc::<Mutex<Vec<Job>>>::default());
+        let queued = Arc::clone(&jobs);
+        let platform = Platform {
+            random: &mut || Ok(random()),
+            store: disk,
+            transport: &|peers| Arc::new(TimedTransport { peers, outbox: Arc::clone(&outbox) }),
+            has_sockets: false,
+            spawn: Box::new(move |job| {
+                queued.lock().push(job);
+                Ok(())
+            }),
+        };
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let (handle, mut driver) = assemble(settings, address, platform)?;
+        driver.begin();
+        let caller = handle.access.local(address.ip());
+        Ok(Self {
+            driver,
+            service: Service::new(Arc::clone(&handle)),
+            handle,
+            caller,
+            outbox,
+            jobs,
+            has_backlog: false,
+        })
+    }
+
+    /// The protocols' state.
+    #[must_use]
+    pub const fn host(&self) -> &Host {
+        self.driver.host()
+    }
+
+    /// Starts the XML-RPC call of a client or a peer.
+    #[must_use]
+    pub fn call(&self, body: &[u8]) -> PendingCall {
+        self.service.begin(body, &self.caller, None, &|| None)
+    }
+
+    /// The response to a call that [is ready](PendingCall::is_ready).
+    #[must_use]
+    pub fn response(&self, call: PendingCall) -> Vec<u8> {
+        self.service.reply(call).body
+    }
+
+    /// The caller has closed its connection.
+    pub fn hang_up(&self, call: PendingCall) {
+        call.abandon(&self.handle);
+    }
+
+    /// How long the driver may sleep before its next turn.
+    #[must_use]
+    pub fn idle_time(&self) -> Duration {
+        if self.has_backlog || !self.handle.inputs.is_empty() {
+            return Duration::ZERO;
+        }
+        self.driver.next_tick().saturating_duration_since(clock::now())
+    }
+
+    /// Runs one turn of the driver. `observe` first sees the messages of the batch.
+    ///
+    /// # Errors
+    /// The store has failed, which ends the process.
+    pub fn turn(&mut self, observe: &mut dyn FnMut(&Sender, &Message)) -> Result<(), StoreError> {
+        let batch = self.handle.inputs.batch();
+        for input in &batch {
+            match input {
+                Input::Call { sender, message, .. } => observe(sender, message),
+                Input::Arrived(arrivals) => arrivals.iter().for_each(|it| observe(&it.sender, &it.message)),
+                _ => {}
+            }
+        }
+        self.has_backlog = self.driver.turn(batch)? == TurnOutcome::More;
+        Ok(())
+    }
+
+    /// Passes the messages that the driver has sent until now to the connections, and returns the new requests.
+    #[must_use]
+    pub fn requests(&self) -> Vec<PeerRequest> {
+        let (peers, now, mut requests) = (&self.handle.peers, clock::now(), Vec::new());
+        let mut outbox = self.outbox.lock();
+        while let Some((_, outgoing)) = outbox.pop_front_if(|(sent, _)| *sent <= now) {
+            let to = outgoing.as_ref().map(|outgoing| outgoing.to);
+            outgoing.map_or_else(|| peers.release_due(), |outgoing| peers.send(outgoing));
+            peers.take_requests(to, &mut requests);
+        }
+        requests
+    }
+
+    /// The background jobs that the driver has started since the last call.
+    #[must_use]
+    pub fn take_jobs(&self) -> Vec<Job> {
+        std::mem::take(&mut self.jobs.lock())
+    }
+
+    /// Transfers leadership, as before a planned stop.
+    pub fn retire(&self) {
+        super::retire(&self.handle);
+    }
+}
+
+impl Drop for SteppedNode {
+    fn drop(&mut self) {
+        // Queued calls refer to the handle that owns the queue.
+        while !self.handle.inputs.batch().is_empty() {}
+    }
+}
+
+/// The driver's messages with their times; `None` is the flush at a tick.
+type Outbox = Arc<Mutex<VecDeque<(Instant, Option<Outgoing>)>>>;
+
+/// A turn runs at once, although its sync takes virtual time. This keeps the messages that follow the sync from leaving
+/// before it is over.
+struct TimedTransport {
+    peers: Arc<Peers>,
+    outbox: Outbox,
+}
+
+impl Transport for TimedTransport {
+    fn send(&self, outgoing: Outgoing) {
+        self.outbox.lock().push_back((clock::now(), Some(outgoing)));
+    }
+
+    fn release_due(&self) {
+        self.outbox.lock().push_back((clock::now(), None));
+    }
+
+    fn admit(&self, outgoing: Outgoing) -> Option<Outgoing> {
+        self.peers.admit(outgoing)
+    }
+
+    fn set_peers(&self, addresses: BTreeMap<NodeId, Arc<str>>) {
+        self.peers.set_peers(addresses);
+    }
+
+    fn round_trip(&self) -> Duration {
+        self.peers.round_trip()
+    }
+
+    fn fate(&self, to: NodeId) -> FaultAction {
+        self.peers.fate(to)
+    }
+
+    fn end_faults(&self) {
+        self.peers.end_faults();
+    }
+}
