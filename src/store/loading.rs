@@ -336,6 +336,10 @@ impl Inspection {
             self.epochs.proven = false;
         }
         let covered = snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
+        // A stale page can bring back entries that were replaced, and then the commit index is about other entries.
+        self.is_committed_bad |=
+            found.is_unlinked && self.notes.iter().any(|note| note.table == "log" && note.needs_peer);
+        let committed = committed.filter(|_| !self.is_committed_bad);
         self.durable.log = Log {
             promised: self.epochs.promised,
             accepted: self.epochs.accepted,

@@ -46,6 +46,8 @@ pub(super) struct LogScan {
     pub(super) repaired: Vec<String>,
     /// Whether the log may have had more entries than any source tells.
     pub(super) is_in_doubt: bool,
+    /// Whether whole rows are missing or do not fit, so that nothing links the entries before them to the rest.
+    pub(super) is_unlinked: bool,
     /// The highest epoch of an entry.
     pub(super) newest: Option<Ballot>,
     /// The highest batch number of any row.
@@ -197,6 +199,7 @@ pub(super) fn read(connection: &Connection, known: &Evidence<'_>) -> rusqlite::R
                 found.is_in_doubt = true;
             }
             let start = row.first() - 1;
+            found.is_unlinked |= (start, row.before) != (end, hash);
             match row.leading(row.before) {
                 Some(entries) => found.add_gap(Gap { through: start, hash: row.before, rest: entries.to_vec() }, true),
                 None => {
@@ -353,12 +356,14 @@ impl LogScan {
             let Some((through, hash)) = link else { continue };
             let (end, _) = self.end();
             if through > end {
+                self.is_unlinked = true;
                 self.add_gap(Gap { through, hash, rest: Vec::new() }, is_news && known.lost != link);
             } else if self.hash_at(through).is_some_and(|found| found != hash) {
                 self.is_in_doubt = true;
                 self.notes.push(format!("entry {through} does not match its recorded hash"));
             }
         }
+        self.is_unlinked |= self.is_in_doubt;
         if known.sealed.is_some_and(|sealed| sealed == self.end()) {
             // The seal confirms that the log ends here.
             self.is_in_doubt = false;

@@ -251,3 +251,28 @@ fn salvaged_runs_survive_restarts_and_their_gaps_can_be_filled() {
         check_repair(&row, &zeroed, later, &[7, 8, 9]);
     }
 }
+
+#[test]
+fn replaced_entries_that_a_stale_page_brings_back_are_not_committed() {
+    let dir = TempDir::new().unwrap();
+    let write = |round, text: &[u8], committed| {
+        let entries = Row::of([(round, service(text))]).log.page(0, usize::MAX, usize::MAX);
+        let sync = LogRecord::Sync { epoch: epoch(round), after: 0, entries };
+        let records = [LogRecord::Prove, sync, LogRecord::Commit { slot: committed }].map(Record::Log);
+        open(dir.path()).0.write(&records, "now", true).unwrap();
+    };
+    write(1, b"replaced", BASE);
+    std::fs::copy(dir.path().join("node.db"), dir.path().join("old.db")).unwrap();
+    write(2, b"chosen", BASE + 1);
+    let later = LogRecord::Sync { epoch: epoch(3), after: BASE + 1, entries: Vec::new() };
+    open(dir.path()).0.write(&[Record::Log(later)], "now", true).unwrap();
+
+    let database = Connection::open(dir.path().join("node.db")).unwrap();
+    database.execute("ATTACH ?1 AS old", [dir.path().join("old.db").to_str()]).unwrap();
+    database.execute_batch("DELETE FROM log; INSERT INTO log SELECT * FROM old.log").unwrap();
+    drop(database);
+    for start in 1..=2 {
+        let (_, loaded) = open(dir.path());
+        assert!(loaded.log.committed <= BASE && !loaded.log.votes(), "start {start}: {:?}", loaded.log);
+    }
+}
