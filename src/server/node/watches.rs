@@ -141,10 +141,10 @@ impl Watches {
         }
         // These are few, and wait for a moment only.
         ids.extend(&self.topics.leader);
-        if ticked {
-            ids.extend(self.due.range(..=(now_ticks, u64::MAX)).map(|(_, id)| id));
-        }
-        for id in ids {
+        // The other calls have missed nothing in this turn either.
+        let reported = host.strong().map_or(0, Strong::reported_through);
+        let due = self.due.range(..=(now_ticks, u64::MAX)).take_while(|_| ticked).map(|(_, id)| (*id, reported));
+        for (id, quiet) in ids.into_iter().map(|id| (id, quiet)).chain(due) {
             if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| waiting.queued.is_none()) {
                 waiting.queued = Some(quiet);
                 self.queue.push_back(id);

@@ -199,3 +199,46 @@ impl Transport for TimedTransport {
         self.peers.end_faults();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value as Json, json};
+    use synod_xmlrpc::{Limits, from_response, to_call};
+
+    use super::*;
+    use crate::node::driver::TICK;
+
+    #[test]
+    fn a_watch_that_times_out_in_the_turn_of_a_compaction_has_missed_nothing() {
+        let (id, dir) = (NodeId::new(1).unwrap(), tempfile::tempdir().unwrap());
+        let settings = Settings::new(id, [(id, "node:1".to_owned())].into(), dir.path().to_owned());
+        clock::set_virtual_time(Some(Duration::ZERO));
+        let settings = Settings { new: true, decided_files: false, ..settings };
+        let mut node = SteppedNode::start(settings, &mut || 1, &|store| Box::new(store)).unwrap();
+        let turn = |node: &mut SteppedNode, ticks: u32| {
+            clock::set_virtual_time(clock::virtual_time().map(|time| time + ticks * TICK));
+            node.turn(&mut |_, _| ()).unwrap();
+        };
+        let call = |node: &SteppedNode, method, params: Json| {
+            let mut body = Vec::new();
+            to_call(method, &params, &mut body).unwrap();
+            node.call(&body)
+        };
+        let _first = call(&node, "kv.put", json!(["other", 0]));
+        (0..100).for_each(|_| turn(&mut node, 1));
+        let revision = node.host().strong().unwrap().applied();
+        let watch = call(&node, "kv.watch", json!(["quiet", revision, 30]));
+        turn(&mut node, 0);
+        assert!(!watch.is_ready());
+
+        let _puts = [1, 2].map(|value| call(&node, "kv.put", json!(["other", value])));
+        let compact = call(&node, "kv.compact", json!([revision + 2]));
+        turn(&mut node, 5);
+        let [_, watched] = [compact, watch].map(|call| {
+            assert!(call.is_ready());
+            from_response::<Json>(&node.response(call), &Limits::RESPONSE).unwrap().unwrap()
+        });
+        assert_eq!(watched["next"], revision + 3);
+        clock::set_virtual_time(None);
+    }
+}
