@@ -88,7 +88,10 @@ impl LockState {
             Some(Answer::Granted { token }) => Some(*token),
             _ => None,
         };
-        if let Some((_, held)) = told.and_then(|token| self.held_by(owner, token)) {
+        if let Some((at, mut held)) = told.and_then(|token| self.held_by(owner, token)) {
+            // The new TTL may replace a longer one.
+            let grant = &mut held.grants[at];
+            grant.lasts_until_ns = grant.lasts_until_ns.min(lasts_until_ns(call, ttl_ms));
             return Some(held);
         }
         // Those who want to be alone, or another number, are gone. A holder that is told a new token has lost the old one.
