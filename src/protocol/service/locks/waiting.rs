@@ -10,7 +10,7 @@ use super::methods::{LockAnswer, lock_answer};
 use super::terms::Share;
 use crate::acl::Rules;
 use crate::ask::{Ask, Done};
-use crate::faults::BAD_OPTION;
+use crate::faults::{BAD_OPTION, UNKNOWN};
 use crate::host::Host;
 use crate::log::entries::Command as LogCommand;
 use crate::method::slots::Slot;
@@ -169,10 +169,10 @@ impl Waiting {
     /// The lock was asked for: it was granted, or refused, or there is a place in its queue.
     fn go_on(self, done: Done) -> Plan<LockAnswer> {
         match done.applied() {
-            Ok(Reply::Lock { at, standing: LockStatus::Queued { position } }) => self.wait(at, position),
+            Ok(Reply::Lock { at, standing: LockStatus::Queued { position } }) => self.wait(at, Some(position)),
             // The item is in the state after the grant, which this node may not have reached.
             Ok(Reply::Lock { at, standing: LockStatus::Held { .. } }) if self.wanted.share == Share::Items => {
-                self.wait(at, 1)
+                self.wait(at, None)
             }
             Ok(reply) => match lock_answer(reply) {
                 Ok(answer) => self.answer(answer),
@@ -187,13 +187,15 @@ impl Waiting {
         }
     }
 
-    /// Waits in the queue, for as long as the caller does.
-    fn wait(self, at: Position, position: u64) -> Plan<LockAnswer> {
+    /// Waits in the queue, for as long as the caller does; without a position, only until this node has the granted item.
+    fn wait(self, at: Position, position: Option<u64>) -> Plan<LockAnswer> {
+        let (is_granted, position) = (position.is_none(), position.unwrap_or(1));
         let Wanted { name, owner, .. } = &self.wanted;
         let queued = Queued { at, position, name: name.clone(), request: self.by.request().to_owned() };
         // A little longer than the queue lets it wait, so that the queue has the last word.
         let (topic, ticks) = (Topic::Lock(name.clone()), self.ticks + 50);
-        let watcher = QueueWatcher { queued, owner: owner.clone(), rules: self.rules.clone(), call: Some(self) };
+        let watcher =
+            QueueWatcher { queued, is_granted, owner: owner.clone(), rules: self.rules.clone(), call: Some(self) };
         Plan::Watch { topic, ticks, watcher: Box::new(watcher) }
     }
 
@@ -260,6 +262,7 @@ fn last_of(slot: Slot, ask: Result<Ask, Fault>) -> Plan<()> {
 /// Watches a request in the queue of a lock.
 struct QueueWatcher {
     queued: Queued,
+    is_granted: bool,
     owner: String,
     rules: Rules,
     /// Taken when the wait ends or the caller disconnects, whichever is first.
@@ -270,6 +273,11 @@ impl Watcher<LockAnswer> for QueueWatcher {
     fn check(&mut self, host: &Host, is_last: bool) -> Option<Plan<LockAnswer>> {
         let strong = host.strong()?;
         let answer = standing(strong.services(), &self.queued, is_last)?;
+        if self.is_granted && strong.services().applied() < self.queued.at {
+            let text = "outcome unknown: an item was leased, but this node lags behind and cannot read it; retry on \
+                        another node, with the same request ID if there is one";
+            return Some(Plan::Beside(Box::new(self.cancel()), Box::new(Plan::Answer(Err(UNKNOWN.fault(text))))));
+        }
         let answer = told_after_waiting(strong, &self.queued.name, &self.owner, &self.rules, answer);
         let must_leave = answer.position.is_some() && self.is_cancellable();
         Some(match self.call.take() {

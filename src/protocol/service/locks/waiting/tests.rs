@@ -106,3 +106,17 @@ fn nothing_waits_longer_than_a_lock_may_be_held() {
         assert_eq!(call.start(&node_info, &Caller::default()).is_ok(), is_taken, "{wait_ms}");
     }
 }
+
+#[test]
+fn a_node_that_lacks_a_leased_item_does_not_report_an_empty_queue() {
+    let id = crate::types::NodeId::new(1).unwrap();
+    let options = crate::host::Options { strong: Some(Default::default()), ..Default::default() };
+    let host = Host::new(id, crate::quorum::Members::new([id]).unwrap(), options, Default::default(), 1);
+    let node_info = NodeInfo { id, process: 1, address: ([127, 0, 0, 1], 1).into(), lab: false };
+    let wanted = Wanted { name: "q".to_owned(), owner: "me".to_owned(), ttl_ms: 1000, share: Share::Items };
+    let call = Waiting { node_info, wanted, ticks: 0, by: By::Client("me/1".to_owned()), rules: None };
+    let Plan::Watch { mut watcher, .. } = call.wait(Position { epoch: 1, counter: 5 }, None) else { panic!() };
+    assert!(watcher.check(&host, false).is_none());
+    let Some(Plan::Beside(_, answer)) = watcher.check(&host, true) else { panic!("no fault") };
+    assert!(matches!(*answer, Plan::Answer(Err(fault)) if fault.code == UNKNOWN.code));
+}
