@@ -117,6 +117,8 @@ pub struct Host {
     running: BTreeMap<NodeId, identity::KnownPeer>,
     /// For how many more ticks the only member listens for former peers before it votes.
     listening_ticks: u64,
+    /// The peers that have bootstrapped while this node was empty, each with the tick of its first message since.
+    bootstrapped: BTreeMap<NodeId, u64>,
     /// The random part of the ID that this node would propose.
     candidate_id: u64,
     /// The number of the last assignment of acceptors whose addresses the log has.
@@ -220,6 +222,7 @@ impl Host {
             running: BTreeMap::new(),
             listening_ticks: if listens { LISTEN_TICKS } else { 0 },
             candidate_id: xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes()),
+            bootstrapped: BTreeMap::new(),
             assigned: 0,
             latency_ticks: 0,
             now_ticks: 0,
@@ -409,7 +412,7 @@ impl Host {
             strong.flush(out);
         }
         self.follow_log(out);
-        self.update_instance_limit();
+        self.update_paxos();
         self.check();
     }
 

@@ -21,6 +21,8 @@ const REPORT_TICKS: u64 = 3;
 
 /// How long after its last message a member counts as running, in ticks.
 const RUNNING_TICKS: u64 = 30;
+/// How long an empty node tries to bootstrap after its peers have, in ticks.
+const BOOTSTRAP_TICKS: u64 = 300;
 
 /// A node with the cluster's ID that this one has heard.
 #[derive(Debug, Clone, Copy)]
@@ -91,7 +93,7 @@ impl Host {
             return false;
         }
         if self.recovery.is_blank() {
-            if !self.is_former_peer(from, theirs, message) {
+            if !self.is_former_peer(from, theirs, message) && !self.has_missed_bootstrap(from, theirs) {
                 return true;
             }
             self.begin_recovery(from, out);
@@ -209,6 +211,16 @@ impl Host {
         is_former && self.strong.is_some()
     }
 
+    /// A bootstrap needs all contacts, a recovery only some. So an empty node recovers if enough peers to readmit it have
+    /// bootstrapped a while ago.
+    fn has_missed_bootstrap(&mut self, from: NodeId, theirs: &Cluster) -> bool {
+        if theirs.initial.is_some() {
+            self.bootstrapped.entry(from).or_insert(self.now_ticks);
+        }
+        let ahead = self.bootstrapped.values().filter(|since| **since + BOOTSTRAP_TICKS < self.now_ticks);
+        ahead.count() >= self.members().blocking()
+    }
+
     pub(super) fn save_cluster(&mut self, cluster: Cluster, out: &mut Out) {
         let stored = Stored { cluster, generation: self.generation, ..self.recovery.memory().cluster.clone() };
         self.save_stored(stored, out);
@@ -253,12 +265,14 @@ impl Host {
         let view = self.cluster().view.clone();
         let acceptors = view.map_or_else(|| self.members().clone().into(), |view| view.acceptors);
         self.paxos.set_latency(self.latency_ticks);
-        self.update_instance_limit();
+        self.update_paxos();
         self.paxos.set_acceptors(acceptors, self.cluster().view_number(), out);
     }
 
-    /// Passes the applied limit on instances to Paxos.
-    pub(super) fn update_instance_limit(&mut self) {
+    /// Passes the applied limit on instances to Paxos, and whether the cluster has had a leader.
+    pub(super) fn update_paxos(&mut self) {
+        self.paxos
+            .set_bootstrapping(self.strong.as_ref().is_some_and(|strong| strong.log().memory().accepted.is_none()));
         let limit = self.strong.as_ref().and_then(|strong| strong.services().instance_limit());
         self.paxos.set_instance_limit(limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX)));
     }

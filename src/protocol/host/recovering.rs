@@ -155,7 +155,7 @@ impl Host {
     /// A recovering node may have no address of the present members. It can still ask one that calls it, in its response.
     pub(super) fn ask_caller(&mut self, from: NodeId, message: &Message, out: &mut Out) {
         let is_response = matches!(message, Message::Recovery(Memories::Told(_)));
-        if self.recovery.memory().forgotten.contains(&Part::Log) && !is_response && !self.reachable().contains(from) {
+        if self.recovery.wants(Part::Log) && !is_response && !self.reachable().contains(from) {
             self.recovery.inquire(Part::Log, from, out);
         }
     }
@@ -233,8 +233,23 @@ impl Host {
         if has_advanced && told.page.is_none() {
             self.recovery.inquire_again(Part::Single, from, out);
         }
+        if told.part == Part::Log && self.is_repair_stuck() {
+            self.strong.iter_mut().for_each(|strong| strong.found_responsive(from));
+            // Earlier releases send no referral, and respond although they have gaps themselves.
+            if told.referral.is_none() {
+                return;
+            }
+        }
         self.recovery.take_page(from, told, out);
+        if self.is_repair_stuck() && self.is_covered(Part::Log) {
+            self.recovery.give_up_log(out);
+            self.strong.iter_mut().for_each(|strong| strong.forget_log(out));
+        }
         self.recover(out);
+    }
+
+    fn is_repair_stuck(&self) -> bool {
+        self.strong.as_ref().is_some_and(|strong| strong.log().is_repair_stuck())
     }
 
     /// Tells the recovery which learned values to request from a peer.
@@ -358,12 +373,12 @@ impl Host {
             self.recovery.ask_again(Part::Log, out);
             self.strong.iter_mut().for_each(|strong| strong.forget_log(out));
         }
+        self.recovery.set_repair_stuck(self.is_repair_stuck());
         if !self.recovery.on_tick() {
             return;
         }
-        let is_lost = self.recovery.memory().forgotten.contains(&Part::Log);
         let asked = Part::ALL.map(|part| match part {
-            Part::Log if is_lost => self.reachable(),
+            Part::Log if self.recovery.wants(part) => self.reachable(),
             part => self.configuration_of(part).nodes(),
         });
         asked[Part::Single as usize].others(self.id).for_each(|peer| self.update_page_request(peer));

@@ -6,6 +6,7 @@ pub(crate) mod instances;
 pub(crate) mod lifecycle;
 #[cfg(feature = "testing")]
 mod model;
+mod progress;
 pub(crate) mod state_loss;
 
 use super::*;

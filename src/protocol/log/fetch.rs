@@ -157,6 +157,11 @@ impl Fetching {
         }
     }
 
+    /// Whether its present source has sent anything.
+    pub(super) fn is_served(&self) -> bool {
+        self.has_progress() && !self.is_resumed
+    }
+
     fn has_progress(&self) -> bool {
         self.snapshot.is_some() || self.part.is_some() || !self.entries.is_empty()
     }

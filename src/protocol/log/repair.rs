@@ -5,7 +5,9 @@
 //! - *Gaps*: some entries are corrupt, but the chain's hash after them is known. Replacements from any node can be
 //!   verified: they must lead from the hash before the gap to the hash after it. Nodes therefore fill each other's gaps
 //!   without a leader, and request only the missing entries. Entries that no node still has were either never chosen or
-//!   are covered by a snapshot; in that case the leader's log, or a peer's entire log, replaces the local one.
+//!   are covered by a snapshot; in that case the leader's log, or a peer's entire log, replaces the local one. If neither
+//!   comes, the node queries its peers for further sources, and treats the gap as a state loss once enough have
+//!   responded to readmit it.
 //! - *State loss*: the node does not know what it promised and accepted. After querying its peers (see
 //!   [`crate::recovery`]), it promises the highest epoch that they promised. It then adopts either their highest-ranked
 //!   log, or the log of a leader whose epoch is not below that promise, with at least as many entries as the peers had
@@ -43,6 +45,8 @@ pub(super) struct Repair {
     last_asked: Option<NodeId>,
     /// When all nodes had been asked without success.
     vain_ticks: Option<u64>,
+    /// For how long the repair has had no source.
+    stuck_ticks: u64,
     /// The slot for which this was logged; it is logged only once.
     logged_unrepairable: Option<u64>,
     /// The epoch whose leader lacks entries that are committed on this node.
@@ -79,7 +83,7 @@ impl Log {
 
     /// The running node has found out that it has forgotten something.
     pub(crate) fn forget(&mut self) {
-        (self.fetching, self.suspended) = (None, None);
+        self.suspend_fetch();
         self.step_down(None);
         self.durable.proven = false;
         self.repair = Repair { recovering: true, ..Repair::default() };
@@ -102,9 +106,14 @@ impl Log {
         }
     }
 
-    /// Whether all nodes that held the log to take over have lost state since.
+    /// Whether all nodes that held the log to take over have lost state since, or have sent nothing for a while.
     pub(crate) fn has_lost_sources(&self) -> bool {
-        !self.durable.proven && self.repair.goal.as_ref().is_some_and(|goal| goal.holders.is_empty())
+        let is_lost = |goal: &Goal| goal.holders.is_empty() || self.repair.stuck_ticks >= self.retry_ticks();
+        !self.durable.proven && self.repair.goal.as_ref().is_some_and(is_lost)
+    }
+
+    fn retry_ticks(&self) -> u64 {
+        RETRY_TICKS.max(self.options.resend_ticks.saturating_mul(4))
     }
 
     /// The answer to a node that has lost its log; `None` unless this node votes. A gap may hide its configuration.
@@ -194,6 +203,21 @@ impl Log {
             && self.sources().iter().any(may_have)
     }
 
+    /// Whether neither a known node nor a leader fills a gap. It is true for one timeout in three, so that a transfer can
+    /// repeat a lost request first, and only recent responses lead the node to give the gap up.
+    pub(crate) fn is_repair_stuck(&self) -> bool {
+        let timeouts = self.repair.stuck_ticks / self.options.resend_ticks.max(1);
+        self.durable.proven && !self.durable.gaps.is_empty() && timeouts % 3 == 2
+    }
+
+    /// A node has responded, so it is worth asking for missing entries.
+    pub(crate) fn found_responsive(&mut self, node: NodeId) {
+        self.repair.silent.remove(&node);
+        if !self.repair.without.contains(&node) && self.sources().contains(&node) {
+            (self.repair.vain_ticks, self.repair.stuck_ticks) = (None, 0);
+        }
+    }
+
     /// The nodes to ask for missing entries. The gaps may hide who the members are, so these are all that have an address.
     fn sources(&self) -> Vec<NodeId> {
         self.correspondents().into_keys().filter(|node| *node != self.id).collect()
@@ -202,10 +226,13 @@ impl Log {
     /// Asks for the missing entries.
     pub(super) fn tick_repair(&mut self, out: &mut Out) {
         let now = self.now_ticks;
+        let is_stuck =
+            !self.durable.votes() && !self.fills_gaps() && !self.fetching.as_ref().is_some_and(Fetching::is_served);
+        self.repair.stuck_ticks = if is_stuck { self.repair.stuck_ticks + 1 } else { 0 };
         if self.repair.recovering || self.fetching.is_some() || !matches!(self.role, Role::Follower) {
             return;
         }
-        if self.repair.vain_ticks.is_some_and(|since| since + RETRY_TICKS <= now) {
+        if self.repair.vain_ticks.is_some_and(|since| since.saturating_add(self.retry_ticks()) <= now) {
             (self.repair.vain_ticks, self.repair.without) = (None, BTreeSet::new());
         }
         if self.repair.vain_ticks.is_some() {

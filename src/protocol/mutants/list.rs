@@ -336,7 +336,7 @@ mutants! {
     StaleEpochBelieved: "trusts a stored epoch that is older than its log entries", Scripts;
     OutcomeDeniesEarlier: "reports a client's earlier request as not applied", NodeSeeds;
     QuietWatchFallsBehind: "fails a waiting watch when changes to other keys are compacted", NodeSeeds;
-    OptionsUnlimited: "accepts options of any size", NodeSeeds;
+    OptionsUnlimited: "accepts options of any size, and appends an entry too large to replicate", NodeSeeds;
     LatencyIgnored: "uses fixed timeouts on any network", NodeSeeds;
     VoteByPosition: "credits a Paxos response to the request that it arrives for", NodeSeeds;
     AcceptorsStay: "keeps Paxos instances and registers on the initial members", NodeSeeds;

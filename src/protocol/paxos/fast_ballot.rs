@@ -108,6 +108,12 @@ impl Paxos {
         self.has_copied = true;
     }
 
+    /// Sets whether a majority may still be empty. An Offer is accepted without a majority's promises, and empty nodes
+    /// that found it here would wait forever for a recovery.
+    pub(crate) const fn set_bootstrapping(&mut self, is_bootstrapping: bool) {
+        self.is_bootstrapping = is_bootstrapping;
+    }
+
     /// The fast ballot of the present view. A joint view has none, nor has one whose number is too large for a node ID.
     fn fast_ballot(&self) -> Option<Ballot> {
         let node = match self.view {
@@ -121,6 +127,7 @@ impl Paxos {
         let is_responsive = |peer| self.batching.contains(&peer) && !self.silent.contains(&peer);
         let is_complete = !self.recovering && (!self.needs_copy() || mutant!(OffersBeforeCopy));
         is_complete
+            && !self.is_bootstrapping
             && self.members.contains(self.id)
             && self.members.others(self.id).all(is_responsive)
             && !self.instances.contains_key(instance)

@@ -157,6 +157,7 @@ pub struct Paxos {
     view: u64,
     /// Whether this node has copied the instances of a majority in this view.
     has_copied: bool,
+    is_bootstrapping: bool,
     /// The measured latency, in ticks.
     latency_ticks: u64,
     options: Options,
@@ -203,6 +204,7 @@ impl Paxos {
             members,
             view: 0,
             has_copied: false,
+            is_bootstrapping: false,
             latency_ticks: 0,
             options,
             instance_limit: None,

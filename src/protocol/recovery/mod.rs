@@ -47,7 +47,8 @@
 //!
 //! An empty disk is correct at bootstrap, and means state loss at any other time. A node trusts `--new`. Otherwise it
 //! bootstraps only if all its contacts report, in response to its current boot ID, that they are empty too and have the
-//! same member list. If any contact has state, or has seen this node before, the node recovers.
+//! same member list. If any contact has state, or has seen this node before, the node recovers. So does a node that
+//! still lacks a report three seconds after enough peers to readmit it have bootstrapped.
 //!
 //! # Messages
 //!
@@ -211,7 +212,8 @@ pub struct Recovery {
     /// The nodes that have reported, to this incarnation, that the cluster has never been used.
     unused: BTreeSet<NodeId>,
     asking: BTreeMap<Part, PendingInquiry>,
-    /// The parts that this node copies from the previous acceptors.
+    /// The parts that this node asks for although it has not lost them: those that it copies from the previous acceptors,
+    /// and a log that it cannot repair.
     copying: BTreeSet<Part>,
     /// The learned values to request from each peer with an inquiry about Paxos instances.
     page_requests: BTreeMap<NodeId, learner::Ask>,
@@ -512,6 +514,26 @@ impl Recovery {
         self.durable.forgotten.union(&self.copying).copied()
     }
 
+    pub(super) fn wants(&self, part: Part) -> bool {
+        self.wanted().any(|wanted| wanted == part)
+    }
+
+    /// Sets whether the log has a gap without a source, so that this node asks the others about their logs.
+    pub(super) fn set_repair_stuck(&mut self, is_stuck: bool) {
+        if is_stuck {
+            self.copying.insert(Part::Log);
+        } else if self.copying.remove(&Part::Log) {
+            self.asking.remove(&Part::Log);
+        }
+    }
+
+    /// Treats the log as lost. The new incarnation voids this node's acceptance of the entries that it cannot repair.
+    pub(super) fn give_up_log(&mut self, out: &mut Out) {
+        warn!("no reachable node has the corrupt log entries; recovering the log from the members");
+        self.set_repair_stuck(false);
+        self.renew([Part::Log].into(), 0, out);
+    }
+
     /// Asks a node for a part, if that is due.
     pub(super) fn inquire(&mut self, part: Part, to: NodeId, out: &mut Out) {
         let now = self.now_ticks;
@@ -553,7 +575,8 @@ impl Recovery {
     /// asks for these parts although it has lost nothing.
     pub fn copy(&mut self, copies: bool) {
         self.asking.retain(|part, _| !part.is_founders());
-        self.copying = Part::ALL.into_iter().filter(|part| copies && part.is_founders()).collect();
+        self.copying.retain(|part| !part.is_founders());
+        self.copying.extend(Part::ALL.into_iter().filter(|part| copies && part.is_founders()));
     }
 
     /// Ends the copying of each intact part for which the answers intersect every majority of the previous acceptors. Returns
@@ -562,7 +585,9 @@ impl Recovery {
         let Self { id, copying, asking, durable, .. } = self;
         copying.retain(|part| {
             let has = |node: &NodeId| node == id || asking.get(part).is_some_and(|asking| asking.done.contains(node));
-            durable.forgotten.contains(part) || previous.iter().filter(has).count() < previous.blocking()
+            !part.is_founders()
+                || durable.forgotten.contains(part)
+                || previous.iter().filter(has).count() < previous.blocking()
         });
         self.wanted().all(|part| !part.is_founders())
     }
@@ -591,7 +616,7 @@ impl Recovery {
     #[must_use]
     pub fn expects(&self, from: NodeId, told: &InquiryResponse) -> bool {
         let asking = self.asking.get(&told.part).and_then(|asking| asking.under_way.get(&from));
-        self.wanted().any(|part| part == told.part)
+        self.wants(told.part)
             && told.incarnation == self.durable.life.incarnation
             && asking.is_some_and(|(after, _)| *after == told.after)
     }
@@ -626,7 +651,7 @@ impl Recovery {
     /// Whether enough members have answered completely.
     #[must_use]
     pub fn has_heard_enough(&self, part: Part, members: &Members) -> bool {
-        let Some(asking) = self.asking.get(&part).filter(|_| self.durable.forgotten.contains(&part)) else {
+        let Some(asking) = self.asking.get(&part).filter(|_| self.wants(part)) else {
             return false;
         };
         let done = asking.done.iter().filter(|node| members.contains(**node) && **node != self.id).count();

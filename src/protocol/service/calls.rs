@@ -265,7 +265,7 @@ pub(super) fn command(node_info: &NodeInfo, request: Option<&str>, action: Actio
     command.check(&Limits::default()).map_err(|refusal| refusal.fault())?;
     let command = command.encode();
     // An entry that cannot be replicated would block all later ones.
-    if command.len() > MAX_ENTRY_BYTES {
+    if command.len() > MAX_ENTRY_BYTES && !mutant!(OptionsUnlimited) {
         let bytes = command.len();
         return Err(TOO_LARGE
             .fault(format!("a log entry of {bytes} bytes is larger than {MAX_ENTRY_BYTES}; nothing was written")));

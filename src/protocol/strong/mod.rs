@@ -309,6 +309,11 @@ impl Strong {
         self.log.renewed(node);
     }
 
+    /// A node has responded to an inquiry.
+    pub(super) fn found_responsive(&mut self, node: NodeId) {
+        self.log.found_responsive(node);
+    }
+
     /// Sets the further nodes that this one must reach.
     pub(super) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
         self.log.set_contacts(contacts);
@@ -423,6 +428,9 @@ impl Strong {
             LogNotice::Deposed(higher) => {
                 let seen = higher.or_else(|| self.log.memory().promised);
                 if let Some(epoch) = seen {
+                    if mutant!(EarlierEntryTakenBack) {
+                        self.drop_slots_above(epoch, self.log.memory().length(), out);
+                    }
                     self.bully.deposed(epoch, out);
                 }
             }

@@ -107,6 +107,14 @@ impl HostCluster {
         self.replace_disk(node(id), Durable::empty());
     }
 
+    /// Corrupts entries of a stopped node.
+    pub(super) fn corrupt(&mut self, id: u32, slots: std::ops::RangeInclusive<u64>) {
+        let (log, (first, through)) = (&mut self.disk_mut(node(id)).log, slots.into_inner());
+        let (hash, rest) = (log.entries.hash_at(through).unwrap(), log.entries.page(through, usize::MAX, usize::MAX));
+        log.entries.truncate(first - 1);
+        (log.committed, log.gaps) = (first - 1, [crate::log::state::Gap { through, hash, rest }].into());
+    }
+
     pub(super) fn until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
         for _ in 0..6000 {
             if is_done(self) {

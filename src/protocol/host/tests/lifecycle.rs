@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use super::adapter::HostCluster;
 use super::*;
 use crate::log::members::Change;
-use crate::log::state::Gap;
 use crate::register::Register;
 
 const THREE: [u32; 3] = [1, 2, 3];
 
-fn propose(instance: u64, value: &str) -> Ask {
+pub(super) fn propose(instance: u64, value: &str) -> Ask {
     let (instance, value) = (format!("i{instance}").parse().unwrap(), Value::new(value));
     Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None })
 }
@@ -52,11 +51,7 @@ pub(crate) fn contacts_are_not_the_members() {
 pub(crate) fn a_node_with_a_corrupt_entry_does_not_answer() {
     let mut cluster = grown();
     cluster.wipe(1);
-    let log = &mut cluster.disk_mut(node(3)).log;
-    let gap =
-        Gap { through: 2, hash: log.entries.hash_at(2).unwrap(), rest: log.entries.page(2, usize::MAX, usize::MAX) };
-    log.entries.truncate(1);
-    (log.committed, log.gaps) = (1, [gap].into());
+    cluster.corrupt(3, 2..=2);
     cluster.boot(3, &THREE);
     assert!(cluster.host(3).strong().unwrap().log().tell().is_none());
     [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));

@@ -1,0 +1,99 @@
+//! A majority with enough intact members makes progress, whichever nodes stay down.
+
+use super::adapter::HostCluster;
+use super::lifecycle::propose;
+use super::*;
+use crate::log;
+
+fn length(cluster: &HostCluster, id: u32) -> u64 {
+    cluster.host(id).strong().unwrap().log().memory().length()
+}
+
+/// A cluster whose leader has an entry that no other node has. Returns the leader too.
+fn with_unreplicated_entry(members: &[u32]) -> (HostCluster, u32) {
+    let mut cluster = HostCluster::of(members, 1);
+    assert!(cluster.put(1, "old"));
+    cluster.run(50);
+    let leader = cluster.host(1).strong().unwrap().leader().unwrap().0.number();
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(log::Message::Accept { .. })));
+    assert!(!cluster.put(leader, "unreplicated"));
+    (cluster, leader)
+}
+
+#[test]
+fn a_proposal_during_the_bootstrap_does_not_block_it() {
+    let mut cluster = HostCluster::empty(1);
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(_)));
+    [1, 2, 3].into_iter().for_each(|id| cluster.boot_as(id == 1, id, &[1, 2, 3]));
+    cluster.run(10);
+    cluster.ask(1, propose(0, "early"));
+    cluster.run(2);
+    cluster.adapter.is_lost = None;
+    assert!(cluster.put(2, "value"));
+}
+
+#[test]
+fn an_empty_member_joins_a_bootstrap_although_another_is_down() {
+    let (mut cluster, all) = (HostCluster::empty(1), [1, 2, 3, 4]);
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(_)));
+    all.into_iter().for_each(|id| cluster.boot_as(id == 4, id, &all));
+    cluster.cut(node(3), node(4));
+    cluster.until("bootstrap", |cluster| cluster.votes(1) && cluster.votes(2));
+    cluster.stop(&[4]);
+    assert!(!cluster.votes(3));
+    cluster.adapter.is_lost = None;
+    assert!(cluster.put(1, "value"));
+}
+
+#[test]
+fn corrupt_entries_are_fetched_from_a_member_that_they_name() {
+    let mut cluster = HostCluster::of(&[1], 1);
+    cluster.add(2, 1);
+    assert!(cluster.put(1, "old"));
+    cluster.run(50);
+    let end = length(&cluster, 1);
+    cluster.stop(&[1]);
+    cluster.corrupt(1, 1..=end);
+    cluster.boot(1, &[1]);
+    cluster.until("repair", |cluster| cluster.votes(1));
+    assert!(cluster.put(2, "new"));
+    assert_eq!(cluster.host(1).identity().life.incarnation, 0, "a repair is no state loss");
+}
+
+#[test]
+fn a_corrupt_entry_without_a_copy_is_given_up() {
+    let (mut cluster, leader) = with_unreplicated_entry(&[1, 2]);
+    let end = length(&cluster, leader);
+    cluster.stop(&[leader]);
+    cluster.corrupt(leader, end..=end);
+    cluster.adapter.is_lost = None;
+    cluster.boot(leader, &[1, 2]);
+    assert!(cluster.put(leader, "new"));
+}
+
+#[test]
+fn a_corrupt_entry_is_kept_while_too_few_members_respond() {
+    let (mut cluster, leader) = with_unreplicated_entry(&[1, 2, 3]);
+    let end = length(&cluster, leader);
+    cluster.stop(&[leader, leader % 3 + 1]);
+    cluster.corrupt(leader, end..=end);
+    cluster.boot(leader, &[1, 2, 3]);
+    cluster.run(1000);
+    assert!(!cluster.votes(leader) && cluster.host(leader).memory_status().waits.is_empty());
+}
+
+#[test]
+fn a_recovery_outlives_the_only_holder_of_the_best_log() {
+    let all = [1, 2, 3, 4];
+    let (mut cluster, leader) = with_unreplicated_entry(&all);
+    let (wiped, late) = (leader % 4 + 1, (leader + 1) % 4 + 1);
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(_)));
+    cluster.stop(&[wiped, late]);
+    cluster.wipe(wiped);
+    cluster.boot(wiped, &all);
+    cluster.until("transfer", |cluster| cluster.host(wiped).strong().unwrap().log().is_fetching());
+    cluster.stop(&[leader]);
+    cluster.boot(late, &all);
+    cluster.adapter.is_lost = None;
+    assert!(cluster.put(late, "new"));
+}
