@@ -38,6 +38,29 @@ fn a_seed_gives_the_same_hash_every_time_and_another_seed_another() {
 }
 
 #[test]
+fn a_run_of_whole_nodes_is_reproduced_by_its_seed_and_branches() {
+    let dir = TempDir::new().unwrap();
+    let file = dir.path().join("run.log");
+    let traced = format!("--trace {}", file.display());
+    let [one, same, branched] =
+        ["", &traced, "--branch 500:1"].map(|more| hash_of(&sim(&format!("--full --nodes 2 --seed 7 {more}"))));
+    assert_eq!(one, same);
+    assert_ne!(one, branched);
+    assert!(fs::read_to_string(file).unwrap().contains("node 2 starts"));
+}
+
+#[test]
+fn a_shard_of_whole_nodes_reports_what_it_has_not_reached() {
+    let ran = sim("--full --nodes 1 --seeds 4 --shard 1/2");
+    let lines = ran.good();
+    assert_eq!(
+        [lines[0], lines[lines.len() - 1]],
+        ["This shard runs seeds 2 to 3.", "All invariants held in 2 seeds."]
+    );
+    assert!(lines.contains(&"Not reached by any run:"), "{}", ran.stdout);
+}
+
+#[test]
 fn shards_share_the_seeds() {
     let shards = ["0/3", "1/3", "2/3"].map(|shard| sim(&format!("--seed 5 --seeds 10 --steps 50 --shard {shard}")));
     let lines = shards.each_ref().map(|ran| {

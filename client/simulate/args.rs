@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use synod::sim::cluster::{Branch, MAX_INITIAL_MEMBERS};
 use synod::sim::{Filter, MAX_NODES, Protocol, overlay};
 
 const DEFAULT_SEEDS: u64 = 1000;
@@ -11,6 +12,14 @@ const DEFAULT_SEEDS: u64 = 1000;
 /// Which simulated clusters to run.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct SimArgs {
+    /// Simulate whole production nodes (start-up, SQLite, driver, XML-RPC) instead of one protocol.
+    #[arg(long, conflicts_with_all = ["protocol", "steps", "faults"])]
+    pub(crate) full: bool,
+
+    /// With --full and --seed: continue with another seed from this virtual millisecond on. May be repeated.
+    #[arg(long, value_name = "MS:SEED", requires_all = ["full", "seed"], conflicts_with_all = ["seeds", "protocol", "steps", "faults"])]
+    pub(crate) branch: Vec<Branch>,
+
     /// The protocol to exercise and check: paxos, log (with election and services),
     /// eventual, register or overlay (hash table, flooding, index).
     #[arg(long, value_name = "NAME", default_value_t)]
@@ -28,8 +37,8 @@ pub(crate) struct SimArgs {
     #[arg(long, value_name = "I/N")]
     pub(crate) shard: Option<Shard>,
 
-    /// Nodes per cluster [default: 3, 4, 5 or 7, by seed]. Only --protocol overlay allows more than 15 (up to 10000),
-    /// and then measures routing costs.
+    /// Nodes per cluster [default: 3, 4, 5 or 7, by seed; 1 to 7 with --full]. Only --protocol overlay allows more
+    /// than 15 (up to 10000), and then measures routing costs.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(overlay::MAX_NODES)))]
     pub(crate) nodes: Option<u32>,
 
@@ -41,7 +50,7 @@ pub(crate) struct SimArgs {
     #[arg(long, value_name = "LIST", default_value_t = Filter::default())]
     pub(crate) faults: Filter,
 
-    /// The trace file [default: sim-SEED.jsonl, written only after a violation].
+    /// The trace file [default: sim-SEED.jsonl, or sim-SEED.log with --full; written only after a violation].
     #[arg(long, value_name = "FILE")]
     pub(crate) trace: Option<PathBuf>,
 }
@@ -92,6 +101,9 @@ pub(crate) fn check(sim: &SimArgs) -> Result<(), String> {
         return Err(format!("{of} shards need at least {of} seeds, got {count}; raise --seeds"));
     }
     match sim.nodes {
+        Some(nodes) if sim.full && nodes > MAX_INITIAL_MEMBERS => {
+            Err(format!("with --full a cluster starts with at most {MAX_INITIAL_MEMBERS} nodes, not {nodes}"))
+        }
         Some(nodes) if nodes > MAX_NODES && sim.protocol != Protocol::Overlay => Err(format!(
             "a simulated cluster has at most {MAX_NODES} nodes, not {nodes}; only --protocol overlay allows more"
         )),
@@ -112,6 +124,7 @@ fn is_for_faults(sim: &SimArgs) -> bool {
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   synod sim                                     1000 seeds
+  synod sim --full --seeds 200                  whole nodes, with operators and all kinds of clients
   synod sim --seeds 100000                      more seeds
   synod sim --seeds 100000 --shard 0/4          the first quarter of them; 3/4 is the last
   synod sim --protocol log --seeds 20000        the replicated log, its election and its services

@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 pub(crate) mod explore;
+mod full;
 mod overlay;
 
 use std::fs::File;
@@ -71,6 +72,9 @@ fn try_run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
         writeln!(out, "This shard runs seeds {first} to {}.", end - 1)?;
         out.flush()?;
     }
+    if args.full {
+        return full::run(args, out);
+    }
     let pool = rayon::ThreadPoolBuilder::new().thread_name(|at| format!("simulation {at}")).build();
     let pool = pool.map_err(io::Error::other)?;
     let since = Instant::now();
@@ -85,11 +89,26 @@ fn try_run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
                 write_trace(first, options, file)?;
                 writeln!(out, "Trace written to {}.", file.display())?;
             }
-            writeln!(out, "All invariants held in {seeds} {}.", if seeds == 1 { "seed" } else { "seeds" })?;
+            write_verdict(seeds, out)?;
             Ok(Status::Done)
         }
         Err(violation) => tell(out, options, violation, args.trace.clone()).map(|()| Status::Refused),
     }
+}
+
+fn progress_bar(seeds: u64) -> ProgressBar {
+    let bar = ProgressBar::new(seeds);
+    let style = ProgressStyle::with_template("{bar:40} {human_pos}/{human_len} seeds, {per_sec}, {eta} left");
+    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    bar
+}
+
+fn write_verdict(seeds: u64, out: &mut impl Write) -> io::Result<()> {
+    writeln!(out, "All invariants held in {seeds} {}.", if seeds == 1 { "seed" } else { "seeds" })
+}
+
+fn in_file(file: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", file.display()))
 }
 
 /// What all runs did together.
@@ -121,9 +140,7 @@ impl Sum {
 
 /// Runs the seeds, on all threads of this pool, until one fails; returns the lowest that does.
 fn run_seeds(seeds: Range<u64>, options: Options) -> Result<Sum, Violation> {
-    let bar = ProgressBar::new(seeds.end - seeds.start);
-    let style = ProgressStyle::with_template("{bar:40} {human_pos}/{human_len} seeds, {per_sec}, {eta} left");
-    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    let bar = progress_bar(seeds.end - seeds.start);
     let mut sum = Sum::default();
     let mut at = seeds.start;
     while at < seeds.end {
@@ -201,7 +218,6 @@ fn tell(out: &mut impl Write, options: Options, violation: Violation, file: Opti
 /// Returns the number of nodes that found the cluster.
 fn write_trace(seed: u64, options: Options, file: &Path) -> io::Result<usize> {
     let (_, trace) = traced(seed, options);
-    let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.display()));
-    File::create(file).and_then(|file| trace.write(BufWriter::new(file))).map_err(named)?;
+    File::create(file).and_then(|file| trace.write(BufWriter::new(file))).map_err(|error| in_file(file, &error))?;
     Ok(trace.header.founders.map_or(trace.header.nodes.len(), |founders| founders as usize))
 }

@@ -1,4 +1,8 @@
-//! The simulation runs the same protocol structs as real nodes, in one thread and with virtual time; its network,
+//! Deterministic simulation, at two levels. [`cluster`] runs whole production nodes. The rest of this crate runs one
+//! protocol at a time on a model of the driver and the store, whose state can be copied: the explorer's undo and search
+//! need that.
+//!
+//! A protocol simulation runs the same protocol structs as real nodes, in one thread and with virtual time; its network,
 //! disks, clocks and machines fail in every way that [`Fault`] lists.
 //!
 //! One seed determines everything: the same seed and [`Options`] give the same run, and the same
@@ -63,6 +67,7 @@
 //! `call_for`; the compiler shows what else to change.
 
 mod check;
+pub mod cluster;
 mod compat;
 pub mod disk;
 pub mod faults;

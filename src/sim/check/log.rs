@@ -25,16 +25,16 @@
 
 mod bound;
 mod clients;
-mod expiry;
+pub(crate) mod expiry;
 mod grants;
 mod ledger;
 mod members;
-mod operation;
+pub(crate) mod operation;
 mod options;
 mod quorums;
 mod readers;
-mod replay;
-mod rule;
+pub(crate) mod replay;
+pub(crate) mod rule;
 mod shadows;
 mod transactions;
 mod watchers;

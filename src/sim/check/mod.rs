@@ -6,7 +6,7 @@
 /// Names the invariants that hold after every step, and lists them in `ALL`.
 macro_rules! rules {
     ($($name:ident = $words:literal;)*) => {
-        $(pub(super) const $name: &str = $words;)*
+        $(pub(crate) const $name: &str = $words;)*
         pub(super) const ALL: &[&str] = &[$($name),*];
     };
 }
@@ -55,7 +55,7 @@ pub(super) fn ensure(holds: bool, rule: &str, what: impl FnOnce() -> String) -> 
 }
 
 /// Formats a ballot or a value for messages.
-fn shown(what: Option<impl ToString>) -> String {
+pub(super) fn shown(what: Option<impl ToString>) -> String {
     what.map_or_else(|| "nothing".to_owned(), |what| what.to_string())
 }
 
@@ -63,7 +63,7 @@ fn shown(what: Option<impl ToString>) -> String {
 const MANUAL_TICKS: u64 = 200;
 
 /// The budget for checking the history of a key or a register, in model steps.
-const BUDGET: u64 = 40_000;
+pub(super) const BUDGET: u64 = 40_000;
 
 /// Checks at the end of a run that what clients saw is linearizable; `rule` is that invariant.
 fn is_linearizable(seen: Vec<history::Event>, rule: &str, tally: &mut Tally) -> Verdict {

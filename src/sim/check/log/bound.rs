@@ -22,6 +22,12 @@ pub(super) struct Bound {
 }
 
 impl Bound {
+    pub(super) fn of(services: &Services) -> Self {
+        let keys = services.kv_list(PREFIX, None, usize::MAX).entries.into_iter();
+        let keys = keys.filter_map(|(key, _)| Some((key.to_string(), services.kv_life(&key)?)));
+        Self { keys: keys.collect(), ended: BTreeSet::new() }
+    }
+
     /// The command in this slot was applied.
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         let (time_ms, grace_ms) = (services.time_ms(), u64::from(services.version() >= V6));
@@ -54,6 +60,9 @@ impl Bound {
 
     fn put(&mut self, put: &Action<'_>, time_ms: u64) {
         let Action::KvPutFor { key, lease, .. } = *put else { return };
+        if !key.starts_with(PREFIX) {
+            return;
+        }
         let life = match lease {
             Lease::Time(ms) => Lifetime::Until(time_ms + ms),
             Lease::Session(session) => Lifetime::Session(session.id),

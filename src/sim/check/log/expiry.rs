@@ -27,7 +27,7 @@ pub(super) enum Lease {
 
 /// The leases after an entry.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Leases {
+pub(crate) struct Leases {
     time_ms: u64,
     /// In log time.
     deadlines: BTreeMap<Lease, u64>,
@@ -51,7 +51,7 @@ impl Leases {
 
 /// The leases and sessions of one generation.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Expiry {
+pub(crate) struct Expiry {
     /// Each lease's deadline in log time, and the true time until which its client counts on it.
     leases: BTreeMap<Lease, (u64, u64)>,
     /// The log time of the first idle mark after the entry that last named each session; `None` before that mark.
@@ -77,7 +77,7 @@ struct View {
 
 impl Expiry {
     /// A command is chosen at the true time `now_ms`. Its client first sent it at `sent_ms`.
-    pub(super) fn chosen(&mut self, command: &[u8], slot: u64, after: &Leases, sent_ms: u64, now_ms: u64) -> Verdict {
+    pub(crate) fn chosen(&mut self, command: &[u8], slot: u64, after: &Leases, sent_ms: u64, now_ms: u64) -> Verdict {
         for (lease, &(deadline, promised_ms)) in &self.leases {
             let has_expired = deadline < after.time_ms && after.deadlines.get(lease) != Some(&deadline);
             ensure(!has_expired || promised_ms <= now_ms, rule::EARLY, || {
@@ -104,7 +104,7 @@ impl Expiry {
 
     /// A node has made a step. After a tick, a leader that has nothing in flight must have nothing overdue. It has had
     /// all the true time since it applied the last entry with a time, under any leaders.
-    pub(super) fn stepped(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
+    pub(crate) fn stepped(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
         let (memory, services) = (strong.log().memory(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
         if let Some(epoch) = strong.log().leads() {

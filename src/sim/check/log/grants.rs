@@ -26,10 +26,14 @@ pub(super) struct Grants {
 }
 
 impl Grants {
+    pub(super) fn of(services: &Services) -> Self {
+        let items = services.queue_list(&lock_name(QUEUE), 0, usize::MAX).entries.iter().map(|(id, _)| *id).collect();
+        Self { held: held(services), items, ..Self::default() }
+    }
+
     /// The command in this slot was applied.
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
-        let list = services.locks_list().into_iter().filter(|info| info.token > 0);
-        let now: BTreeMap<u64, LockInfo> = list.map(|info| (info.token, info)).collect();
+        let now = held(services);
         self.ended(command, slot, &now, services.time_ms())?;
         self.begun(slot, &now)?;
         self.held = now;
@@ -100,20 +104,22 @@ impl Grants {
     fn items(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         // The answer to a repeated request names an earlier entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
+        let queue = lock_name(QUEUE);
         let is_done = match command.action {
-            Action::QueuePut { .. } if is_now => self.items.insert(slot),
-            Action::QueueAck { token, .. } if is_now => {
+            Action::QueuePut { name, .. } if is_now && name == queue => self.items.insert(slot),
+            Action::QueueAck { name, token, .. } if is_now && name == queue => {
                 self.taken.get(&token).is_some_and(|item| self.items.remove(item))
             }
             _ => true,
         };
-        let kept = services.queue_list(&lock_name(QUEUE), 0, usize::MAX).entries;
+        let kept = services.queue_list(&queue, 0, usize::MAX).entries;
         let ids = kept.iter().map(|(id, _)| id);
         ensure(is_done && ids.eq(&self.items), rule::ITEMS, || {
             format!("entry {slot} leaves {kept:?}, expected {:?}", self.items)
         })?;
         self.taken = kept.iter().filter_map(|(id, item)| Some((item.token?, *id))).collect();
-        let holders = self.held.values().filter(|info| info.share == Share::Items).map(|info| &info.token);
+        let holders =
+            self.held.values().filter(|info| info.share == Share::Items && *info.name == queue).map(|info| &info.token);
         ensure(holders.eq(self.taken.keys()), rule::ITEMS, || {
             format!("entry {slot} leaves {kept:?} with the grants {:?}", self.held)
         })?;
@@ -126,4 +132,8 @@ impl Grants {
             format!("entry {slot} delivers {item:?} with token {token}, skipping {free:?}")
         })
     }
+}
+
+fn held(services: &Services) -> BTreeMap<u64, LockInfo> {
+    services.locks_list().into_iter().filter(|info| info.token > 0).map(|info| (info.token, info)).collect()
 }

@@ -12,7 +12,7 @@ use super::clients::sessions::Bound;
 use super::transactions::Transfer;
 
 /// The number of the lock that is a queue.
-pub(super) const QUEUE: u64 = 13;
+pub(crate) const QUEUE: u64 = 13;
 
 /// What a client wants to do.
 #[derive(Debug, Clone)]
@@ -119,6 +119,6 @@ pub(super) fn value_text(value: u64) -> String {
     format!("v{value}")
 }
 
-pub(super) fn lock_name(lock: u64) -> String {
+pub(crate) fn lock_name(lock: u64) -> String {
     format!("l{lock}")
 }

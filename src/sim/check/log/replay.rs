@@ -20,7 +20,7 @@ use crate::check::{Verdict, ensure};
 
 /// The replay of one generation's log.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Replay {
+pub(crate) struct Replay {
     services: Services,
     /// The state hash after each slot, from slot 1 on.
     hashes: Vec<u64>,
@@ -39,6 +39,15 @@ pub(super) struct Replay {
 }
 
 impl Replay {
+    /// A replay that begins with this state. It has no hashes by log index.
+    pub(crate) fn resume(services: Services) -> Self {
+        Self { grants: Grants::of(&services), bound: Bound::of(&services), services, ..Self::default() }
+    }
+
+    pub(crate) const fn services(&self) -> &Services {
+        &self.services
+    }
+
     /// The state hash after a slot.
     pub(super) fn hash_at(&self, slot: u64) -> Option<u64> {
         match usize::try_from(slot).ok()?.checked_sub(1) {
@@ -62,12 +71,12 @@ impl Replay {
         self.services.learners().addresses().keys().copied()
     }
 
-    pub(super) fn take_news(&mut self) -> Vec<(u64, Arc<[u8]>, Leases)> {
+    pub(crate) fn take_news(&mut self) -> Vec<(u64, Arc<[u8]>, Leases)> {
         std::mem::take(&mut self.news)
     }
 
     /// Applies the next entry.
-    pub(super) fn apply(&mut self, slot: u64, entry: &Entry) -> Verdict {
+    pub(crate) fn apply(&mut self, slot: u64, entry: &Entry) -> Verdict {
         let at = Position { epoch: entry.epoch.round, counter: slot };
         let bytes: &[u8] = match &entry.command {
             LogCommand::Noop | LogCommand::Identify(_) | LogCommand::Members(_) => &[],

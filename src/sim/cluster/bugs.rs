@@ -1,0 +1,75 @@
+//! Bugs that Synod has had, restored as mutants. They measure the simulator: random seeds should find each one.
+
+use std::io;
+use std::ops::Range;
+
+use synod_protocol::mutants::{self, Mutant};
+
+use super::campaign::Campaign;
+use super::{Case, Options, Report, Violation};
+
+/// The known bugs.
+pub const KNOWN: &[Mutant] = &[
+    // Expiry, request IDs, watches and limits.
+    Mutant::OldEpochTimeKept,
+    Mutant::TimeByTicks,
+    Mutant::LeaderlessTimeLost,
+    Mutant::IdleTimeLost,
+    Mutant::EvictedRequestAppliedAgain,
+    Mutant::OutcomeDeniesEarlier,
+    Mutant::RestoreReusesNumbers,
+    Mutant::QuietWatchFallsBehind,
+    Mutant::HistoryNotStarted,
+    Mutant::OptionsUnlimited,
+    // Bootstrap, membership and timing.
+    Mutant::ContactsAreMembers,
+    Mutant::AnswersDespiteGaps,
+    Mutant::BootstrapsAtOnce,
+    Mutant::EpochCancelsTransfer,
+    Mutant::RepairAsksOneSource,
+    Mutant::LatencyIgnored,
+    Mutant::SoleMemberLeadsAtOnce,
+    Mutant::VoteByPosition,
+    Mutant::AcceptorsStay,
+    Mutant::RowLostWhole,
+    // Elections and recovery.
+    Mutant::LatePromiseReplacesVote,
+    Mutant::CommitsAsPromisesTell,
+    Mutant::EarlierAnswersCount,
+    Mutant::LossInIgnoredMessageUntold,
+    Mutant::GapEndsOwnEpoch,
+    Mutant::FullDiskEndsRepair,
+    Mutant::EarlierEntryTakenBack,
+    Mutant::GapAtEveryWrite,
+];
+
+/// Runs a case with a bug. Returns its report, with a violation only if the run has none without the bug.
+///
+/// # Errors
+/// As for [`super::run`].
+pub fn run(bug: Mutant, case: &Case) -> io::Result<Report> {
+    mutants::quiet();
+    let mut report = mutants::with(Some(bug), || super::run(case, &Options::default()))?;
+    if report.violation.is_some() && super::run(case, &Options::default())?.violation.is_some() {
+        eprintln!("synod sim --full {case} fails without any mutant");
+        report.violation = None;
+    }
+    Ok(report)
+}
+
+/// Runs a campaign with a bug, in this thread, until a run shows it or `goes_on` returns `false`.
+///
+/// # Errors
+/// As for [`super::run`].
+pub fn search(bug: Mutant, seeds: Range<u64>, goes_on: impl Fn() -> bool) -> io::Result<Option<(Case, Violation)>> {
+    let mut campaign = Campaign::new(seeds);
+    while let Some(round) = campaign.next_round().filter(|_| goes_on()) {
+        for case in round.into_iter().take_while(|_| goes_on()) {
+            match run(bug, &case)? {
+                Report { violation: Some(violation), .. } => return Ok(Some((case, violation))),
+                report => campaign.record(&report),
+            }
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,195 @@
+//! The disk under a running node: slow syncs, a full disk, and power failures around a write.
+//!
+//! The store is the real one, on real files. A power failure is announced shortly before it happens. From then on the
+//! disk keeps an image of the files as last synced, which replaces them at the failure.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use synod_base::clock;
+use synod_protocol::Record;
+use synod_protocol::durable::Durable;
+use synod_store::sqlite::Sqlite;
+use synod_store::{Decision, RESERVE_BYTES, StateWriter, Store, StoreError};
+
+use super::machine::Crash;
+
+const SECTOR_BYTES: usize = 512;
+pub(super) const DATABASE: &str = "node.db";
+pub(super) const WAL: &str = "node.db-wal";
+
+#[derive(Default)]
+pub(super) struct Disk {
+    dir: PathBuf,
+    /// The time of the next sync, and what a slow disk adds to it.
+    pub(super) sync: u64,
+    pub(super) stall: u64,
+    pub(super) space: Space,
+    /// Where the power fails at the next synced write.
+    pub(super) crash_point: Option<CrashPoint>,
+    /// What a power failure would leave, if that differs from the files.
+    durable: Option<Image>,
+    /// For the oracle, since it last looked.
+    pub(super) written: Vec<Record>,
+    pub(super) has_refused_write: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Space {
+    #[default]
+    Enough,
+    Reserve,
+    Full,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum CrashPoint {
+    BeforeWrite,
+    /// This percentage of the transaction reaches the write-ahead log, and the seal is not updated.
+    Torn(usize),
+}
+
+/// The files of a data directory that a node reads at its start.
+#[derive(Clone)]
+pub(super) struct Image(pub(super) BTreeMap<String, Vec<u8>>);
+
+/// The real store on a faulty disk.
+pub(super) struct FaultyStore {
+    pub(super) store: Sqlite,
+    pub(super) disk: Arc<Mutex<Disk>>,
+}
+
+/// Creates a data directory with a sparse reserve, which takes neither time nor memory.
+pub(super) fn prepare(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    File::create(dir.join("reserve"))?.set_len(RESERVE_BYTES)
+}
+
+impl Disk {
+    pub(super) fn new(dir: PathBuf) -> Self {
+        Self { dir, ..Self::default() }
+    }
+
+    pub(super) const fn heal(&mut self) {
+        (self.stall, self.space) = (0, Space::Enough);
+    }
+
+    /// The process has ended. Returns whether writes were lost.
+    pub(super) fn stop(&mut self, crash: Crash) -> io::Result<bool> {
+        (self.crash_point, self.has_refused_write) = (None, false);
+        self.written.clear();
+        let image = self.durable.take().filter(|_| crash == Crash::Power);
+        image.map_or(Ok(false), |image| image.write_to(&self.dir).map(|()| true))
+    }
+
+    fn check_space(&self) -> Result<(), StoreError> {
+        let full = || StoreError::NoRoom { file: DATABASE.into(), why: "simulated full disk".to_owned() };
+        if self.space == Space::Full { Err(full()) } else { Ok(()) }
+    }
+
+    fn image(&self) -> Result<Image, StoreError> {
+        Image::of(&self.dir).map_err(|source| StoreError::Io { path: self.dir.clone(), source })
+    }
+}
+
+impl Store for FaultyStore {
+    fn write(&mut self, records: &[Record], at: &str, sync: bool) -> Result<(), StoreError> {
+        let mut disk = self.disk.lock();
+        disk.check_space().inspect_err(|_| disk.has_refused_write = true)?;
+        match disk.crash_point {
+            Some(point) if sync => {
+                if let CrashPoint::Torn(percent) = point {
+                    let before = disk.image()?;
+                    self.store.write(records, at, sync)?;
+                    disk.durable = Some(before.torn(disk.image()?, percent));
+                }
+                return Err(StoreError::Io { path: disk.dir.clone(), source: io::Error::other("power failure") });
+            }
+            Some(_) if disk.durable.is_none() => disk.durable = Some(disk.image()?),
+            Some(_) => {}
+            None => disk.durable = None,
+        }
+        self.store.write(records, at, sync)?;
+        if sync {
+            clock::set_virtual_time(
+                clock::virtual_time().map(|time| time + Duration::from_micros(disk.sync + disk.stall)),
+            );
+        }
+        disk.written.extend_from_slice(records);
+        Ok(())
+    }
+
+    fn idle(&mut self) -> Result<(), StoreError> {
+        self.disk.lock().durable = None;
+        self.store.idle()
+    }
+
+    fn state_writer(&self) -> StateWriter {
+        let (write, disk) = (self.store.state_writer(), Arc::clone(&self.disk));
+        Arc::new(move |state| disk.lock().check_space().and_then(|()| write(state)))
+    }
+
+    fn is_short(&self) -> bool {
+        self.disk.lock().space != Space::Enough
+    }
+
+    fn find_room(&mut self) -> Result<bool, StoreError> {
+        Ok(!self.is_short() && self.store.find_room()?)
+    }
+
+    fn load(&mut self) -> Result<Durable, StoreError> {
+        self.store.load()
+    }
+
+    fn decisions(&mut self) -> Result<Vec<Decision>, StoreError> {
+        self.store.decisions()
+    }
+
+    fn check_reads(&self) -> Result<(), StoreError> {
+        self.store.check_reads()
+    }
+
+    fn progress(&self) -> u64 {
+        self.store.progress()
+    }
+}
+
+impl Image {
+    pub(super) fn of(dir: &Path) -> io::Result<Self> {
+        let mut files = BTreeMap::new();
+        for entry in fs::read_dir(dir)? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            if [DATABASE, WAL, "seal", "cluster", "founders"].contains(&&*name) || name.starts_with("state-") {
+                let bytes = fs::read(dir.join(&name))?;
+                files.insert(name, bytes);
+            }
+        }
+        Ok(Self(files))
+    }
+
+    /// Replaces the contents of a directory.
+    pub(super) fn write_to(&self, dir: &Path) -> io::Result<()> {
+        if dir.exists() {
+            fs::remove_dir_all(dir)?;
+        }
+        fs::create_dir(dir)?;
+        self.0.iter().try_for_each(|(name, bytes)| fs::write(dir.join(name), bytes))
+    }
+
+    /// The files in the middle of the write that leads to `after`. The store syncs its other files before the transaction.
+    fn torn(mut self, mut after: Self, percent: usize) -> Self {
+        let (wal, new) = (self.0.entry(WAL.to_owned()).or_default(), after.0.remove(WAL).unwrap_or_default());
+        wal.resize(wal.len().max(new.len()), 0);
+        let sectors = wal.chunks_mut(SECTOR_BYTES).zip(new.chunks(SECTOR_BYTES));
+        let mut changed: Vec<_> = sectors.filter(|(old, new)| old != new).collect();
+        changed.truncate(changed.len() * percent / 100);
+        changed.into_iter().for_each(|(old, new)| old[..new.len()].copy_from_slice(new));
+        self.0.extend(after.0.into_iter().filter(|(name, _)| name != DATABASE && name != "seal"));
+        self
+    }
+}

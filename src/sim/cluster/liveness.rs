@@ -1,0 +1,224 @@
+//! Requires progress exactly where the guide's chapter `guarantees` promises it.
+//!
+//! First a *core* is chosen: a set of nodes that meets the promise's conditions, mostly a smallest one. The other nodes
+//! stay down, and nothing on any disk is repaired for them. Then all nodes are started.
+
+use std::collections::BTreeSet;
+
+use synod_protocol::eventual::Eventual;
+use synod_protocol::host::Host;
+use synod_protocol::log::entries::{Command, Entry};
+use synod_protocol::log::state::DurableState;
+use synod_protocol::quorum::Members;
+
+use super::clients::Task;
+use super::coverage::Sometimes;
+use super::machine::Crash;
+use super::oracle::{Health, Observed, rule, strong};
+use super::swarm::{FaultMix, MS, SECOND};
+use super::world::{Step, World, index, node_id};
+use crate::check::ensure;
+
+/// How often progress is checked.
+const POLL: u64 = 100 * MS;
+
+/// What a set of nodes must be able to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Promise {
+    Nothing,
+    Log,
+    LogAndAcceptors,
+}
+
+impl World {
+    pub(super) fn check_liveness(&mut self) -> Step {
+        self.faults = FaultMix { reconfiguration: self.faults.reconfiguration, ..FaultMix::default() };
+        self.final_faults()?;
+        self.network.heal();
+        for (at, machine) in self.machines.iter_mut().enumerate() {
+            let mut disk = machine.disk.lock();
+            disk.heal();
+            disk.crash_point = None;
+            machine.is_in_use |= self.oracle.members().contains(node_id(at));
+        }
+        // Only a start reveals the damage. Nodes outside the core are stopped again before they send anything.
+        let all = self.in_use();
+        all.iter().try_for_each(|at| self.start(*at))?;
+        let (promise, mut core) = (self.promise(&all), all.clone());
+        for at in self.dice.shuffled(all.clone()) {
+            let rest: Vec<usize> = core.iter().copied().filter(|other| *other != at).collect();
+            if promise > Promise::Nothing && self.promise(&rest) == promise && !self.dice.one_in(8) {
+                core = rest;
+                let crash = self.dice.pick(&[Crash::Process, Crash::Power]);
+                self.crash(at, crash)?;
+            }
+        }
+        if core != all {
+            self.require_progress(&core)?;
+            all.iter().try_for_each(|at| self.start(*at))?;
+        }
+        self.require_progress(&all)
+    }
+
+    fn require_progress(&mut self, core: &[usize]) -> Step {
+        let (promise, intactness, members) = (self.promise(core), self.intactness(core), self.memberships(core));
+        self.log(|_| format!("liveness: {promise:?} on nodes {:?}", core.iter().map(|at| at + 1).collect::<Vec<_>>()));
+        let is_damaged = self.members_in(core).any(|at| self.oracle.nodes[at].view.health != Health::Voting);
+        let mut probes = Vec::new();
+        for &at in core {
+            probes.push((at, Promise::Log, self.probe(at, &[Task::ProbePut, Task::Get])));
+            let tasks = [Task::ProbePropose, Task::Propose, Task::ReadRegister];
+            probes.push((at, Promise::LogAndAcceptors, self.probe(at, &tasks)));
+        }
+        // Safety must hold in a cluster that cannot recover, too.
+        let patience = if promise == Promise::Nothing { 2 * SECOND + 10 * self.setup.round() } else { self.patience() };
+        let deadline = self.now + patience;
+        while self.now < deadline && self.missing_progress(core, promise.max(Promise::Log), &probes).is_some() {
+            self.run_until(self.now + POLL)?;
+        }
+        // A membership change may have begun meanwhile. A node that has given up state by itself is no excuse.
+        let promise =
+            if members == self.memberships(core) { promise } else { promise.min(self.promise_to(core, &intactness)) };
+        let missing = self.missing_progress(core, promise, &probes);
+        probes.iter().for_each(|(.., client)| self.clients.dismiss(*client));
+        if promise == Promise::Nothing {
+            self.reach(Sometimes::NotLive);
+            return Ok(());
+        }
+        ensure(missing.is_none(), rule::LIVE, || {
+            let views: String =
+                core.iter().map(|at| format!("\n    {}: {}", at + 1, self.oracle.nodes[*at].view)).collect();
+            format!("{} after {} s{views}", missing.unwrap_or_default(), patience / SECOND)
+        })?;
+        self.reach_if(self.members_in(core).count() < self.oracle.members().len(), Sometimes::LiveWithOutsiders);
+        self.reach_if(is_damaged, Sometimes::LiveWithDamage);
+        self.reach_if(core == self.in_use(), Sometimes::Live);
+        Ok(())
+    }
+
+    /// Time for several timeouts and elections, and for transferring the whole log a few times.
+    fn patience(&self) -> u64 {
+        let (entries, bytes) = self.oracle.ledger.as_ref().map_or((0, 0), |ledger| ledger.size());
+        let options = self.setup.strong.log;
+        let chunks = entries / options.batch_entries + (3 * bytes / options.batch_bytes).min(3 * entries);
+        30 * SECOND + (200 + 4 * chunks as u64) * self.setup.round()
+    }
+
+    fn members_in(&self, core: &[usize]) -> impl Iterator<Item = usize> {
+        self.oracle.members().iter().map(index).filter(|at| core.contains(at))
+    }
+
+    fn missing_progress(&self, core: &[usize], promise: Promise, probes: &[(usize, Promise, usize)]) -> Option<String> {
+        for at in self.members_in(core) {
+            let view = &self.oracle.nodes[at].view;
+            if view.health != Health::Voting || (promise == Promise::LogAndAcceptors && !view.is_acceptor_intact) {
+                return Some(format!("node {} does not vote", node_id(at)));
+            }
+            let mut due = probes.iter().filter(|(node, needs, _)| *node == at && *needs <= promise);
+            if let Some(task) = due.find_map(|(.., client)| self.clients.next_task(*client)) {
+                return Some(format!("{task:?} fails at node {}", node_id(at)));
+            }
+        }
+        let posts = |host: &Host| Some(host.protocol::<Eventual>()?.board().posts(None).map(|(id, ..)| id).collect());
+        let boards: BTreeSet<Vec<_>> =
+            self.members_in(core).filter_map(|at| posts(self.machines[at].host()?)).collect();
+        (boards.len() > 1 && core == self.in_use()).then(|| "the eventual boards differ".to_owned())
+    }
+
+    fn promise(&self, up: &[usize]) -> Promise {
+        self.promise_to(up, &self.intactness(up))
+    }
+
+    /// For each machine, whether its log and its acceptor are intact.
+    fn intactness(&self, up: &[usize]) -> Vec<[bool; 2]> {
+        let of = |(at, node): (usize, &Observed)| {
+            let has_log =
+                node.view.health == Health::Voting || node.view.health == Health::Gaps && self.can_repair(at, up);
+            [has_log, node.view.is_acceptor_intact].map(|is_intact| is_intact && !node.is_rolled_back)
+        };
+        self.oracle.nodes.iter().enumerate().map(of).collect()
+    }
+
+    /// The members that are up form a majority, and the intact ones among them intersect every majority.
+    fn promise_to(&self, up: &[usize], intactness: &[[bool; 2]]) -> Promise {
+        let suffice = |sets: &[Members], part: usize| {
+            sets.iter().all(|members| {
+                let present = || members.iter().map(index).filter(|at| up.contains(at));
+                present().count() >= members.majority()
+                    && present().filter(|at| intactness[*at][part]).count() >= members.blocking()
+            })
+        };
+        let members = self.memberships(up);
+        let is_unharmed =
+            self.oracle.nodes.iter().all(|node| node.last_harm.is_none()) && members == [self.oracle.initial.clone()];
+        if (is_unharmed || self.is_bootstrapping()) && up == self.in_use() {
+            Promise::LogAndAcceptors
+        } else if !suffice(&members, 0) {
+            Promise::Nothing
+        } else if suffice(&[members, self.oracle.acceptors()].concat(), 1) {
+            Promise::LogAndAcceptors
+        } else {
+            Promise::Log
+        }
+    }
+
+    /// A bootstrap survives any restarts and wipes before the first write.
+    fn is_bootstrapping(&self) -> bool {
+        !self.oracle.has_held_data && self.oracle.initial.len() > 1
+    }
+
+    /// Whether the other nodes could readmit this one if it lost its disk now.
+    pub(super) fn can_spare(&self, lost: usize) -> bool {
+        let is_intact = |at: &usize| *at != lost && self.oracle.nodes[*at].is_intact();
+        let mut sets = self.memberships(&self.in_use()).into_iter().chain(self.oracle.acceptors());
+        self.is_bootstrapping()
+            || sets.all(|members| members.iter().map(index).filter(is_intact).count() >= members.blocking())
+    }
+
+    /// The committed membership, and the uncommitted ones in the logs of these nodes.
+    pub(super) fn memberships(&self, up: &[usize]) -> Vec<Members> {
+        let mut all = vec![self.oracle.members().clone()];
+        for log in self.logs_of(up) {
+            let entries = (self.oracle.committed() + 1..=log.end().0).filter_map(|slot| log.intact_entry(slot));
+            all.extend(entries.filter_map(|entry| match &entry.command {
+                Command::Members(membership) => Some(membership.members().clone()),
+                _ => None,
+            }));
+        }
+        all
+    }
+
+    fn logs_of(&self, up: &[usize]) -> impl Iterator<Item = &DurableState> {
+        up.iter().filter_map(|at| Some(strong(self.machines[*at].host()?).log().memory()))
+    }
+
+    /// Whether each corrupt entry of a node has a good copy on a member that is up, or is in the snapshot of an intact one.
+    fn can_repair(&self, at: usize, up: &[usize]) -> bool {
+        let members: Vec<usize> = self.members_in(up).collect();
+        let is_available = |slot: u64| {
+            let hash = self.oracle.nodes[at].hashes.get(&slot);
+            let has = |log: &DurableState| log.intact_entry(slot).is_some_and(|entry| Some(&entry.hash) == hash);
+            self.logs_of(&members).any(|log| has(log) || log.votes() && log.entries.base() >= slot)
+        };
+        self.logs_of(&[at]).all(|log| log.corrupt_slots().all(is_available))
+    }
+}
+
+/// Reads a log that may have gaps.
+pub(super) trait WithGaps {
+    fn intact_entry(&self, slot: u64) -> Option<&Entry>;
+    fn corrupt_slots(&self) -> impl Iterator<Item = u64>;
+}
+
+impl WithGaps for DurableState {
+    fn intact_entry(&self, slot: u64) -> Option<&Entry> {
+        let mut gaps = self.gaps.iter();
+        self.entries
+            .get(slot)
+            .or_else(|| gaps.find_map(|gap| gap.rest.get(slot.checked_sub(gap.through + 1)? as usize)))
+    }
+
+    fn corrupt_slots(&self) -> impl Iterator<Item = u64> {
+        (self.length() + 1..=self.end().0).filter(|slot| self.intact_entry(*slot).is_none())
+    }
+}

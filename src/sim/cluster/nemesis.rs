@@ -1,0 +1,254 @@
+//! Chooses and injects faults: at random times, and just after a node has entered a targeted state.
+
+use super::clients::Task;
+use super::corruption::Corruption;
+use super::coverage::Sometimes;
+use super::disk::{CrashPoint, Image, Space};
+use super::machine::Crash;
+use super::network::NetworkEvent;
+use super::swarm::{MS, SECOND};
+use super::world::{Event, Step, World, node_id};
+use crate::network::{Cut, Shape};
+
+/// How many aimed faults may follow each random one.
+const AIMS: u32 = 6;
+/// How many earlier copies of a directory are kept.
+const COPIES: usize = 3;
+
+macro_rules! actions {
+    ($($name:ident: $what:literal,)*) => {
+        /// A fault, or an action of an operator.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub(super) enum Action { $($name,)* }
+
+        impl Action {
+            pub(super) const ALL: &[Self] = &[$(Self::$name,)*];
+
+            pub(super) const fn name(self) -> &'static str {
+                match self { $(Self::$name => $what,)* }
+            }
+        }
+    };
+}
+
+actions! {
+    Kill: "fault: kill",
+    PowerFailure: "fault: power failure",
+    Pause: "fault: pause",
+    Partition: "fault: partition",
+    Isolate: "fault: isolation",
+    Flaky: "fault: flaky connections",
+    Block: "fault: blocked methods",
+    Replay: "fault: replayed requests",
+    SlowDisk: "fault: slow disk",
+    FullDisk: "fault: full disk",
+    Wipe: "fault: wiped disk",
+    CorruptEntry: "fault: corrupt log entry",
+    CorruptRow: "fault: corrupt row",
+    CorruptFile: "fault: corrupt file",
+    Stale: "fault: stale page or database",
+    Rollback: "fault: rolled-back directory",
+    Restart: "operator: planned restart",
+    Add: "operator: add a member or learner",
+    Remove: "operator: remove a member",
+    Replace: "operator: replace a member",
+    Transfer: "operator: transfer leadership",
+    Compact: "operator: compact the key history",
+    Backup: "operator: back up or restore",
+    Burst: "clients: burst of calls",
+    Idle: "clients: idle period",
+}
+
+impl Action {
+    /// Families of which a seed enables one more than their share, because most bugs need one of each.
+    pub(super) const STATE_LOSS: [Self; 4] = [Self::Wipe, Self::Wipe, Self::CorruptEntry, Self::Rollback];
+    pub(super) const DELAY: [Self; 4] = [Self::Block, Self::Block, Self::Isolate, Self::Flaky];
+    pub(super) const CHANGE: [Self; 4] = [Self::Transfer, Self::Transfer, Self::Add, Self::Replace];
+}
+
+impl World {
+    pub(super) fn schedule_fault(&mut self) {
+        let delay = self.dice.between(1, 2 * self.faults.interval);
+        self.after(delay, Event::RandomFault);
+    }
+
+    pub(super) fn random_fault(&mut self) -> Step {
+        self.schedule_fault();
+        self.fault_anywhere()
+    }
+
+    /// Injects one kind of fault on one machine, or on any number at once.
+    pub(super) fn fault_anywhere(&mut self) -> Step {
+        self.aims_left = AIMS;
+        let Some(action) = self.dice.choose(&self.faults.actions) else { return Ok(()) };
+        let mut machines = self.dice.shuffled(self.in_use());
+        if self.dice.one_in(4) {
+            machines.sort_by_key(|at| self.oracle.nodes[*at].view.leads.is_none());
+        }
+        let count = if self.dice.one_in(4) { self.dice.index(machines.len()) + 1 } else { 1 };
+        machines.into_iter().take(count).try_for_each(|at| self.inject(action, at))
+    }
+
+    /// A node has entered a state. If the seed targets it, a fault follows at that node, or at the last one it heard.
+    pub(super) fn enter_state(&mut self, at: usize, state: Sometimes) {
+        self.reach(state);
+        for _ in 0..self.faults.targets.iter().filter(|target| **target == state).count() {
+            if self.aims_left > 0 && self.dice.one_in(3) {
+                self.aims_left -= 1;
+                let at = self.oracle.nodes[at].last_heard.filter(|_| self.dice.one_in(3)).unwrap_or(at);
+                let delay = if self.dice.one_in(2) {
+                    0
+                } else {
+                    self.dice.scaled(self.setup.round() / 4, 30 * self.setup.round())
+                };
+                self.after(delay, Event::AimedFault { at });
+            }
+        }
+    }
+
+    pub(super) fn aimed_fault(&mut self, at: usize) -> Step {
+        let Some(action) = self.dice.choose(&self.faults.actions) else { return Ok(()) };
+        self.reach(Sometimes::AimedFault);
+        self.inject(action, at)
+    }
+
+    pub(super) fn in_use(&self) -> Vec<usize> {
+        (0..self.machines.len()).filter(|at| self.machines[*at].is_in_use).collect()
+    }
+
+    fn inject(&mut self, action: Action, at: usize) -> Step {
+        if !self.machines[at].is_in_use {
+            return Ok(());
+        }
+        let lasts = self.dice.scaled(self.faults.outage / 16, self.faults.outage).min(self.fault_phase_end - self.now);
+        self.log(|_| format!("{}, at node {} for {} ms", action.name(), node_id(at), lasts / MS));
+        // A fault matters most while calls are in flight.
+        if self.dice.per_thousand(self.faults.bursts) {
+            self.burst(at);
+        }
+        let (boot, until) = (self.machines[at].boot, self.now + lasts);
+        match action {
+            Action::Kill => self.crash(at, Crash::Process)?,
+            Action::PowerFailure => self.announce_power_failure(at),
+            Action::Pause => self.machines[at].process.iter_mut().for_each(|process| process.paused_until = until),
+            Action::Partition => self.cut(at, &Shape::ALL, lasts),
+            Action::Isolate => self.cut(at, &[Shape::Isolated, Shape::Deaf, Shape::Mute, Shape::Halves], lasts),
+            Action::Flaky => self.network.flaky_until[at] = until,
+            Action::Block => self.block_methods(at, until),
+            Action::Replay => self.replay_requests(at, lasts),
+            Action::SlowDisk => {
+                self.machines[at].disk.lock().stall = self.dice.scaled(10 * MS, 2 * SECOND);
+                self.after(lasts, Event::DiskHealed { at });
+            }
+            Action::FullDisk => {
+                self.machines[at].disk.lock().space = self.dice.pick(&[Space::Reserve, Space::Full, Space::Full]);
+                self.after(lasts, Event::DiskHealed { at });
+            }
+            Action::Wipe
+            | Action::CorruptEntry
+            | Action::CorruptRow
+            | Action::CorruptFile
+            | Action::Stale
+            | Action::Rollback => return self.harm_disk(action, at),
+            Action::Restart => {
+                self.machines[at].enter(self.now).into_iter().for_each(|process| process.node.retire());
+                self.nudge(at);
+                self.after(5 * self.setup.round(), Event::Crash { at, boot, crash: Crash::Process });
+            }
+            Action::Add => self.add_node(None)?,
+            Action::Remove => self.operate(vec![Task::Remove(at)]),
+            Action::Replace => self.add_node(Some(at))?,
+            Action::Transfer => self.operate(vec![Task::Transfer(at)]),
+            Action::Compact => self.operate(vec![Task::Compact]),
+            Action::Backup => self.back_up_or_restore()?,
+            Action::Burst => self.burst(at),
+            Action::Idle => self.clients.idle_until = self.now + self.dice.between(0, self.setup.fault_phase / 4),
+        }
+        self.coverage.count(action.name());
+        Ok(())
+    }
+
+    fn announce_power_failure(&mut self, at: usize) {
+        let machine = &self.machines[at];
+        if machine.process.is_some() {
+            // A seal on another disk is not part of the image, so it would count a torn write.
+            let torn = CrashPoint::Torn(if self.setup.has_seal_disk { 100 } else { self.dice.index(101) });
+            machine.disk.lock().crash_point =
+                Some(self.dice.pick(&[CrashPoint::BeforeWrite, torn, CrashPoint::Torn(100)]));
+            let delay = self.dice.scaled(MS, SECOND);
+            self.after(delay, Event::Crash { at, boot: machine.boot, crash: Crash::Power });
+        }
+    }
+
+    fn cut<const N: usize>(&mut self, first: usize, shapes: &[Shape; N], lasts: u64) {
+        let mut order = self.dice.shuffled(self.in_use());
+        order.sort_by_key(|at| *at != first);
+        let cut = Cut { shape: self.dice.pick(shapes), order };
+        self.log(|_| format!("{:?} of {:?}", cut.shape, cut.order.iter().map(|at| at + 1).collect::<Vec<_>>()));
+        self.network.cuts.cut(&cut);
+        self.after(lasts, Event::Network(NetworkEvent::Heal(cut)));
+    }
+
+    /// Stops a node and damages its disk. Most seeds seldom destroy more than the cluster can recover, because nothing
+    /// happens in a cluster that waits for an operator.
+    fn harm_disk(&mut self, action: Action, at: usize) -> Step {
+        let is_survivable = self.can_spare(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
+        let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
+        // One fault could hide another on the same disk, as a lost seal hides a stale database.
+        if self.oracle.nodes[at].is_harmed || !self.machines[at].dir.exists() || !is_allowed {
+            return self.copy_directory(at);
+        }
+        self.crash(at, Crash::Process)?;
+        let earlier = matches!(action, Action::Stale | Action::Rollback)
+            .then(|| self.dice.choose(&self.machines[at].copies))
+            .flatten();
+        self.copy_directory(at)?;
+        let machine = &self.machines[at];
+        let mut corrupt = |how: Corruption| how.apply(&machine.dir, earlier.as_ref(), &mut self.dice);
+        let what = match (action, &earlier) {
+            (Action::CorruptEntry, _) => corrupt(Corruption::Entry)?,
+            (Action::CorruptRow, _) => corrupt(Corruption::Row)?,
+            (Action::CorruptFile, _) => corrupt(Corruption::File)?,
+            (Action::Stale, _) => corrupt(Corruption::Stale)?,
+            (Action::Rollback, Some(earlier)) => {
+                earlier.write_to(&machine.dir).map(|()| Some("rolled back".to_owned()))?
+            }
+            (Action::Wipe, _) => self.wipe(at).map(|()| Some("wiped".to_owned()))?,
+            _ => None,
+        };
+        if let Some(what) = what {
+            self.log(|_| format!("the disk of node {}: {what}", node_id(at)));
+            self.coverage.count(action.name());
+            self.machines[at].is_new = false;
+            self.oracle.nodes[at].harm(action);
+        }
+        Ok(())
+    }
+
+    /// Takes a snapshot of a file system, if this run may go back to one.
+    fn copy_directory(&mut self, at: usize) -> Step {
+        let machine = &mut self.machines[at];
+        let is_needed = self.faults.actions.iter().any(|action| matches!(action, Action::Stale | Action::Rollback));
+        if is_needed && machine.copies.len() < COPIES && machine.dir.exists() && !self.oracle.nodes[at].is_harmed {
+            machine.copies.push(Image::of(&machine.dir)?);
+        }
+        Ok(())
+    }
+
+    /// Ends the fault phase with fresh damage, so that the liveness phase has something to repair.
+    pub(super) fn final_faults(&mut self) -> Step {
+        for at in self.dice.shuffled(self.in_use()) {
+            let action = self.dice.pick(&[Action::Wipe, Action::CorruptEntry, Action::CorruptRow, Action::CorruptFile]);
+            if self.dice.one_in(4) {
+                self.harm_disk(action, at)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn wipe(&mut self, at: usize) -> Step {
+        self.oracle.nodes[at].harm(Action::Wipe);
+        self.machines[at].copies.clear();
+        Ok(self.machines[at].erase()?)
+    }
+}

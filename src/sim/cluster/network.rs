@@ -1,0 +1,329 @@
+//! Carries the bytes of requests and responses between nodes, as TCP does through a faulty proxy.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use memchr::memmem::Finder;
+use synod_protocol::Message;
+use synod_server::rpc::client::PEER_TIMEOUT;
+use synod_server::startup::stepped::{Link, LinkError, PeerRequest};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::coverage::Sometimes;
+use super::machine::Caller;
+use super::swarm::{Dice, MS, SECOND, Setup};
+use super::world::{Event, World, index, node_id};
+use crate::network::{self, Cut};
+
+/// The time after which TCP sends a packet again.
+const RETRANSMISSION: u64 = 200 * MS;
+/// How often a connection checks its timeout.
+const TIMEOUT_CHECK: u64 = 500 * MS;
+/// The rate of each message fault at a flaky machine, per thousand.
+const FLAKY_RATE: u64 = 300;
+/// How many packets are kept for replays, for each pair of nodes and each shape.
+const RECORDED: usize = 4;
+/// Longer multicalls count as one shape.
+const MAX_TAGS: usize = 300;
+
+/// The method of a packet, and its number of tags.
+type Shape = (u64, usize);
+
+pub(super) struct Network {
+    pub(super) cuts: network::Network,
+    /// Until when each machine's connections fail often.
+    pub(super) flaky_until: Vec<u64>,
+    filters: Vec<Filter>,
+    /// Responses whose calls have failed. From its time on, each may be taken for the response to another call.
+    late: Vec<(u64, Packet)>,
+    /// Each machine's share of the latency.
+    distances: Vec<u64>,
+    /// The requests whose senders still wait, by number.
+    exchanges: BTreeMap<u64, Exchange>,
+    next_exchange: u64,
+    /// By caller, callee and kind, and then by shape, so that rare messages are replayed as often as heartbeats.
+    recorded: BTreeMap<(usize, usize, Kind), BTreeMap<Shape, Vec<Packet>>>,
+}
+
+/// Blocks some methods between one machine and some others, while the rest passes. That keeps a protocol in the middle of
+/// a step for as long as a partition would, without its peers suspecting each other.
+struct Filter {
+    at: usize,
+    peers: Vec<usize>,
+    /// The names, as they appear between tags.
+    methods: Vec<Finder<'static>>,
+    until: u64,
+}
+
+impl Filter {
+    fn blocks(&self, Packet { route, body, .. }: &Packet) -> bool {
+        let is_between = |one, other| one == self.at && self.peers.contains(&other);
+        (is_between(route.caller, route.callee) || is_between(route.callee, route.caller))
+            && self.methods.iter().any(|method| method.find(body).is_some())
+    }
+}
+
+struct Exchange {
+    link: Link,
+    caller: usize,
+    boot: u64,
+    since: u64,
+}
+
+/// What a request and its response share.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Route {
+    caller: usize,
+    callee: usize,
+    exchange: u64,
+    /// A hash of the method's name.
+    method: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Request,
+    Response,
+}
+
+#[derive(Clone)]
+pub(super) struct Packet {
+    route: Route,
+    kind: Kind,
+    body: Rc<Vec<u8>>,
+    sent: u64,
+}
+
+pub(super) enum NetworkEvent {
+    Arrive(Packet),
+    Fail {
+        exchange: u64,
+        error: LinkError,
+    },
+    /// An idle connection was closed, and the attempt to reopen it refused.
+    PeerExited {
+        at: usize,
+        peer: usize,
+    },
+    Heal(Cut),
+    CheckTimeouts,
+}
+
+impl Network {
+    pub(super) fn new(machines: usize, setup: &Setup, dice: &mut Dice) -> Self {
+        let nearest = setup.latency / dice.pick(&[2, 20]);
+        Self {
+            cuts: network::Network::new(machines, || 0),
+            flaky_until: vec![0; machines],
+            distances: (0..machines).map(|_| dice.between(nearest, setup.latency / 2)).collect(),
+            filters: Vec::new(),
+            late: Vec::new(),
+            exchanges: BTreeMap::new(),
+            next_exchange: 0,
+            recorded: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn heal(&mut self) {
+        self.cuts = network::Network::new(self.distances.len(), || 0);
+        self.flaky_until.fill(0);
+        self.late.clear();
+    }
+}
+
+impl World {
+    pub(super) fn send_request(&mut self, caller: usize, PeerRequest { link, body, is_sent_once }: PeerRequest) {
+        let (callee, exchange, machine) = (index(link.peer()), self.network.next_exchange, &mut self.machines[caller]);
+        machine.process.iter_mut().for_each(|process| _ = process.links.insert(link.peer(), link.clone()));
+        self.network.next_exchange += 1;
+        self.network.exchanges.insert(exchange, Exchange { link, caller, boot: machine.boot, since: self.now });
+        // The first end tag is that of the method's name.
+        let method = xxh3_64(body.split(|byte| *byte == b'/').next().unwrap_or_default());
+        let route = Route { caller, callee, exchange, method };
+        let packet = Packet { route, kind: Kind::Request, body: Rc::new(body), sent: self.now };
+        if !is_sent_once {
+            self.record(&packet);
+        }
+        let is_due = |(time, late): &(u64, Packet)| {
+            *time <= self.now && (late.route.caller, late.route.callee) == (caller, callee)
+        };
+        if let Some(position) = self.network.late.iter().position(is_due) {
+            let (_, late) = self.network.late.swap_remove(position);
+            self.after(0, Event::Network(NetworkEvent::Arrive(Packet { route, ..late })));
+        }
+        if self.strikes(route, self.faults.replay) {
+            let kind = self.dice.pick(&[Kind::Request, Kind::Response]);
+            if let Some(mut old) = self.recorded(route, kind) {
+                // A proxy may return an old response in place of the real one.
+                old.route = if kind == Kind::Response { route } else { old.route };
+                self.reach_if(old.sent + 30 * SECOND < self.now, Sometimes::LateReplay);
+                self.transmit(Packet { sent: self.now, ..old });
+            }
+        }
+        self.transmit(packet);
+    }
+
+    pub(super) fn send_response(&mut self, route: Route, body: Vec<u8>) {
+        let packet = Packet { route, kind: Kind::Response, body: Rc::new(body), sent: self.now };
+        self.record(&packet);
+        self.transmit(packet);
+    }
+
+    fn record(&mut self, packet: &Packet) {
+        let Route { caller, callee, method, .. } = packet.route;
+        let shape = (method, memchr::memchr_iter(b'<', &packet.body).count().min(MAX_TAGS));
+        let kept = self.network.recorded.entry((caller, callee, packet.kind)).or_default().entry(shape).or_default();
+        if kept.len() < RECORDED {
+            return kept.push(packet.clone());
+        }
+        // Each position is overwritten eight times less often than the one before, so the packets have all ages.
+        kept[(self.dice.any().trailing_zeros() as usize / 3).min(RECORDED - 1)] = packet.clone();
+    }
+
+    fn recorded(&mut self, route: Route, kind: Kind) -> Option<Packet> {
+        let shapes = self.network.recorded.get(&(route.caller, route.callee, kind))?;
+        let is_any = self.dice.one_in(2);
+        let candidates = shapes.iter().filter(|((method, _), _)| is_any || *method == route.method);
+        let (_, packets) = self.dice.choose(&candidates.collect::<Vec<_>>())?;
+        self.dice.choose(packets)
+    }
+
+    /// Over this time, a machine receives a sample of all requests that were ever sent to it.
+    pub(super) fn replay_requests(&mut self, at: usize, lasts: u64) {
+        let links =
+            self.network.recorded.iter().filter(|((_, callee, kind), _)| (*callee, *kind) == (at, Kind::Request));
+        let packets: Vec<Packet> =
+            links.flat_map(|(_, shapes)| shapes.values()).filter_map(|kept| self.dice.choose(kept)).collect();
+        for packet in packets {
+            let delay = self.dice.between(0, lasts);
+            self.reach_if(packet.sent + 30 * SECOND < self.now, Sometimes::LateReplay);
+            self.after(delay, Event::Network(NetworkEvent::Arrive(packet)));
+        }
+    }
+
+    pub(super) fn block_methods(&mut self, at: usize, until: u64) {
+        let is_total = self.dice.one_in(2);
+        let peers: Vec<usize> = (0..self.machines.len()).filter(|_| is_total || !self.dice.one_in(3)).collect();
+        let all = Message::methods().chain(["paxos.batch", "prepare", "accept", "commit", "learn"]);
+        // Blocked heartbeats are a partition.
+        let names: Vec<&str> = all.filter(|name| !name.starts_with("bully.") && self.dice.one_in(4)).collect();
+        self.log(|_| format!("blocked to {:?}: {names:?}", peers.iter().map(|at| at + 1).collect::<Vec<_>>()));
+        let methods = names.iter().map(|name| Finder::new(&format!(">{name}<")).into_owned()).collect();
+        self.network.filters.push(Filter { at, peers, methods, until });
+    }
+
+    fn strikes(&mut self, route: Route, rate: u64) -> bool {
+        let is_flaky = [route.caller, route.callee].iter().any(|at| self.network.flaky_until[*at] > self.now);
+        self.dice.per_thousand(if is_flaky { FLAKY_RATE } else { rate })
+    }
+
+    fn latency(&mut self, from: usize, to: usize) -> u64 {
+        let most = self.network.distances[from] + self.network.distances[to];
+        self.dice.between(most * 3 / 4, most)
+    }
+
+    fn transmit(&mut self, packet: Packet) {
+        let route = packet.route;
+        let mut delay =
+            self.latency(route.caller, route.callee) + packet.body.len() as u64 * MS / self.setup.bytes_per_ms;
+        if self.strikes(route, self.faults.delay) {
+            delay += self.dice.scaled(MS, self.faults.outage / 4);
+        }
+        self.network.filters.retain(|filter| filter.until > self.now);
+        if self.network.filters.iter().any(|filter| filter.blocks(&packet)) || self.strikes(route, self.faults.loss) {
+            let error = self.dice.pick(&[LinkError::Closed, LinkError::Broken]);
+            self.fail(route, error);
+            // The bytes of a broken connection may still arrive, after later ones.
+            if !self.dice.per_thousand(self.faults.lateness) {
+                return;
+            }
+            let latest = if self.dice.one_in(2) { SECOND } else { self.fault_phase_end.saturating_sub(self.now) };
+            delay += self.dice.scaled(latest / 8 + 1, latest);
+            if packet.kind == Kind::Response {
+                return self.network.late.push((self.now + delay, packet));
+            }
+        }
+        self.after(delay, Event::Network(NetworkEvent::Arrive(packet)));
+    }
+
+    fn fail(&mut self, route: Route, error: LinkError) {
+        let delay = self.latency(route.caller, route.callee);
+        self.after(delay, Event::Network(NetworkEvent::Fail { exchange: route.exchange, error }));
+    }
+
+    /// The callee has crashed during a call.
+    pub(super) fn close_connection(&mut self, route: Route) {
+        if self.machines[route.callee].has_power {
+            self.fail(route, LinkError::Closed);
+        }
+    }
+
+    pub(super) fn announce_exit(&mut self, peer: usize) {
+        for at in 0..self.machines.len() {
+            let delay = 3 * self.latency(peer, at);
+            self.after(delay, Event::Network(NetworkEvent::PeerExited { at, peer }));
+        }
+    }
+
+    pub(super) fn on_network(&mut self, event: NetworkEvent) {
+        match event {
+            NetworkEvent::Arrive(packet) => self.arrive(packet),
+            NetworkEvent::Fail { exchange, error } => self.complete(exchange, |link| link.fail(error)),
+            NetworkEvent::PeerExited { at, peer } => {
+                let is_pending = |exchange: &Exchange| exchange.caller == at && index(exchange.link.peer()) == peer;
+                let is_noticed = self.machines[peer].process.is_none()
+                    && !self.network.cuts.is_cut(peer, at)
+                    && !self.network.exchanges.values().any(is_pending);
+                let process = self.machines[at].enter(self.now).filter(|_| is_noticed);
+                if let Some(link) = process.and_then(|process| process.links.remove(&node_id(peer))) {
+                    link.fail(LinkError::Refused);
+                    self.nudge(at);
+                }
+            }
+            NetworkEvent::Heal(cut) => self.network.cuts.heal(&cut),
+            NetworkEvent::CheckTimeouts => {
+                while let Some((&number, exchange)) = self.network.exchanges.first_key_value()
+                    && u128::from(self.now - exchange.since) > PEER_TIMEOUT.as_micros()
+                {
+                    self.reach(Sometimes::PeerTimeout);
+                    self.complete(number, |link| link.fail(LinkError::Broken));
+                }
+                self.after(TIMEOUT_CHECK, Event::Network(NetworkEvent::CheckTimeouts));
+            }
+        }
+    }
+
+    fn arrive(&mut self, packet: Packet) {
+        let route @ Route { caller, callee, exchange, .. } = packet.route;
+        let (from, to) = if packet.kind == Kind::Request { (caller, callee) } else { (callee, caller) };
+        let is_awaited = self.network.exchanges.contains_key(&exchange);
+        let machine = &self.machines[to];
+        if self.network.cuts.is_cut(from, to) || !machine.has_power {
+            if machine.has_power && !self.dice.per_thousand(self.faults.blackhole) {
+                self.fail(route, LinkError::Broken);
+            } else if is_awaited || self.is_fault_phase() && packet.kind == Kind::Request {
+                self.after(RETRANSMISSION, Event::Network(NetworkEvent::Arrive(packet)));
+            }
+            return;
+        }
+        match (&machine.process, packet.kind) {
+            (None, _) => self.fail(route, LinkError::Refused),
+            (Some(process), _) if process.paused_until > self.now => {
+                self.after(process.paused_until - self.now, Event::Network(NetworkEvent::Arrive(packet)));
+            }
+            (_, Kind::Request) => self.accept(to, Caller::Peer(route), &packet.body),
+            (_, Kind::Response) => self.complete(exchange, |link| link.respond(&packet.body)),
+        }
+    }
+
+    /// Ends an exchange, if its caller still waits, and sends the connection's next request.
+    fn complete(&mut self, exchange: u64, end: impl FnOnce(&Link)) {
+        let Some(Exchange { link, caller, boot, .. }) = self.network.exchanges.remove(&exchange) else { return };
+        if self.machines[caller].runs(boot) {
+            self.machines[caller].enter(self.now);
+            end(&link);
+            link.next_request().into_iter().for_each(|request| self.send_request(caller, request));
+            self.nudge(caller);
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Ends a run at a fault that no node can detect. The guide's chapter `guarantees` lists these under "Assumptions and
+//! limits". The faults are injected freely; a run ends only once a node has really missed one.
+
+use synod_protocol::host::Sender;
+
+use super::{Health, View, rule, strong};
+use crate::check::ensure;
+use crate::cluster::coverage::Sometimes;
+use crate::cluster::swarm::MS;
+use crate::cluster::world::{Step, Stop, World, index, node_id};
+
+/// How long a node listens for former peers if it is empty, and if it is the only member; less the ticks of a late turn.
+const EMPTY_LISTENS: u64 = 940 * MS;
+const SOLE_MEMBER_LISTENS: u64 = 240 * MS;
+
+impl World {
+    /// A rolled-back node has reached a peer that never saw its later state.
+    pub(super) fn assume_witness(&self, at: usize, sender: &Sender) -> Step {
+        let (Some(host), Some(identity)) = (self.machines[at].host(), &sender.identity) else { return Ok(()) };
+        let is_stale = self.oracle.nodes[index(sender.from)].stale_boots.contains(&identity.life);
+        let (life, seen) =
+            (identity.life, host.recovery().memory().heard.get(&sender.from).copied().unwrap_or_default());
+        let has_seen_later =
+            !life.accounts_for(seen.life) || life.incarnation == seen.life.incarnation && seen.progress > life.progress;
+        if is_stale && !has_seen_later { Err(Stop::Undetectable(Sometimes::UnwitnessedRollback)) } else { Ok(()) }
+    }
+
+    /// A node goes on without the state that it once had, because no peer that knows better has reached it.
+    pub(super) fn assume_contact(&self, at: usize, before: &View, view: &View) -> Step {
+        let (Some(host), node) = (self.machines[at].host(), &self.oracle.nodes[at]) else { return Ok(()) };
+        let log = strong(host).log();
+        let is_alone = log.members().iter().eq([host.id()]);
+        let has_listened = |time| {
+            ensure(!is_alone || self.now - node.started >= time, rule::LISTENS, || {
+                format!("node {} votes {} ms after its start", host.id(), (self.now - node.started) / MS)
+            })
+        };
+        if node.is_rolled_back && is_alone && log.votes() {
+            has_listened(if view.rank.1 > 0 { SOLE_MEMBER_LISTENS } else { 0 })?;
+            return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
+        }
+        let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);
+        let was_empty = |other| self.oracle.nodes[index(other)].was_empty_since(node.started);
+        let knows_of_data = host.recovery().memory().cluster.is_used;
+        let bootstraps = has_lost(before) && !has_lost(view) && !knows_of_data && host.members().iter().all(was_empty);
+        let is_second =
+            self.oracle.has_lost_data || node.was_wiped && (is_alone || *host.members() != self.oracle.initial);
+        if bootstraps && is_second && node.reached_by.iter().all(|peer| was_empty(node_id(*peer))) {
+            has_listened(EMPTY_LISTENS)?;
+            return Err(Stop::Undetectable(Sometimes::SecondBootstrap));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,372 @@
+//! Checks the safety invariants after each turn of a driver, when all its saves are on disk. The oracle sees every
+//! node's state, the messages that it receives and the records that it writes.
+
+mod assumptions;
+mod calls;
+mod ledger;
+pub(super) mod rule;
+mod transitions;
+mod view;
+mod votes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::log::entries::Command;
+use synod_protocol::log::state::Record as LogRecord;
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::{BootId, Part};
+use synod_protocol::types::{Ballot, Instance, Value};
+use synod_protocol::{Message, Record, log, paxos};
+
+pub(super) use self::calls::CallId;
+use self::calls::Calls;
+use self::ledger::Ledger;
+pub(super) use self::view::{Health, View, strong};
+use self::votes::Votes;
+use super::coverage::Sometimes;
+use super::liveness::WithGaps;
+use super::nemesis::Action;
+use super::world::{Step, World, index, node_id};
+use crate::check::{NodeIdentity, Verdict, ensure};
+
+/// What is known of one cluster. A restore begins another.
+pub(super) struct Oracle {
+    pub(super) generation: u64,
+    pub(super) initial: Members,
+    pub(super) nodes: Vec<Observed>,
+    /// Begins with the first client data. Until then a cluster may bootstrap again.
+    pub(super) ledger: Option<Ledger>,
+    pub(super) calls: Calls,
+    pub(super) has_held_data: bool,
+    /// Whether a node with client data has lost all of it.
+    has_lost_data: bool,
+    epochs: BTreeSet<Ballot>,
+    chosen: BTreeMap<Instance, Value>,
+    /// How often a node that has lost state has started, or has lost state again.
+    pub(super) renewals: u64,
+}
+
+/// What is known of one node, across its restarts.
+#[derive(Default)]
+pub(super) struct Observed {
+    pub(super) view: View,
+    /// Whether its disk has damage that no start has seen yet.
+    pub(super) is_harmed: bool,
+    pub(super) last_harm: Option<Action>,
+    /// The nodes whose messages have reached its present process.
+    reached_by: BTreeSet<usize>,
+    was_wiped: bool,
+    /// Whether its directory was rolled back, and it does not know that yet.
+    pub(super) is_rolled_back: bool,
+    stale_boots: Vec<BootId>,
+    /// How often it has loaded its state from its disk or from a peer's snapshot.
+    pub(super) loads: u64,
+    pub(super) last_heard: Option<usize>,
+    /// The hashes of the entries that it has written, by log index.
+    pub(super) hashes: BTreeMap<u64, u64>,
+    started: u64,
+    /// When it last got its first client data.
+    filled: u64,
+    votes: Votes,
+    /// The highest promise and log that it has ever had on disk.
+    highest: (Option<Ballot>, (Option<Ballot>, u64)),
+    /// The Paxos ballots for which it was asked to vote.
+    asked: BTreeSet<(Instance, Ballot)>,
+    /// Its last state as a voter, unless it has lost that.
+    last_vote: Option<View>,
+    /// What it must recover before it votes: the commit index and the newest epoch at its loss, and the chosen values.
+    owed_log: Option<(u64, Option<Ballot>)>,
+    owed_values: Option<Vec<Instance>>,
+}
+
+impl Oracle {
+    pub(super) fn new(machines: usize, members: usize, generation: u64) -> Self {
+        Self {
+            generation,
+            initial: Members::new((0..members).map(node_id)).expect("a cluster has a member"),
+            nodes: (0..machines).map(|_| Observed::default()).collect(),
+            ledger: None,
+            calls: Calls::default(),
+            has_held_data: false,
+            has_lost_data: false,
+            epochs: BTreeSet::new(),
+            chosen: BTreeMap::new(),
+            renewals: 0,
+        }
+    }
+
+    /// Whether every initial member has run, and the cluster has committed client data.
+    pub(super) fn is_established(&self) -> bool {
+        self.ledger.is_some() && self.initial.iter().all(|node| self.nodes[index(node)].loads > 0)
+    }
+
+    pub(super) fn committed(&self) -> u64 {
+        self.ledger.as_ref().map_or(0, Ledger::committed)
+    }
+
+    /// The committed members.
+    pub(super) fn members(&self) -> &Members {
+        self.ledger.as_ref().map_or(&self.initial, |ledger| &ledger.members)
+    }
+
+    /// The committed sets of acceptors: two during a handoff.
+    pub(super) fn acceptors(&self) -> Vec<Members> {
+        let view = self.ledger.as_ref().and_then(|ledger| ledger.state_at(ledger.committed())?.acceptors().view());
+        view.map_or_else(|| vec![self.initial.clone()], |view| view.acceptors.sets().cloned().collect())
+    }
+
+    /// A vote that arrives was requested, and is on its sender's disk.
+    fn check_message(&mut self, at: usize, from: usize, message: &Message) -> Verdict {
+        let (promised, rank) = self.nodes[from].highest;
+        let is_durable = match message {
+            Message::Log(log::Message::Promise { epoch, .. }) => promised >= Some(*epoch),
+            Message::Log(log::Message::Accepted { epoch, length: Some(length) }) => rank >= (Some(*epoch), *length),
+            Message::Paxos(message) => return self.check_paxos_message(at, from, message),
+            _ => true,
+        };
+        ensure(is_durable, rule::SAVED_FIRST, || {
+            format!("node {} sent {message:?} with {rank:?} on disk", node_id(from))
+        })
+    }
+
+    fn check_paxos_message(&mut self, at: usize, from: usize, message: &paxos::Message) -> Verdict {
+        use paxos::Message::{Accept, Accepted, Batch, Prepare, Promise};
+        match message {
+            Batch(batch) => batch.0.iter().try_for_each(|message| self.check_paxos_message(at, from, message))?,
+            Prepare { instance, ballot } | Accept { instance, ballot, .. } => {
+                self.nodes[at].asked.insert((instance.clone(), *ballot));
+            }
+            Promise { instance, ballot, .. } | Accepted { instance, ballot } => {
+                ensure(self.nodes[from].asked.contains(&(instance.clone(), *ballot)), rule::CURRENT_VOTES, || {
+                    format!("node {} counts a vote for {ballot} that node {} never cast", node_id(at), node_id(from))
+                })?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A voter has what it had before, or, after a loss, all that was chosen until then.
+    fn check_voter(&mut self, host: &Host, view: &View) -> Verdict {
+        let (id, committed, newest) = (host.id(), self.committed(), self.epochs.last().copied());
+        let node = &mut self.nodes[index(id)];
+        if matches!(view.health, Health::Empty | Health::Recovering) {
+            node.last_vote = None;
+            node.owed_log.get_or_insert((committed, newest));
+        }
+        if view.health != Health::Voting || node.is_rolled_back {
+            return Ok(());
+        }
+        if let Some(last) = node.last_vote.replace(*view).filter(|last| last.incarnation == view.incarnation) {
+            // A snapshot of a later epoch proves that the entries after it were never chosen.
+            let is_superseded = view.snapshot > last.snapshot && view.snapshot == view.rank.1;
+            ensure(view.promised >= last.promised && (view.rank >= last.rank || is_superseded), rule::KEPT, || {
+                format!("node {id} goes from ({last}) to ({view})")
+            })?;
+        }
+        let (Some((slot, epoch)), Some(ledger)) = (node.owed_log.take(), &self.ledger) else { return Ok(()) };
+        ensure(ledger.is_in(strong(host).log().memory(), slot) && view.promised >= epoch, rule::VOTES_AGAIN, || {
+            format!("node {id} lost its state after entry {slot} and epoch {epoch:?}, but votes with: {view}")
+        })
+    }
+
+    fn check_acceptor(&mut self, host: &Host, view: &View) -> Verdict {
+        let owed = &mut self.nodes[index(host.id())].owed_values;
+        if host.recovery().is_forgotten(Part::Single) {
+            owed.get_or_insert_with(|| self.chosen.keys().cloned().collect());
+            return Ok(());
+        }
+        for instance in owed.take().into_iter().flatten().filter(|_| host.decides() && !view.is_in_handoff) {
+            let held = host.paxos().state(&instance).and_then(|state| state.decided.or(state.accepted));
+            ensure(held.as_ref().map(|(_, value)| value) == self.chosen.get(&instance), rule::VOTES_AGAIN, || {
+                format!("node {} is an acceptor again without the value of {instance}", host.id())
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl Observed {
+    pub(super) fn harm(&mut self, fault: Action) {
+        (self.is_harmed, self.last_harm) = (true, Some(fault));
+        self.was_wiped |= fault == Action::Wipe;
+        self.is_rolled_back = fault == Action::Rollback || self.is_rolled_back && fault != Action::Wipe;
+    }
+
+    pub(super) fn is_intact(&self) -> bool {
+        !self.is_harmed && !self.is_rolled_back && self.view.health == Health::Voting && self.view.is_acceptor_intact
+    }
+
+    const fn was_empty_since(&self, time: u64) -> bool {
+        !self.view.has_data || self.filled > time
+    }
+}
+
+impl World {
+    pub(super) fn observe_start(&mut self, at: usize) -> Step {
+        let (Some(host), node) = (self.machines[at].host(), &mut self.oracle.nodes[at]) else { return Ok(()) };
+        let (log, view) = (strong(host).log().memory(), View::of(host));
+        if node.is_harmed && node.last_harm == Some(Action::CorruptEntry) && node.view.health == Health::Voting {
+            let lost = log.corrupt_slots().count();
+            ensure(lost <= 2, rule::SALVAGED, || format!("node {} has lost {lost} entries", host.id()))?;
+        }
+        // A seal on another disk must reveal the rollback at once, so it excuses nothing.
+        node.is_rolled_back &= !self.setup.has_seal_disk;
+        node.reached_by.clear();
+        node.stale_boots.extend(node.is_rolled_back.then_some(host.identity().life));
+        (node.is_harmed, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
+        (node.view.incarnation, node.owed_log, node.owed_values) = (view.incarnation, None, None);
+        self.oracle.renewals += u64::from(view.incarnation > 0);
+        self.observe(at, view, true)
+    }
+
+    pub(super) fn observe_crash(&mut self, at: usize) {
+        let view = &mut self.oracle.nodes[at].view;
+        (view.leads, view.campaigns, view.is_fetching) = (None, None, false);
+        self.note_abstract_state();
+    }
+
+    pub(super) fn observe_messages(&mut self, at: usize, received: &[(Sender, Message)]) -> Step {
+        let generation = Some(self.oracle.generation);
+        for (sender, message) in received.iter().filter(|(sender, _)| sender.generation == generation) {
+            let (from, incarnation) = (sender.from, sender.identity.as_ref().map_or(0, |it| it.life.incarnation));
+            self.log(|_| format!("{from} -> {}: {:.400}", node_id(at), format!("{message:?}")));
+            self.assume_witness(at, sender)?;
+            self.oracle.check_message(at, index(from), message)?;
+            let node = &mut self.oracle.nodes[at];
+            node.reached_by.insert(index(from));
+            node.votes.receive(from, incarnation, message);
+            if matches!(message, Message::Log(_) | Message::Recovery(_)) {
+                node.last_heard = Some(index(from));
+            }
+            if matches!(message, Message::Log(log::Message::Lead { .. })) {
+                self.enter_state(at, Sometimes::LeadershipTransfer);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn observe_turn(&mut self, at: usize, has_received: bool) -> Step {
+        let machine = &self.machines[at];
+        let Some(host) = machine.host() else { return Ok(()) };
+        let (records, has_reloaded) = {
+            let mut disk = machine.disk.lock();
+            (mem::take(&mut disk.written), mem::take(&mut disk.has_refused_write))
+        };
+        let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
+        node.loads += u64::from(has_reloaded);
+        self.oracle.renewals += u64::from(has_reloaded || view.incarnation != node.view.incarnation);
+        if has_received {
+            node.votes.check_held(host)?;
+        }
+        if node.is_rolled_back && view.incarnation != node.view.incarnation {
+            node.is_rolled_back = false;
+            self.reach(Sometimes::RollbackDetected);
+        }
+        self.reach_if(has_reloaded, Sometimes::SaveFailed);
+        self.observe(at, view, false)?;
+        records.iter().try_for_each(|record| self.observe_record(at, record))?;
+        let machine = &self.machines[at];
+        if let (Some(host), Some(ledger)) = (machine.host(), &mut self.oracle.ledger) {
+            let who =
+                NodeIdentity { node: host.id(), starts: self.oracle.nodes[at].loads, generation: 0, incarnation: 0 };
+            ledger.expiry.stepped(who, strong(host), machine.local_time(self.now).as_millis() as u64)?;
+        }
+        Ok(())
+    }
+
+    fn observe_record(&mut self, at: usize, record: &Record) -> Verdict {
+        let (after, entries) = match record {
+            Record::Decide { instance, value, .. } | Record::Archive { instance, value, .. } => {
+                let first = self.oracle.chosen.insert(instance.clone(), value.clone());
+                self.reach_if(first.is_none(), Sometimes::Decided);
+                return ensure(first.is_none_or(|first| first == *value), rule::ONE_VALUE, || {
+                    format!("node {} learns a second value of {instance}", node_id(at))
+                });
+            }
+            Record::Log(
+                LogRecord::Install { snapshot, entries, .. }
+                | LogRecord::Restore { snapshot: Some(snapshot), entries, .. },
+            ) => {
+                self.oracle.nodes[at].loads += 1;
+                self.reach(Sometimes::SnapshotInstalled);
+                (snapshot.slot, entries)
+            }
+            Record::Log(
+                LogRecord::Append { after, entries }
+                | LogRecord::Sync { after, entries, .. }
+                | LogRecord::Restore { after, entries, .. },
+            ) => (*after, entries),
+            _ => return Ok(()),
+        };
+        let (committed, mut replaces) = (self.oracle.committed(), false);
+        for (slot, entry) in (after + 1..).zip(entries) {
+            replaces |= self.oracle.nodes[at].hashes.insert(slot, entry.hash).is_some_and(|old| old != entry.hash);
+            self.oracle.calls.append(entry, slot, committed)?;
+        }
+        if replaces {
+            self.enter_state(at, Sometimes::Truncated);
+        }
+        Ok(())
+    }
+
+    fn observe(&mut self, at: usize, view: View, is_start: bool) -> Step {
+        let before = self.oracle.nodes[at].view;
+        self.assume_contact(at, if is_start { &view } else { &before }, &view)?;
+        if view == before && !is_start {
+            return Ok(());
+        }
+        self.log(|_| format!("node {}: {view}", node_id(at)));
+        let (Some(host), oracle) = (self.machines[at].host(), &mut self.oracle) else { return Ok(()) };
+        let node = &mut oracle.nodes[at];
+        node.view = view;
+        node.highest = (node.highest.0.max(view.promised), node.highest.1.max(view.rank));
+        node.filled = if before.has_data { node.filled } else { self.now };
+        oracle.has_held_data |= view.has_data;
+        oracle.has_lost_data |= before.has_data && !view.has_data;
+        strong(host).check_invariants();
+        if let Some(epoch) = view.leads {
+            if before.leads.or(before.campaigns) == view.leads && view.committed > before.committed.max(view.snapshot) {
+                node.votes.check_commit(host, epoch)?;
+            }
+            let is_first = oracle.ledger.is_none() || oracle.epochs.insert(epoch) || before.leads == view.leads;
+            ensure(is_first, rule::ONE_LEADER, || format!("epoch {epoch} starts for the second time"))?;
+        }
+        self.check_log(at, &view)?;
+        if let Some(host) = self.machines[at].host() {
+            self.oracle.check_voter(host, &view)?;
+            self.oracle.check_acceptor(host, &view)?;
+        }
+        self.note_transitions(at, &before, &view);
+        Ok(())
+    }
+
+    /// Compares a node's committed entries and its state with the ledger, and adds what it is the first to commit.
+    fn check_log(&mut self, at: usize, view: &View) -> Verdict {
+        let (Some(host), oracle) = (self.machines[at].host(), &mut self.oracle) else { return Ok(()) };
+        let (id, log, members) = (host.id(), strong(host).log().memory(), oracle.members().clone());
+        let has_data = |slot| {
+            log.entries.get(slot).is_none_or(|entry| matches!(entry.command, Command::Service(_) | Command::Members(_)))
+        };
+        if oracle.ledger.is_none() && view.snapshot == 0 && !(1..=view.committed).any(has_data) {
+            return Ok(());
+        }
+        let ledger = oracle.ledger.get_or_insert_with(|| Ledger::new(log, &oracle.initial));
+        let common = view.committed.min(ledger.committed());
+        ensure(ledger.is_in(log, common), rule::ONE_CHOSEN, || {
+            format!("node {id} commits another log up to {common}")
+        })?;
+        for entry in (ledger.committed() + 1..=view.committed).map_while(|slot| log.entries.get(slot)) {
+            ledger.commit(entry, self.now, &mut oracle.calls, &mut self.coverage)?;
+        }
+        let is_equal =
+            ledger.state_at(view.applied).is_none_or(|it| it.state_hash() == strong(host).services().state_hash());
+        ensure(is_equal, rule::STATE, || format!("node {id} has another state at index {}", view.applied))?;
+        if ledger.members != members {
+            self.note_new_members();
+        }
+        Ok(())
+    }
+}

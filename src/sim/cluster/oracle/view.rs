@@ -1,0 +1,109 @@
+//! A summary of a node's state, by which the oracle notices changes.
+
+use std::fmt;
+
+use synod_protocol::host::Host;
+use synod_protocol::recovery::state::Part;
+use synod_protocol::strong::Strong;
+use synod_protocol::types::Ballot;
+
+/// The stage of a node's log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Health {
+    /// It does not know yet whether its cluster is new.
+    #[default]
+    Empty,
+    /// It has lost state, and waits for responses.
+    Recovering,
+    /// It fetches the log that the responses named.
+    Restoring,
+    /// It has corrupt entries.
+    Gaps,
+    Voting,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct View {
+    pub(crate) health: Health,
+    pub(crate) is_acceptor_intact: bool,
+    pub(super) incarnation: u64,
+    pub(super) promised: Option<Ballot>,
+    /// The accepted epoch, and the length of the log on disk.
+    pub(super) rank: (Option<Ballot>, u64),
+    pub(super) committed: u64,
+    pub(crate) applied: u64,
+    pub(super) snapshot: u64,
+    pub(crate) leads: Option<Ballot>,
+    pub(super) campaigns: Option<Ballot>,
+    pub(super) is_member: bool,
+    pub(super) is_fetching: bool,
+    pub(super) is_changing: bool,
+    pub(super) is_in_handoff: bool,
+    pub(super) has_responses: bool,
+    /// Whether it holds client data, a membership change or a trace of corruption.
+    pub(super) has_data: bool,
+}
+
+pub(crate) const fn strong(host: &Host) -> &Strong {
+    host.strong().expect("every assembled node has a log")
+}
+
+impl View {
+    pub(super) fn of(host: &Host) -> Self {
+        let (log, recovery) = (strong(host).log(), host.recovery());
+        let durable = log.memory();
+        let health = match () {
+            () if recovery.is_blank() => Health::Empty,
+            () if recovery.is_forgotten(Part::Log) => Health::Recovering,
+            () if !durable.proven => Health::Restoring,
+            () if !durable.gaps.is_empty() => Health::Gaps,
+            () => Health::Voting,
+        };
+        Self {
+            health,
+            is_acceptor_intact: !recovery.is_forgotten(Part::Single) && !recovery.is_forgotten(Part::Register),
+            incarnation: host.identity().life.incarnation,
+            promised: durable.promised,
+            rank: (durable.accepted, log.handed_out()),
+            committed: durable.committed,
+            applied: strong(host).applied(),
+            snapshot: durable.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot),
+            leads: log.leads(),
+            campaigns: log.campaigns(),
+            is_member: strong(host).is_member(),
+            is_fetching: log.is_fetching(),
+            is_changing: durable.is_changing(),
+            is_in_handoff: host.acceptors().previous.is_some(),
+            has_responses: recovery.logs().next().is_some(),
+            has_data: !log.is_unused() || host.has_accepted() || !recovery.memory().damages.is_empty(),
+        }
+    }
+
+    fn flags(&self) -> [(bool, &'static str); 8] {
+        [
+            (self.leads.is_some(), "leader"),
+            (self.campaigns.is_some(), "candidate"),
+            (!self.is_member, "not a member"),
+            (self.is_fetching, "fetching"),
+            (self.is_changing, "changing members"),
+            (self.is_in_handoff, "in a handoff"),
+            (self.has_responses, "has responses"),
+            (!self.is_acceptor_intact, "acceptor recovering"),
+        ]
+    }
+
+    /// The node's part of an abstract state: everything but the numbers.
+    pub(super) fn class(&self) -> u16 {
+        self.flags().iter().fold(self.health as u16, |class, (is_set, _)| class << 1 | u16::from(*is_set))
+    }
+}
+
+impl fmt::Display for View {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { health, incarnation, promised, rank: (accepted, length), committed, snapshot, .. } = self;
+        let [promised, accepted] = [promised, accepted].map(|epoch| crate::check::shown(*epoch));
+        write!(f, "{health:?}, incarnation {incarnation:x}, promised {promised}, accepted {accepted}, ")?;
+        write!(f, "length {length}, committed {committed}, snapshot {snapshot}")?;
+        self.flags().iter().filter(|(is_set, _)| *is_set).try_for_each(|(_, name)| write!(f, ", {name}"))
+    }
+}

@@ -1,0 +1,193 @@
+//! The parameters that each seed draws for itself (Groce et al., "Swarm Testing", 2012). Times are in microseconds.
+
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{Rng, RngExt, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use synod_protocol::strong::{self, Snapshots};
+use synod_protocol::{log, paxos};
+
+use super::clients::Task;
+use super::coverage::Sometimes;
+use super::nemesis::Action;
+
+pub(super) const MS: u64 = 1000;
+pub(super) const SECOND: u64 = 1000 * MS;
+
+/// The random generator of a run.
+pub(super) struct Dice(Pcg64Mcg);
+
+/// The cluster, its hardware and its load.
+#[derive(Debug)]
+pub(super) struct Setup {
+    pub(super) members: usize,
+    /// Whether the first start has `--new`.
+    pub(super) is_new: bool,
+    /// Whether the seals are on another disk.
+    pub(super) has_seal_disk: bool,
+    pub(super) fault_phase: u64,
+    /// The longest one-way delay of a healthy link.
+    pub(super) latency: u64,
+    pub(super) bytes_per_ms: u64,
+    /// The longest sync of a healthy disk.
+    pub(super) sync: u64,
+    pub(super) strong: strong::Options,
+    pub(super) paxos: paxos::Options,
+    pub(super) clients: usize,
+    /// The longest pause between the calls of a client.
+    pub(super) think: u64,
+    pub(super) value_bytes: u64,
+    pub(super) workload: Vec<Task>,
+}
+
+/// The faults of a run. Rates are per thousand.
+#[derive(Debug, Default)]
+pub(super) struct FaultMix {
+    /// An action is as likely as its share of this list.
+    pub(super) actions: Vec<Action>,
+    /// The mean time between random actions.
+    pub(super) interval: u64,
+    /// The longest time for which a fault lasts.
+    pub(super) outage: u64,
+    /// The states at which actions are aimed.
+    pub(super) targets: Vec<Sometimes>,
+    pub(super) loss: u64,
+    pub(super) delay: u64,
+    pub(super) replay: u64,
+    /// How often a lost packet arrives after all.
+    pub(super) lateness: u64,
+    /// How often a cut link holds a packet back; otherwise it resets the connection.
+    pub(super) blackhole: u64,
+    /// How often a fault comes with a burst of calls.
+    pub(super) bursts: u64,
+    /// How often a restart changes the node's options.
+    pub(super) reconfiguration: u64,
+    /// How often a disk fault may leave too few intact nodes for a recovery.
+    pub(super) recklessness: u64,
+}
+
+impl Setup {
+    pub(super) fn draw(dice: &mut Dice) -> Self {
+        let slowest = |dice: &mut Dice, most| if dice.one_in(8) { most } else { dice.pick(&[5 * MS, 25 * MS]) };
+        let (latency, sync) = (slowest(dice, 250 * MS), slowest(dice, 500 * MS));
+        let (latency, sync) = (dice.scaled(latency / 50, latency), dice.scaled(sync / 50, sync));
+        let value_bytes = if dice.one_in(30) { 1_000_000 } else { dice.scaled(1, 4000) };
+        let mut strong = strong::Options::default().for_service();
+        if !dice.one_in(4) {
+            strong.log = log::Options {
+                batch_entries: dice.scaled(1, 64) as usize,
+                batch_bytes: dice.scaled(200, 50_000) as usize,
+                window: dice.between(1, 3) as u32,
+                thrifty: dice.one_in(2),
+                ..strong.log
+            };
+        }
+        if !dice.one_in(3) {
+            strong.snapshots = Snapshots { entries: dice.scaled(4, 300), bytes: dice.scaled(2000, 4 << 20) as usize };
+            strong.log.tail = dice.scaled(1, 30) - 1;
+        }
+        // Slow clusters need longer to do as much.
+        let fault_phase = dice.scaled(3 * SECOND, 11 * SECOND) + 60 * (latency + sync);
+        let fault_phase = if dice.one_in(80) { fault_phase + dice.between(30, 150) * SECOND } else { fault_phase };
+        let (clients, calls) = (dice.between(2, 6), dice.scaled(40, if value_bytes > 4000 { 100 } else { 600 }));
+        let mut workload = dice.mix(&Task::WORKLOAD, 2);
+        workload.extend([Task::Put, Task::Put, Task::Get, Task::Txn, Task::Txn]);
+        Self {
+            members: dice.pick(&[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 5, 5, 6, 7]),
+            is_new: dice.one_in(2),
+            has_seal_disk: dice.one_in(5),
+            fault_phase,
+            latency,
+            bytes_per_ms: dice.scaled(if value_bytes > 4000 { 10_000 } else { 1000 }, 1_000_000),
+            sync,
+            strong,
+            paxos: paxos::Options { fast: !dice.one_in(4), ..paxos::Options::default().for_service() },
+            clients: clients as usize,
+            think: 2 * fault_phase * clients / calls,
+            value_bytes,
+            workload,
+        }
+    }
+
+    /// The time of one exchange between healthy nodes.
+    pub(super) const fn round(&self) -> u64 {
+        2 * (self.latency + self.sync) + self.value_bytes * MS / self.bytes_per_ms
+    }
+}
+
+impl FaultMix {
+    pub(super) fn draw(dice: &mut Dice, setup: &Setup) -> Self {
+        let mut rate = |most| if dice.one_in(3) { dice.scaled(1, most) } else { 0 };
+        let (loss, delay, replay) = (rate(200), rate(100), rate(300));
+        let share = dice.between(3, 9);
+        let mut actions = dice.mix(Action::ALL, share);
+        for family in [Action::STATE_LOSS, Action::DELAY, Action::CHANGE] {
+            actions.extend(std::iter::repeat_n(dice.pick(&family), dice.index(6)));
+        }
+        Self {
+            actions,
+            interval: setup.fault_phase / dice.scaled(6, 47),
+            outage: dice.scaled(200 * MS, setup.fault_phase / 2) + 10 * setup.round(),
+            targets: dice.mix(&Sometimes::TARGETS, 3),
+            loss,
+            delay,
+            replay,
+            lateness: dice.pick(&[0, 300, 1000]),
+            bursts: if setup.value_bytes > 4000 { 0 } else { dice.pick(&[0, 0, 100, 400]) },
+            blackhole: dice.pick(&[0, 0, 700, 1000]),
+            reconfiguration: dice.pick(&[0, 300, 1000]),
+            recklessness: dice.pick(&[0, 0, 20, 50, 200, 1000]),
+        }
+    }
+}
+
+impl Dice {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(Pcg64Mcg::seed_from_u64(seed))
+    }
+
+    pub(super) fn any(&mut self) -> u64 {
+        self.0.next_u64()
+    }
+
+    /// Both bounds are inclusive.
+    pub(super) fn between(&mut self, low: u64, high: u64) -> u64 {
+        self.0.random_range(low..=high.max(low))
+    }
+
+    /// Like [`Self::between`], but each order of magnitude is equally likely. `low` must be positive.
+    pub(super) fn scaled(&mut self, low: u64, high: u64) -> u64 {
+        let low = low << self.between(0, (high / low).max(1).ilog2().into());
+        self.between(low, high.min(2 * low - 1))
+    }
+
+    pub(super) fn index(&mut self, length: usize) -> usize {
+        self.between(0, (length as u64).saturating_sub(1)) as usize
+    }
+
+    pub(super) fn one_in(&mut self, many: u64) -> bool {
+        self.between(1, many) == 1
+    }
+
+    pub(super) fn per_thousand(&mut self, rate: u64) -> bool {
+        rate > 0 && self.between(1, 1000) <= rate
+    }
+
+    pub(super) fn pick<T: Copy, const N: usize>(&mut self, choices: &[T; N]) -> T {
+        choices[self.index(N)]
+    }
+
+    pub(super) fn choose<T: Clone>(&mut self, choices: &[T]) -> Option<T> {
+        choices.choose(&mut self.0).cloned()
+    }
+
+    pub(super) fn shuffled<T>(&mut self, mut items: Vec<T>) -> Vec<T> {
+        items.shuffle(&mut self.0);
+        items
+    }
+
+    /// About one in `share` of the choices, each repeated by a random weight.
+    fn mix<T: Copy>(&mut self, choices: &[T], share: u64) -> Vec<T> {
+        let mut weight = || if self.one_in(share) { self.scaled(1, 5) as usize } else { 0 };
+        choices.iter().flat_map(|choice| std::iter::repeat_n(*choice, weight())).collect()
+    }
+}
