@@ -354,6 +354,13 @@ impl Log {
         self.fetching = Some(fetching);
     }
 
+    /// Whether a repair has received a part of what it needs, for observers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_partial_repair(&self) -> bool {
+        self.fetching.iter().chain(&self.suspended).any(|fetching| fetching.is_repair() && fetching.has_progress())
+    }
+
     /// Interrupts the running fetch, and keeps what it has received.
     pub(super) fn suspend_fetch(&mut self) {
         if let Some(fetching) = self.fetching.take().filter(Fetching::has_progress) {

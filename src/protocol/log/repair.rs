@@ -168,11 +168,13 @@ impl Log {
     }
 
     /// The others have accepted nothing, but this node has entries: so it had accepted their epoch. The record must say
-    /// so, because the next start would take a log with a lower accepted epoch than its entries for damaged.
+    /// so, because the next start would take a log with a lower accepted epoch than its entries for corrupt. It also
+    /// drops any gaps, whose entries cannot have been chosen.
     fn accept_own(&mut self, out: &mut Out) {
         let (snapshot, after, entries) = (None, self.durable.length(), Vec::new());
         let last = self.durable.entries.get(after).map(|entry| entry.epoch);
-        if let Some(accepted) = last.filter(|epoch| Some(*epoch) > self.durable.accepted) {
+        if last > self.durable.accepted || !self.durable.gaps.is_empty() {
+            let accepted = last.max(self.durable.accepted).unwrap_or(Ballot { round: 0, node: self.id });
             self.save(Record::Restore { accepted, snapshot, after, entries }, out);
         }
     }

@@ -72,6 +72,19 @@ fn a_corrupt_entry_without_a_copy_is_given_up() {
 }
 
 #[test]
+fn a_corrupt_first_entry_without_a_copy_is_given_up() {
+    let mut cluster = HostCluster::empty(1);
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(log::Message::Accept { .. })));
+    [1, 2].into_iter().for_each(|id| cluster.boot_as(true, id, &[1, 2]));
+    cluster.until("first entry", |cluster| length(cluster, 2) == 1);
+    cluster.stop(&[2]);
+    cluster.corrupt(2, 1..=1);
+    cluster.adapter.is_lost = None;
+    cluster.boot(2, &[1, 2]);
+    assert!(cluster.put(1, "new"));
+}
+
+#[test]
 fn a_corrupt_entry_is_kept_while_too_few_members_respond() {
     let (mut cluster, leader) = with_unreplicated_entry(&[1, 2, 3]);
     let end = length(&cluster, leader);

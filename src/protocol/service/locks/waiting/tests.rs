@@ -109,7 +109,7 @@ fn nothing_waits_longer_than_a_lock_may_be_held() {
 
 #[test]
 fn a_node_that_lacks_a_leased_item_does_not_report_an_empty_queue() {
-    let id = crate::types::NodeId::new(1).unwrap();
+    let id = NodeId::new(1).unwrap();
     let options = crate::host::Options { strong: Some(Default::default()), ..Default::default() };
     let host = Host::new(id, crate::quorum::Members::new([id]).unwrap(), options, Default::default(), 1);
     let node_info = NodeInfo { id, process: 1, address: ([127, 0, 0, 1], 1).into(), lab: false };
