@@ -90,6 +90,18 @@ impl Sometimes {
         Self::Snapshot,
     ];
 
+    /// The methods without which a node stays in this state.
+    pub(super) const fn awaited(self) -> &'static [&'static str] {
+        match self {
+            Self::Campaign | Self::LeadershipTransfer => &["log.promise"],
+            Self::Elected | Self::Changing | Self::Truncated => &["log.accept", "log.accepted"],
+            Self::Handoff => &["log.copied", "recovery.told"],
+            Self::Recovering | Self::RecoveryAnswered => &["recovery.inquire", "recovery.told"],
+            Self::Repairing | Self::Fetching => &["log.fetch", "log.fetched"],
+            _ => &[],
+        }
+    }
+
     pub(super) const fn name(self) -> &'static str {
         Self::NAMES[self as usize]
     }

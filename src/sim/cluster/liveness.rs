@@ -15,7 +15,7 @@ use super::clients::Task;
 use super::coverage::Sometimes;
 use super::machine::Crash;
 use super::oracle::{Health, Observed, rule, strong};
-use super::swarm::{FaultMix, MS, SECOND};
+use super::swarm::{FaultMix, MAX_LATENCY, MS, SECOND};
 use super::world::{Step, World, index, node_id};
 use crate::check::ensure;
 
@@ -35,6 +35,11 @@ impl World {
         self.faults = FaultMix { reconfiguration: self.faults.reconfiguration, ..FaultMix::default() };
         self.final_faults()?;
         self.network.heal();
+        if self.dice.one_in(10) {
+            // A healed network may be much slower than the one that the nodes have measured.
+            self.setup.latency = self.dice.between(MAX_LATENCY / 10, MAX_LATENCY / 2).max(self.setup.latency);
+            self.network.set_latency(self.setup.latency);
+        }
         for (at, machine) in self.machines.iter_mut().enumerate() {
             let mut disk = machine.disk.lock();
             disk.heal();

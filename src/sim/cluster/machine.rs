@@ -256,7 +256,7 @@ impl World {
         }
         self.observe_messages(at, &received)?;
         self.send_requests(at);
-        let Err(error) = result else { return self.observe_turn(at, !received.is_empty()) };
+        let Err(error) = result else { return self.observe_turn(at, &received) };
         let Some(point) = self.machines[at].disk.lock().crash_point else { return Err(store_failure(at, error)) };
         self.reach_if(matches!(point, disk::CrashPoint::Torn(_)), Sometimes::TornWrite);
         // What the driver released before the write has left the machine.

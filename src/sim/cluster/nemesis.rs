@@ -92,15 +92,23 @@ impl World {
     /// A node has entered a state. If the seed targets it, a fault follows at that node, or at the last one it heard.
     pub(super) fn enter_state(&mut self, at: usize, state: Sometimes) {
         self.reach(state);
-        for _ in 0..self.faults.targets.iter().filter(|target| **target == state).count() {
-            if self.aims_left > 0 && self.dice.one_in(3) {
+        let weight = self.faults.targets.iter().filter(|target| **target == state).count();
+        let mut window = 30 * self.setup.round();
+        // Most states last for one round trip, in which little else can happen.
+        if weight > 0
+            && self.aims_left > 0
+            && self.dice.per_thousand(self.faults.holds)
+            && let Some(method) = self.dice.choose(state.awaited())
+        {
+            self.aims_left -= 1;
+            window = self.dice.between(100 * MS, 2 * SECOND);
+            self.block_methods(at, &[method], self.fault_phase_end.min(self.now + window));
+        }
+        for _ in 0..weight {
+            if self.aims_left > 0 && self.dice.one_in(4) {
                 self.aims_left -= 1;
                 let at = self.oracle.nodes[at].last_heard.filter(|_| self.dice.one_in(3)).unwrap_or(at);
-                let delay = if self.dice.one_in(2) {
-                    0
-                } else {
-                    self.dice.scaled(self.setup.round() / 4, 30 * self.setup.round())
-                };
+                let delay = if self.dice.one_in(2) { 0 } else { self.dice.scaled(window / 32, window) };
                 self.after(delay, Event::AimedFault { at });
             }
         }
@@ -134,7 +142,7 @@ impl World {
             Action::Partition => self.cut(at, &Shape::ALL, lasts),
             Action::Isolate => self.cut(at, &[Shape::Isolated, Shape::Deaf, Shape::Mute, Shape::Halves], lasts),
             Action::Flaky => self.network.flaky_until[at] = until,
-            Action::Block => self.block_methods(at, until),
+            Action::Block => self.block_random_methods(at, until),
             Action::Replay => self.replay_requests(at, lasts),
             Action::SlowDisk => {
                 self.machines[at].disk.lock().stall = self.dice.scaled(10 * MS, 2 * SECOND);

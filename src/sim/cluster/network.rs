@@ -52,11 +52,13 @@ struct Filter {
     peers: Vec<usize>,
     /// The names, as they appear between tags.
     methods: Vec<Finder<'static>>,
+    /// Per thousand.
+    rate: u64,
     until: u64,
 }
 
 impl Filter {
-    fn blocks(&self, Packet { route, body, .. }: &Packet) -> bool {
+    fn matches(&self, Packet { route, body, .. }: &Packet) -> bool {
         let is_between = |one, other| one == self.at && self.peers.contains(&other);
         (is_between(route.caller, route.callee) || is_between(route.callee, route.caller))
             && self.methods.iter().any(|method| method.find(body).is_some())
@@ -122,6 +124,10 @@ impl Network {
             next_exchange: 0,
             recorded: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn set_latency(&mut self, latency: u64) {
+        self.distances.fill(latency / 2);
     }
 
     pub(super) fn heal(&mut self) {
@@ -201,15 +207,20 @@ impl World {
         }
     }
 
-    pub(super) fn block_methods(&mut self, at: usize, until: u64) {
-        let is_total = self.dice.one_in(2);
-        let peers: Vec<usize> = (0..self.machines.len()).filter(|_| is_total || !self.dice.one_in(3)).collect();
+    pub(super) fn block_random_methods(&mut self, at: usize, until: u64) {
         let all = Message::methods().chain(["paxos.batch", "prepare", "accept", "commit", "learn"]);
         // Blocked heartbeats are a partition.
         let names: Vec<&str> = all.filter(|name| !name.starts_with("bully.") && self.dice.one_in(4)).collect();
+        self.block_methods(at, &names, until);
+    }
+
+    /// Blocks all or most packets with these methods, between a machine and all or some others.
+    pub(super) fn block_methods(&mut self, at: usize, names: &[&str], until: u64) {
+        let (is_total, rate) = (self.dice.one_in(2), self.dice.pick(&[700, 1000, 1000]));
+        let peers: Vec<usize> = (0..self.machines.len()).filter(|_| is_total || !self.dice.one_in(3)).collect();
         self.log(|_| format!("blocked to {:?}: {names:?}", peers.iter().map(|at| at + 1).collect::<Vec<_>>()));
         let methods = names.iter().map(|name| Finder::new(&format!(">{name}<")).into_owned()).collect();
-        self.network.filters.push(Filter { at, peers, methods, until });
+        self.network.filters.push(Filter { at, peers, methods, rate, until });
     }
 
     fn strikes(&mut self, route: Route, rate: u64) -> bool {
@@ -230,7 +241,9 @@ impl World {
             delay += self.dice.scaled(MS, self.faults.outage / 4);
         }
         self.network.filters.retain(|filter| filter.until > self.now);
-        if self.network.filters.iter().any(|filter| filter.blocks(&packet)) || self.strikes(route, self.faults.loss) {
+        if self.network.filters.iter().any(|filter| filter.matches(&packet) && self.dice.per_thousand(filter.rate))
+            || self.strikes(route, self.faults.loss)
+        {
             let error = self.dice.pick(&[LinkError::Closed, LinkError::Broken]);
             self.fail(route, error);
             // The bytes of a broken connection may still arrive, after later ones.

@@ -12,6 +12,8 @@ use super::nemesis::Action;
 
 pub(super) const MS: u64 = 1000;
 pub(super) const SECOND: u64 = 1000 * MS;
+/// Half of the longest round trip at which a cluster must work.
+pub(super) const MAX_LATENCY: u64 = 250 * MS;
 
 /// The random generator of a run.
 pub(super) struct Dice(Pcg64Mcg);
@@ -50,6 +52,8 @@ pub(super) struct FaultMix {
     pub(super) outage: u64,
     /// The states at which actions are aimed.
     pub(super) targets: Vec<Sometimes>,
+    /// How often a node is kept in a targeted state for a while.
+    pub(super) holds: u64,
     pub(super) loss: u64,
     pub(super) delay: u64,
     pub(super) replay: u64,
@@ -68,7 +72,7 @@ pub(super) struct FaultMix {
 impl Setup {
     pub(super) fn draw(dice: &mut Dice) -> Self {
         let slowest = |dice: &mut Dice, most| if dice.one_in(8) { most } else { dice.pick(&[5 * MS, 25 * MS]) };
-        let (latency, sync) = (slowest(dice, 250 * MS), slowest(dice, 500 * MS));
+        let (latency, sync) = (slowest(dice, MAX_LATENCY), slowest(dice, 500 * MS));
         let (latency, sync) = (dice.scaled(latency / 50, latency), dice.scaled(sync / 50, sync));
         let value_bytes = if dice.one_in(30) { 1_000_000 } else { dice.scaled(1, 4000) };
         let mut strong = strong::Options::default().for_service();
@@ -127,7 +131,8 @@ impl FaultMix {
             actions,
             interval: setup.fault_phase / dice.scaled(6, 47),
             outage: dice.scaled(200 * MS, setup.fault_phase / 2) + 10 * setup.round(),
-            targets: dice.mix(&Sometimes::TARGETS, 3),
+            targets: dice.mix(&Sometimes::TARGETS, 2),
+            holds: dice.pick(&[0, 300, 700]),
             loss,
             delay,
             replay,

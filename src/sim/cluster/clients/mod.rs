@@ -150,8 +150,8 @@ impl World {
 
     /// Several clients call one node at the same moment.
     pub(super) fn burst(&mut self, at: usize) {
-        for _ in 0..self.dice.between(3, 10) {
-            let task = self.dice.choose(&self.setup.workload).filter(|_| self.dice.one_in(3)).unwrap_or(Task::ProbePut);
+        for _ in 0..self.dice.scaled(4, 31) {
+            let task = self.dice.choose(&self.setup.workload).filter(|_| self.dice.one_in(6)).unwrap_or(Task::ProbePut);
             self.spawn(Client { role: Role::Visitor, tasks: [task].into(), node: Some(at), ..Client::default() });
         }
     }

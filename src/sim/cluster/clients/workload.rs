@@ -156,7 +156,11 @@ impl World {
         request.deadline_ms = DEFAULT_DEADLINE_MS;
         let options = request.params.as_array_mut().and_then(|params| params.last_mut()?.as_object_mut());
         if let Some(options) = options {
-            let (least_ms, rounds) = if state.role == Role::User { (dice.scaled(100, 8000), 4) } else { (2000, 20) };
+            let (least_ms, rounds) = match state.role {
+                Role::User => (dice.scaled(100, 8000), 4),
+                Role::Visitor => (DEFAULT_DEADLINE_MS, 4),
+                _ => (2000, 20),
+            };
             request.deadline_ms = least_ms + rounds * self.setup.round() / MS;
             options.insert("deadline_ms".to_owned(), request.deadline_ms.into());
             if request.takes_request_id && !dice.one_in(3) {

@@ -248,7 +248,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn observe_turn(&mut self, at: usize, has_received: bool) -> Step {
+    pub(super) fn observe_turn(&mut self, at: usize, received: &[(Sender, Message)]) -> Step {
         let machine = &self.machines[at];
         let Some(host) = machine.host() else { return Ok(()) };
         let (records, has_reloaded) = {
@@ -258,7 +258,15 @@ impl World {
         let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
         node.loads += u64::from(has_reloaded);
         self.oracle.renewals += u64::from(has_reloaded || view.incarnation != node.view.incarnation);
-        if has_received {
+        if matches!(received, [(_, Message::Log(log::Message::Prepare { .. }))])
+            && node.view.is_fetching
+            && !has_reloaded
+        {
+            ensure(view.has_partial_repair || !node.view.has_partial_repair, rule::RESUMES, || {
+                format!("node {} starts over: {view}", host.id())
+            })?;
+        }
+        if !received.is_empty() {
             node.votes.check_held(host)?;
         }
         if node.is_rolled_back && view.incarnation != node.view.incarnation {

@@ -10,6 +10,7 @@ pub(crate) const CURRENT_VOTES: &str = "a node counts only votes that their send
 pub(crate) const TAKEN_BACK: &str = "a call is refused or repeated only if no entry of it can be chosen";
 pub(crate) const LISTENS: &str = "a node that finds itself alone first listens for former peers";
 pub(crate) const SALVAGED: &str = "a flipped bit costs only the entries next to it";
+pub(crate) const RESUMES: &str = "a repair keeps what it has received across elections";
 pub(crate) const STORE: &str = "the store opens and writes unless its disk fails";
 pub(crate) const FIFO: &str = "waiters are served in order";
 pub(crate) const COMPLETE: &str = "a revision is reported as compacted only if the call needs compacted changes";
