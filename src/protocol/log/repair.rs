@@ -234,7 +234,9 @@ impl Log {
         if self.repair.recovering || self.fetching.is_some() || !matches!(self.role, Role::Follower) {
             return;
         }
-        if self.repair.vain_ticks.is_some_and(|since| since.saturating_add(self.retry_ticks()) <= now) {
+        // A node that lacked the entries may have obtained them since. A silent node must not delay this retry.
+        let waited = self.repair.vain_ticks.map_or(self.repair.stuck_ticks, |since| now.saturating_sub(since));
+        if waited >= self.retry_ticks() {
             (self.repair.vain_ticks, self.repair.without) = (None, BTreeSet::new());
         }
         if self.repair.vain_ticks.is_some() {

@@ -81,7 +81,8 @@ fn a_corrupt_first_entry_without_a_copy_is_given_up() {
     cluster.corrupt(2, 1..=1);
     cluster.adapter.is_lost = None;
     cluster.boot(2, &[1, 2]);
-    assert!(cluster.put(1, "new"));
+    cluster.until("recovery", |cluster| cluster.votes(2));
+    assert!(cluster.put(2, "new"));
 }
 
 #[test]
@@ -109,4 +110,27 @@ fn a_recovery_outlives_the_only_holder_of_the_best_log() {
     cluster.boot(late, &all);
     cluster.adapter.is_lost = None;
     assert!(cluster.put(late, "new"));
+}
+
+#[test]
+fn a_source_is_tried_again_after_its_own_repair() {
+    let all = [1, 2, 3];
+    let mut cluster = HostCluster::empty(1);
+    all.into_iter().for_each(|id| cluster.boot_as(true, id, &all));
+    assert!(cluster.put(1, "old"));
+    cluster.run(50);
+    cluster.stop(&all);
+    for id in [1, 2] {
+        cluster.corrupt(id, 1..=1);
+        cluster.boot(id, &all);
+    }
+    cluster.run(50);
+    // Node 3 is up just long enough to repair one of the two.
+    cluster.boot(3, &all);
+    cluster.stop(&[2]);
+    cluster.boot(2, &all);
+    cluster.until("first repair", |cluster| cluster.votes(2));
+    cluster.stop(&[3]);
+    assert!(!cluster.votes(1));
+    assert!(cluster.put(1, "new"));
 }

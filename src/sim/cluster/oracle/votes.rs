@@ -14,11 +14,13 @@ use synod_protocol::{Message, recovery};
 use super::{rule, strong};
 use crate::check::{Verdict, ensure};
 
+/// The incarnation of its sender, and the sender's log if it is a vote.
+type Promise = (u64, Option<Holding>);
+
 /// The votes that have reached one process.
 #[derive(Default)]
 pub(super) struct Votes {
-    /// Each with its sender's incarnation, and with its log if it is a vote.
-    promises: BTreeMap<(Ballot, NodeId), Vec<(u64, Option<Holding>)>>,
+    promises: BTreeMap<(Ballot, NodeId), Vec<Promise>>,
     /// The highest length.
     acceptances: BTreeMap<(Ballot, NodeId), u64>,
     /// The newest incarnation that has reported its log.
