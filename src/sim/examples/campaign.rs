@@ -1,4 +1,4 @@
-//! Runs a campaign with a given number of seeds, for `tests/coverage`. It uses one thread, because the coverage counters
+//! Runs a campaign with a given number of seeds, for `tests/coverage`. It uses one thread, because updates of coverage data
 //! are not atomic.
 
 use std::error::Error;
