@@ -318,13 +318,7 @@ impl Log {
             Purpose::Fill { .. } => {
                 let (after, entries) = fetched.into_entries();
                 info!("repaired log entries {} to {}", after + 1, after + entries.len() as u64);
-                // Newer than what this node had accepted: `accept_own` had no entry to see that by.
-                let newer = entries.last().map(|last| last.epoch).filter(|epoch| Some(*epoch) > self.durable.accepted);
-                let record = match newer {
-                    Some(accepted) => Record::Restore { accepted, snapshot: None, after, entries },
-                    None => Record::Fill { after, entries },
-                };
-                self.save(record, out);
+                self.save(Record::Fill { after, entries }, out);
                 self.repair.without.clear();
                 self.repair.silent.clear();
             }

@@ -145,13 +145,11 @@ pub(crate) fn it_promises_again_what_the_others_promised() {
 fn what_it_has_itself_it_had_accepted() {
     let epoch = Ballot { round: 1, node: node(2) };
     let was = chain(epoch, 2);
-    for is_damaged in [false, true] {
+    // A corrupt entry cannot have been chosen either, so it is dropped.
+    for intact in [2, 1] {
         let mut durable = DurableState::default();
-        if is_damaged {
-            durable.gaps.push_back(Gap { through: 2, hash: was[1].hash, rest: Vec::new() });
-        } else {
-            durable.apply(&Record::Append { after: 0, entries: was.clone() });
-        }
+        durable.apply(&Record::Append { after: 0, entries: was[..intact].to_vec() });
+        durable.gaps.extend((intact < 2).then(|| Gap { through: 2, hash: was[1].hash, rest: Vec::new() }));
         let mut log = Log::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), durable);
         log.set_recovering(true);
         let told = Told {
@@ -163,17 +161,7 @@ fn what_it_has_itself_it_had_accepted() {
         };
         log.inherit([(node(2), &told), (node(3), &told)].into_iter(), &mut Out::default());
         log.set_recovering(false);
-        if is_damaged {
-            let mut out = Out::default();
-            log.on_tick(&mut out);
-            let asked = out.drain().find_map(|effect| match effect {
-                Effect::Send { to, message: AnyMessage::Log(Message::Fetch { .. }) } => Some(to),
-                _ => None,
-            });
-            let piece = Piece::Entries { after: 0, entries: was.clone() };
-            log.on_message(asked.unwrap(), Message::Fetched { epoch: None, piece }, &mut Out::default());
-        }
-        assert_eq!((log.votes(), log.memory().accepted, log.memory().length()), (true, Some(epoch), 2));
+        assert_eq!((log.votes(), log.memory().rank()), (true, (Some(epoch), intact as u64)));
         log.check_invariants();
     }
 }
