@@ -92,8 +92,8 @@ pub(super) struct Inspection {
 struct Expected {
     /// The digests that the tables should have.
     digests: Digests,
-    /// Whether the seal is as new as the database, or newer only by entries of the log.
-    is_sealed: bool,
+    /// The end of the log by the seal, if that counts the same synced batches as the database, or more only of the log.
+    log_end: Option<(u64, u64)>,
     /// The reason why all parts are in doubt, if they are.
     doubts_all: Option<String>,
     /// How many batches of the log are missing, if they may have held more than entries.
@@ -108,16 +108,18 @@ impl Expected {
             line.log >= log && line.single >= counts.single && noted >= counts.noted
         };
         let state = line.and_then(|line| line.state.filter(|state| newer(line, state.noted)));
+        // An unsynced batch outdates the seal's digest, but never moves the end of the log.
+        let has_same_batches = |line: &&SealRecord| row.is_some_and(|row| (line.log, line.single) == (log, row.single));
         let mut expected = Self {
             digests: row.map_or(*found, |row| row.digests),
-            is_sealed: false,
+            log_end: line.filter(has_same_batches).and_then(|line| Some(line.state?.end)),
             doubts_all: None,
             gone: 0,
             is_row_wrong: row.is_none_or(|row| row.digests != *found),
         };
-        if state.is_some_and(|state| state.digest == found.combined()) {
+        if let Some(state) = state.filter(|state| state.digest == found.combined()) {
             // The tables are as they were when the seal was written, whatever the row says.
-            (expected.is_sealed, expected.digests) = (true, *found);
+            (expected.log_end, expected.digests) = (Some(state.end), *found);
             return expected;
         }
         expected.is_row_wrong = row.is_none();
@@ -125,8 +127,8 @@ impl Expected {
             expected.doubts_all = Some("the batch counts and digests are unreadable".to_owned());
             return expected;
         };
-        if state.is_some_and(|state| state.digest == row.digests.combined()) {
-            expected.is_sealed = true;
+        if let Some(state) = state.filter(|state| state.digest == row.digests.combined()) {
+            expected.log_end = Some(state.end);
             return expected;
         }
         let Some(line) = line else { return expected };
@@ -231,8 +233,7 @@ impl Inspection {
         };
         inspection.check_tables();
         inspection.check_counts(&expected);
-        let sealed = line.and_then(|line| line.state).filter(|_| expected.is_sealed).map(|state| state.end);
-        inspection.check_log(connection, snapshot, sealed)?;
+        inspection.check_log(connection, snapshot, expected.log_end)?;
         inspection.conclude();
         Ok(inspection)
     }

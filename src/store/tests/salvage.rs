@@ -276,3 +276,25 @@ fn replaced_entries_that_a_stale_page_brings_back_are_not_committed() {
         assert!(loaded.log.committed <= BASE && !loaded.log.votes(), "start {start}: {:?}", loaded.log);
     }
 }
+
+#[test]
+fn the_seal_reveals_missing_entries_although_an_unsynced_batch_followed_it() {
+    let (dir, row) = (TempDir::new().unwrap(), Row::uniform());
+    let page = |after, most| row.log.page(after, most, usize::MAX);
+    let (mut store, _) = open(dir.path());
+    let begin = LogRecord::Sync { epoch: epoch(1), after: 0, entries: page(0, BASE as usize) };
+    let append = LogRecord::Append { after: BASE, entries: page(BASE, usize::MAX) };
+    // After the promise, the count of the log's batches does not depend on its last row.
+    for record in [LogRecord::Prove, begin, append, LogRecord::Promise { epoch: epoch(2) }] {
+        store.write(&[Record::Log(record)], "now", true).unwrap();
+    }
+    let hear = synod_protocol::recovery::state::Record::Hear { node: id(8001), heard: Default::default() };
+    store.write(&[Record::Recovery(hear)], "now", false).unwrap();
+    drop(store);
+
+    Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM log WHERE first > 1", []).unwrap();
+    for start in 1..=2 {
+        let log = open(dir.path()).1.log;
+        assert_eq!((log.votes(), log.end().0), (false, row.log.length()), "start {start}");
+    }
+}
