@@ -597,15 +597,16 @@ impl Recovery {
         self.unused.insert(node);
     }
 
-    /// Whether there are other initial members, each has answered or abstained for every lost part, and they and all other
-    /// known nodes report an unused cluster.
+    /// Whether there are other initial members, each has answered or abstained for every lost part, and they, the contacts
+    /// and all nodes that have sent a message report an unused cluster.
     pub(super) fn are_all_unused(&self, initial: &Members, contacts: &Members) -> bool {
         let has_responded = |node| {
             let about = |asking: &PendingInquiry| asking.done.contains(&node) || asking.abstained.contains(&node);
             self.durable.forgotten.iter().all(|part| self.asking.get(part).is_some_and(about))
         };
-        let mut known =
-            initial.others(self.id).chain(contacts.others(self.id)).chain(self.durable.heard.keys().copied());
+        // Of a node that only others have named, this one knows no start, and has no way to ask it.
+        let callers = self.durable.heard.iter().filter(|(_, heard)| heard.life.start > 0).map(|(node, _)| *node);
+        let mut known = initial.others(self.id).chain(contacts.others(self.id)).chain(callers);
         initial.others(self.id).next().is_some()
             && initial.others(self.id).all(has_responded)
             && known.all(|node| self.unused.contains(&node))

@@ -36,7 +36,7 @@
 //!   random bits and `Remember` messages for this.
 //! - A node that lost state may ask every node. This includes its contacts, the nodes they name and those that call it.
 //! - A node reports an unused cluster by its present log, and needs such reports only from the initial members. The
-//!   code is stricter: it remembers having heard of data, and asks every node that it knows.
+//!   code is stricter: it remembers having heard of data, and asks its contacts and callers too.
 //! - A node has at most one corrupt entry. Other corrupt state is a wipe, and a rollback is always detected.
 //!
 //! # Assumptions

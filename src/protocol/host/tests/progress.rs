@@ -46,6 +46,23 @@ fn an_empty_member_joins_a_bootstrap_although_another_is_down() {
 }
 
 #[test]
+fn a_bootstrap_does_not_wait_for_joiners_that_only_its_peers_know() {
+    let (mut cluster, all) = (HostCluster::empty(1), [1, 2]);
+    for (member, joiner) in [(1, 3), (2, 4)] {
+        cluster.boot(member, &all);
+        cluster.boot(joiner, &[member]);
+        cluster.run(20);
+        cluster.stop(&[member]);
+        cluster.wipe(member);
+        cluster.boot(member, &all);
+        cluster.run(20);
+        cluster.stop(&[member]);
+    }
+    all.into_iter().for_each(|id| cluster.boot(id, &all));
+    assert!(cluster.put(1, "value"));
+}
+
+#[test]
 fn corrupt_entries_are_fetched_from_a_member_that_they_name() {
     let mut cluster = HostCluster::of(&[1], 1);
     cluster.add(2, 1);
