@@ -257,19 +257,19 @@ impl Strong {
             Message::Forward { id, epoch, .. } if !self.forwarded.is_new(from, id, epoch) => {
                 out.ignore(from, "the forwarded call is a duplicate, or is for another epoch");
             }
-            Message::Forward { id, .. } if self.disk.is_full(&self.log) => self.turn_away(from, id, out),
-            Message::Forward { id, command, .. }
+            Message::Forward { id, epoch, .. } if self.disk.is_full(&self.log) => self.turn_away(from, id, epoch, out),
+            Message::Forward { id, epoch, command }
                 if !self.versions().is_known_to_all(required_version(&command, self.services.version())) =>
             {
-                out.send(from, Message::Answer { id, reply: None });
+                self.give_back(Origin::Peer(from, id), epoch, out);
             }
-            Message::Forward { id, command, .. } => {
+            Message::Forward { id, epoch, command } => {
                 let time_ms = self.time_ms();
                 self.deadlines.renew_by(&command, self.services.sessions(), time_ms);
                 let command = stamped(command, time_ms);
                 match self.append_command(command) {
                     Some((epoch, slot)) => _ = self.slots.insert(slot, (epoch, Origin::Peer(from, id))),
-                    None => out.send(from, Message::Answer { id, reply: None }),
+                    None => self.give_back(Origin::Peer(from, id), epoch, out),
                 }
             }
             Message::Change { id, change } => self.begin_change(Origin::Peer(from, id), &change, out),
@@ -281,7 +281,7 @@ impl Strong {
                     done(request, Err(Failure::Unchanged(why)), out);
                 }
             }
-            Message::Answer { id, reply } => self.on_answer(from, RequestId(id), reply, out),
+            Message::Answer { id, epoch, reply } => self.on_answer(from, RequestId(id), epoch, reply, out),
             Message::AskRead { id } => self.on_ask_read(from, id, out),
             Message::Renew { id, sessions, caller } => {
                 if self.renew_all(&sessions, caller.as_deref()) {
@@ -305,9 +305,18 @@ impl Strong {
         }
     }
 
-    fn on_answer(&mut self, from: NodeId, request: RequestId, reply: Option<Vec<u8>>, out: &mut Out) {
+    fn on_answer(
+        &mut self,
+        from: NodeId,
+        request: RequestId,
+        epoch: Option<Ballot>,
+        reply: Option<Vec<u8>>,
+        out: &mut Out,
+    ) {
         let Some(call) = self.calls.get_mut(&request) else { return };
-        if !matches!(call.stage, CallStage::With(epoch) if epoch.node == from) {
+        // The same node may have refused the call in an earlier epoch.
+        let is_current = |with: Ballot| with.node == from && epoch.is_none_or(|epoch| epoch == with);
+        if !matches!(call.stage, CallStage::With(with) if is_current(with)) {
             return;
         }
         match reply.map(|bytes| Reply::decode(&bytes)) {
@@ -369,28 +378,24 @@ impl Strong {
         newest.into_iter().for_each(|begun_ms| self.age.note_confirmed(begun_ms));
     }
 
-    /// An entry was applied, or another one took its slot: answers the waiting caller.
-    pub(super) fn answer(&mut self, origin: Origin, reply: Option<Reply>, out: &mut Out) {
-        self.answer_entry(origin, reply, self.applied, out);
-    }
-
-    /// The same for an entry that is not the last one applied.
-    pub(super) fn answer_entry(&mut self, origin: Origin, reply: Option<Reply>, slot: u64, out: &mut Out) {
-        match (origin, reply) {
-            (Origin::Local(request), Some(reply)) => {
+    /// The entry in this slot was applied: answers the waiting caller.
+    pub(super) fn answer(&mut self, origin: Origin, reply: Reply, slot: u64, out: &mut Out) {
+        match origin {
+            Origin::Local(request) => {
                 if let Some(call) = self.calls.remove(&request) {
                     let entry = (!call.exposed_before).then_some(slot);
                     out.done(request, Done::Applied { result: Ok(reply), entry });
                 }
             }
-            (Origin::Local(request), None) => {
-                if let Some(call) = self.calls.get_mut(&request) {
-                    call.take_back();
-                }
-            }
-            (Origin::Peer(node, id), reply) => {
-                out.send(node, Message::Answer { id, reply: reply.map(|reply| reply.encode()) });
-            }
+            Origin::Peer(node, id) => out.send(node, Message::Answer { id, epoch: None, reply: Some(reply.encode()) }),
+        }
+    }
+
+    /// A call that this node got for an epoch has no entry that can be chosen: its caller may submit it again.
+    pub(super) fn give_back(&mut self, origin: Origin, epoch: Option<Ballot>, out: &mut Out) {
+        match origin {
+            Origin::Local(request) => self.calls.get_mut(&request).into_iter().for_each(Call::take_back),
+            Origin::Peer(node, id) => out.send(node, Message::Answer { id, epoch, reply: None }),
         }
     }
 
@@ -399,8 +404,8 @@ impl Strong {
     pub(super) fn drop_slots_above(&mut self, epoch: Ballot, after: u64, out: &mut Out) {
         let is_gone = |_: &u64, (of, _): &mut (Ballot, Origin)| *of == epoch || mutant!(EarlierEntryTakenBack);
         let gone: Vec<_> = self.slots.extract_if((Excluded(after), Unbounded), is_gone).collect();
-        for (_, (_, origin)) in gone {
-            self.answer(origin, None, out);
+        for (_, (epoch, origin)) in gone {
+            self.give_back(origin, Some(epoch), out);
         }
     }
 
@@ -489,11 +494,11 @@ impl Strong {
     }
 
     /// The same for a call forwarded by another node.
-    fn turn_away(&self, from: NodeId, id: u64, out: &mut Out) {
-        let refusal = Reply::Refused(Refusal::NoRoom).encode();
+    fn turn_away(&self, from: NodeId, id: u64, epoch: Option<Ballot>, out: &mut Out) {
+        let is_final = !self.disk.others_may_lead(&self.log, self.now_ticks);
         out.send(
             from,
-            Message::Answer { id, reply: (!self.disk.others_may_lead(&self.log, self.now_ticks)).then_some(refusal) },
+            Message::Answer { id, epoch, reply: is_final.then(|| Reply::Refused(Refusal::NoRoom).encode()) },
         );
     }
 

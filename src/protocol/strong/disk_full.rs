@@ -161,7 +161,7 @@ pub(crate) mod tests {
             let mut out = Out::default();
             alone.strong.wait_with(RequestId(7), &[before, leader][usize::from(!had_before)..]);
             let reply = Some(Reply::Refused(Refusal::NoRoom).encode());
-            alone.strong.on_call(leader, Message::Answer { id: 7, reply }, &mut out);
+            alone.strong.on_call(leader, Message::Answer { id: 7, epoch: None, reply }, &mut out);
             let effects: Vec<_> = out.drain().collect();
             let done = Done::Applied { result: Err(told), entry: None };
             let event = Event::Done { request: RequestId(7), done };

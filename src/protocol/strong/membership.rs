@@ -101,7 +101,7 @@ impl Strong {
     /// The membership change of this call was refused: for this reason, or because this node does not lead.
     pub(super) fn not_changed(&mut self, origin: Origin, why: Option<ChangeRefusal>, out: &mut Out) {
         match (origin, why) {
-            (origin, None) => self.answer(origin, None, out),
+            (origin, None) => self.give_back(origin, None, out),
             (Origin::Peer(node, id), Some(why)) => out.send(node, Message::Unchanged { id, why }),
             (Origin::Local(request), Some(why)) => {
                 if self.calls.remove(&request).is_some() {
@@ -147,7 +147,7 @@ impl Strong {
         }
         self.unaware = None;
         let reply = if knows == Some(true) { Reply::Members { at } } else { Reply::MemberUnaware { at } };
-        self.answer_entry(origin, Some(reply), at.counter, out);
+        self.answer(origin, reply, at.counter, out);
     }
 
     // The cluster ID, and the handoff of acceptors.

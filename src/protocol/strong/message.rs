@@ -44,6 +44,9 @@ pub enum Message {
     Answer {
         /// The receiver's number for the call.
         id: u64,
+        /// For a refusal: the epoch for which the command was sent. Nodes of an earlier version leave it out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        epoch: Option<Ballot>,
         /// The encoded [`Reply`](crate::service::reply::Reply).
         #[serde(default, rename = "bytes", skip_serializing_if = "Option::is_none", with = "serde_bytes")]
         reply: Option<Vec<u8>>,
@@ -92,8 +95,8 @@ pub enum Message {
 
 impl Message {
     /// Whether the transport must not send the message again when it does not know whether it arrived. A repeated
-    /// membership change would be refused because of the first; and after a repeated refusal a node could forward a
-    /// command again that has become an entry meanwhile. A forwarded command may arrive twice: see `forwarded.rs`.
+    /// membership change would be refused because of the first. An earlier version ignores the epoch of a refusal, and
+    /// would apply a repeated one to a later attempt. A forwarded command may arrive twice: see `forwarded.rs`.
     #[must_use]
     pub const fn is_sent_once(&self) -> bool {
         matches!(self, Self::Change { .. } | Self::Unchanged { .. } | Self::Answer { reply: None, .. })

@@ -513,7 +513,11 @@ impl Strong {
                     self.log.tell_committed(node);
                     continue;
                 }
-                self.answer(origin, (appended == epoch || mutant!(AnswersByAnyEntry)).then_some(reply), out);
+                if appended == epoch || mutant!(AnswersByAnyEntry) {
+                    self.answer(origin, reply, self.applied, out);
+                } else {
+                    self.give_back(origin, Some(appended), out);
+                }
             }
         }
         self.answer_reads(out);

@@ -23,8 +23,8 @@ impl Message {
     pub(crate) fn in_full(&self) -> String {
         match self {
             Self::Forward { id, command, .. } => format!("Forward({id}, {})", asked(command)),
-            Self::Answer { id, reply: Some(_) } => format!("Answer({id}, applied)"),
-            Self::Answer { id, reply: None } => format!("Answer({id}, not taken)"),
+            Self::Answer { id, reply: Some(_), .. } => format!("Answer({id}, applied)"),
+            Self::Answer { id, reply: None, .. } => format!("Answer({id}, not taken)"),
             Self::Change { id, change } => format!("Change({id}, {change:?})"),
             Self::Unchanged { id, why } => format!("Unchanged({id}, {why:?})"),
             Self::AskRead { id } => format!("AskRead({id})"),

@@ -313,8 +313,9 @@ fn calls() -> Vec<Message> {
         ChangeRefusal::Silent,
     ];
     let messages = [
-        Call::Answer { id, reply: Some(vec![1, 2]) },
-        Call::Answer { id, reply: None },
+        Call::Answer { id, epoch: None, reply: Some(vec![1, 2]) },
+        Call::Answer { id, epoch: None, reply: None },
+        Call::Answer { id, epoch: Some(Ballot { round: 7, node }), reply: None },
         Call::AskRead { id },
         Call::Change { id, change: Change::Add { node, address: Arc::from("h:1") } },
         Call::Change { id, change: Change::Learn { node, address: Arc::from("h:1") } },

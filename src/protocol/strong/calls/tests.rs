@@ -74,3 +74,21 @@ pub(crate) fn a_leader_that_ends_takes_back_only_what_it_has_kept_to_itself() {
         );
     }
 }
+
+#[test]
+fn a_repeated_refusal_does_not_count_for_a_later_attempt_at_the_same_leader() {
+    let (request, peer) = (RequestId(7), NodeId::new(2).unwrap());
+    let (mut leader, mut out) = (Alone::new().strong, Out::default());
+    let first = leader.log.leads().unwrap();
+    leader.log.resign();
+    leader.on_call(peer, Message::Forward { id: request.0, epoch: Some(first), command: Vec::new() }, &mut out);
+    let Some(Effect::Send { message: crate::Message::Strong(refusal), .. }) = out.drain().next() else { panic!() };
+
+    let mut follower = Alone::new().strong;
+    follower.wait_with(request, &[]);
+    for (epoch, is_refused) in [(first, true), (Ballot { round: first.round + 1, ..first }, false)] {
+        follower.calls.get_mut(&request).unwrap().hand_to(epoch);
+        follower.on_call(first.node, refusal.clone(), &mut out);
+        assert_eq!(follower.calls[&request].exposed, !is_refused, "{epoch}");
+    }
+}
