@@ -60,6 +60,8 @@ conditions! {
     SessionExpired: "a session expires",
     EphemeralTxn: "a transaction uses a session or TTL",
     WatchCompacted: "a revision is reported as compacted",
+    OverlayRead: "an overlay returns a value",
+    Paid: "a transfer between two nodes is committed",
     OverLimit: "a call exceeds a limit",
     Linearized: "an object's history is linearizable",
     TxnHistory: "a history with transactions is linearizable",

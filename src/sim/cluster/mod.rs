@@ -3,7 +3,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `swarm` | draws the parameters of a run |
+//! | `swarm`, `theme` | draw the parameters of a run |
 //! | `world`, `machine` | the event loop; starting, stepping and killing processes |
 //! | `network`, `disk`, `corruption` | the simulated I/O and its faults |
 //! | `nemesis`, `operator` | choose faults and operator actions, at random or aimed at a state |
@@ -30,6 +30,7 @@ mod oracle;
 mod swarm;
 #[cfg(test)]
 mod tests;
+mod theme;
 mod world;
 
 use std::path::PathBuf;

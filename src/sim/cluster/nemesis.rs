@@ -64,6 +64,10 @@ impl Action {
     pub(super) const STATE_LOSS: [Self; 4] = [Self::Wipe, Self::Wipe, Self::CorruptEntry, Self::Rollback];
     pub(super) const DELAY: [Self; 4] = [Self::Block, Self::Block, Self::Isolate, Self::Flaky];
     pub(super) const CHANGE: [Self; 4] = [Self::Transfer, Self::Transfer, Self::Add, Self::Replace];
+
+    /// The actions that stop a node in the middle of a step.
+    pub(super) const INTERRUPTIONS: [Self; 7] =
+        [Self::Kill, Self::PowerFailure, Self::Pause, Self::FullDisk, Self::FullDisk, Self::Isolate, Self::Transfer];
 }
 
 impl World {
@@ -82,14 +86,15 @@ impl World {
         self.aims_left = AIMS;
         let Some(action) = self.dice.choose(&self.faults.actions) else { return Ok(()) };
         let mut machines = self.dice.shuffled(self.in_use());
-        if self.dice.one_in(4) {
+        if self.dice.per_thousand(self.faults.leader_bias) {
             machines.sort_by_key(|at| self.oracle.nodes[*at].view.leads.is_none());
         }
         let count = if self.dice.one_in(4) { self.dice.index(machines.len()) + 1 } else { 1 };
         machines.into_iter().take(count).try_for_each(|at| self.inject(action, at))
     }
 
-    /// A node has entered a state. If the seed targets it, a fault follows at that node, or at the last one it heard.
+    /// A node has entered a state. If the seed targets it, a fault follows at that node, at the last one that it
+    /// heard, or at any.
     pub(super) fn enter_state(&mut self, at: usize, state: Sometimes) {
         self.reach(state);
         let weight = self.faults.targets.iter().filter(|target| **target == state).count();
@@ -105,9 +110,10 @@ impl World {
             self.block_methods(at, &[method], self.fault_phase_end.min(self.now + window));
         }
         for _ in 0..weight {
-            if self.aims_left > 0 && self.dice.one_in(4) {
+            if self.aims_left > 0 && self.dice.per_thousand(self.faults.aim) {
                 self.aims_left -= 1;
-                let at = self.oracle.nodes[at].last_heard.filter(|_| self.dice.one_in(3)).unwrap_or(at);
+                let others = [self.oracle.nodes[at].last_heard, self.dice.choose(&self.in_use()), None, None];
+                let at = self.dice.pick(&others).unwrap_or(at);
                 let delay = if self.dice.one_in(2) { 0 } else { self.dice.scaled(window / 32, window) };
                 self.after(delay, Event::AimedFault { at });
             }
@@ -115,7 +121,8 @@ impl World {
     }
 
     pub(super) fn aimed_fault(&mut self, at: usize) -> Step {
-        let Some(action) = self.dice.choose(&self.faults.actions) else { return Ok(()) };
+        let interruption = self.faults.interruption.filter(|_| self.dice.one_in(2));
+        let Some(action) = interruption.or_else(|| self.dice.choose(&self.faults.actions)) else { return Ok(()) };
         self.reach(Sometimes::AimedFault);
         self.inject(action, at)
     }
@@ -128,10 +135,10 @@ impl World {
         if !self.machines[at].is_in_use {
             return Ok(());
         }
-        let lasts = self.dice.scaled(self.faults.outage / 16, self.faults.outage).min(self.fault_phase_end - self.now);
+        let lasts = self.dice.between(self.faults.outage / 16, self.faults.outage).min(self.fault_phase_end - self.now);
         self.log(|_| format!("{}, at node {} for {} ms", action.name(), node_id(at), lasts / MS));
         // A fault matters most while calls are in flight.
-        if self.dice.per_thousand(self.faults.bursts) {
+        if self.oracle.nodes[at].view.leads.is_some() && self.dice.per_thousand(self.faults.bursts) {
             self.burst(at);
         }
         let (boot, until) = (self.machines[at].boot, self.now + lasts);

@@ -65,6 +65,10 @@ impl Filter {
     }
 }
 
+fn finders(methods: &[&str]) -> Vec<Finder<'static>> {
+    methods.iter().map(|name| Finder::new(&format!(">{name}<")).into_owned()).collect()
+}
+
 struct Exchange {
     link: Link,
     caller: usize,
@@ -80,6 +84,8 @@ pub(super) struct Route {
     exchange: u64,
     /// A hash of the method's name.
     method: u64,
+    /// Whether the request has a message that no proxy may repeat.
+    is_sent_once: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -145,7 +151,7 @@ impl World {
         self.network.exchanges.insert(exchange, Exchange { link, caller, boot: machine.boot, since: self.now });
         // The first end tag is that of the method's name.
         let method = xxh3_64(body.split(|byte| *byte == b'/').next().unwrap_or_default());
-        let route = Route { caller, callee, exchange, method };
+        let route = Route { caller, callee, exchange, method, is_sent_once };
         let packet = Packet { route, kind: Kind::Request, body: Rc::new(body), sent: self.now };
         if !is_sent_once {
             self.record(&packet);
@@ -219,8 +225,16 @@ impl World {
         let (is_total, rate) = (self.dice.one_in(2), self.dice.pick(&[700, 1000, 1000]));
         let peers: Vec<usize> = (0..self.machines.len()).filter(|_| is_total || !self.dice.one_in(3)).collect();
         self.log(|_| format!("blocked to {:?}: {names:?}", peers.iter().map(|at| at + 1).collect::<Vec<_>>()));
-        let methods = names.iter().map(|name| Finder::new(&format!(">{name}<")).into_owned()).collect();
-        self.network.filters.push(Filter { at, peers, methods, rate, until });
+        self.network.filters.push(Filter { at, peers, methods: finders(names), rate, until });
+    }
+
+    /// Makes the seed's unreliable methods fail on all links, until the fault phase ends.
+    pub(super) fn impair_methods(&mut self) {
+        let (machines, until) = (self.machines.len(), self.fault_phase_end);
+        for &(name, rate) in &self.faults.unreliable {
+            let filter = |at| Filter { at, peers: (0..at).collect(), methods: finders(&[name]), rate, until };
+            self.network.filters.extend((1..machines).map(filter));
+        }
     }
 
     fn strikes(&mut self, route: Route, rate: u64) -> bool {
@@ -246,17 +260,27 @@ impl World {
         {
             let error = self.dice.pick(&[LinkError::Closed, LinkError::Broken]);
             self.fail(route, error);
-            // The bytes of a broken connection may still arrive, after later ones.
-            if !self.dice.per_thousand(self.faults.lateness) {
-                return;
+            if self.dice.per_thousand(self.faults.lateness) {
+                self.deliver_late(packet, delay);
             }
-            let latest = if self.dice.one_in(2) { SECOND } else { self.fault_phase_end.saturating_sub(self.now) };
-            delay += self.dice.scaled(latest / 8 + 1, latest);
-            if packet.kind == Kind::Response {
-                return self.network.late.push((self.now + delay, packet));
-            }
+            return;
         }
         self.after(delay, Event::Network(NetworkEvent::Arrive(packet)));
+    }
+
+    /// The bytes of a broken connection still arrive, after later ones. A proxy may repeat them.
+    fn deliver_late(&mut self, packet: Packet, delay: u64) {
+        for _ in 0..self.dice.between(1, 3) {
+            let latest = if self.dice.one_in(4) { self.fault_phase_end.saturating_sub(self.now) } else { SECOND };
+            let delay = delay + self.dice.scaled(latest / 8 + 1, latest);
+            match packet.kind {
+                Kind::Request => self.after(delay, Event::Network(NetworkEvent::Arrive(packet.clone()))),
+                Kind::Response => self.network.late.push((self.now + delay, packet.clone())),
+            }
+            if packet.route.is_sent_once {
+                break;
+            }
+        }
     }
 
     fn fail(&mut self, route: Route, error: LinkError) {

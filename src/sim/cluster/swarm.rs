@@ -9,6 +9,7 @@ use synod_protocol::{log, paxos};
 use super::clients::Task;
 use super::coverage::Sometimes;
 use super::nemesis::Action;
+use super::theme::{THEMES, Theme};
 
 pub(super) const MS: u64 = 1000;
 pub(super) const SECOND: u64 = 1000 * MS;
@@ -22,6 +23,8 @@ pub(super) struct Dice(Pcg64Mcg);
 #[derive(Debug)]
 pub(super) struct Setup {
     pub(super) members: usize,
+    /// Whether the faults concentrate on themes.
+    is_themed: bool,
     /// Whether the first start has `--new`.
     pub(super) is_new: bool,
     /// Whether the seals are on another disk.
@@ -52,6 +55,14 @@ pub(super) struct FaultMix {
     pub(super) outage: u64,
     /// The states at which actions are aimed.
     pub(super) targets: Vec<Sometimes>,
+    /// How often a fault follows when a node enters one.
+    pub(super) aim: u64,
+    /// The action with which half of the aimed faults interrupt a state.
+    pub(super) interruption: Option<Action>,
+    /// How often a random fault strikes the leader first.
+    pub(super) leader_bias: u64,
+    /// The methods that fail on all links throughout, each with its rate.
+    pub(super) unreliable: Vec<(&'static str, u64)>,
     /// How often a node is kept in a targeted state for a while.
     pub(super) holds: u64,
     pub(super) loss: u64,
@@ -61,7 +72,7 @@ pub(super) struct FaultMix {
     pub(super) lateness: u64,
     /// How often a cut link holds a packet back; otherwise it resets the connection.
     pub(super) blackhole: u64,
-    /// How often a fault comes with a burst of calls.
+    /// How often a fault at the leader comes with a burst of calls.
     pub(super) bursts: u64,
     /// How often a restart changes the node's options.
     pub(super) reconfiguration: u64,
@@ -71,19 +82,23 @@ pub(super) struct FaultMix {
 
 impl Setup {
     pub(super) fn draw(dice: &mut Dice) -> Self {
+        let is_themed = !dice.one_in(4);
         let slowest = |dice: &mut Dice, most| if dice.one_in(8) { most } else { dice.pick(&[5 * MS, 25 * MS]) };
         let (latency, sync) = (slowest(dice, MAX_LATENCY), slowest(dice, 500 * MS));
         let (latency, sync) = (dice.scaled(latency / 50, latency), dice.scaled(sync / 50, sync));
         let value_bytes = if dice.one_in(30) { 1_000_000 } else { dice.scaled(1, 4000) };
         let mut strong = strong::Options::default().for_service();
-        if !dice.one_in(4) {
+        if !dice.one_in(5) {
             strong.log = log::Options {
-                batch_entries: dice.scaled(1, 64) as usize,
+                batch_entries: dice.scaled(1, 63) as usize,
                 batch_bytes: dice.scaled(200, 50_000) as usize,
                 window: dice.between(1, 3) as u32,
                 thrifty: dice.one_in(2),
                 ..strong.log
             };
+        }
+        if value_bytes <= 4000 && dice.one_in(2) {
+            strong.log.resend_ticks = dice.between(12, strong.log.resend_ticks);
         }
         if !dice.one_in(3) {
             strong.snapshots = Snapshots { entries: dice.scaled(4, 300), bytes: dice.scaled(2000, 4 << 20) as usize };
@@ -96,7 +111,12 @@ impl Setup {
         let mut workload = dice.mix(&Task::WORKLOAD, 2);
         workload.extend([Task::Put, Task::Put, Task::Get, Task::Txn, Task::Txn]);
         Self {
-            members: dice.pick(&[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 5, 5, 6, 7]),
+            // The cost of a run grows with the square of the members, and five suffice for any two themes to meet.
+            members: match is_themed {
+                true => dice.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 4, 5]),
+                false => dice.pick(&[1, 1, 1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]),
+            },
+            is_themed,
             is_new: dice.one_in(2),
             has_seal_disk: dice.one_in(5),
             fault_phase,
@@ -120,6 +140,11 @@ impl Setup {
 
 impl FaultMix {
     pub(super) fn draw(dice: &mut Dice, setup: &Setup) -> Self {
+        let mix = Self::independent(dice, setup);
+        if setup.is_themed { mix.themed(dice, setup) } else { mix }
+    }
+
+    fn independent(dice: &mut Dice, setup: &Setup) -> Self {
         let mut rate = |most| if dice.one_in(3) { dice.scaled(1, most) } else { 0 };
         let (loss, delay, replay) = (rate(200), rate(100), rate(300));
         let share = dice.between(3, 9);
@@ -132,6 +157,10 @@ impl FaultMix {
             interval: setup.fault_phase / dice.scaled(6, 47),
             outage: dice.scaled(200 * MS, setup.fault_phase / 2) + 10 * setup.round(),
             targets: dice.mix(&Sometimes::TARGETS, 2),
+            aim: dice.pick(&[200, 400, 800]),
+            interruption: dice.choose(&Action::INTERRUPTIONS).filter(|_| !dice.one_in(4)),
+            leader_bias: dice.pick(&[0, 250, 500, 900]),
+            unreliable: Vec::new(),
             holds: dice.pick(&[0, 300, 700]),
             loss,
             delay,
@@ -141,6 +170,31 @@ impl FaultMix {
             blackhole: dice.pick(&[0, 0, 700, 1000]),
             reconfiguration: dice.pick(&[0, 300, 1000]),
             recklessness: dice.pick(&[0, 0, 20, 50, 200, 1000]),
+        }
+    }
+
+    /// Concentrates the faults on two themes, which may be the same.
+    fn themed(self, dice: &mut Dice, setup: &Setup) -> Self {
+        let (mut actions, mut targets, mut unreliable) = (dice.mix(Action::ALL, 25), Vec::new(), Vec::new());
+        let themes: [&Theme; 2] = [dice.pick(&THEMES), dice.pick(&THEMES)];
+        for theme in themes {
+            actions.extend(theme.causes.iter().cycle().take(dice.between(5, 12) as usize));
+            targets.extend(theme.states);
+            let method = dice.choose(theme.methods).filter(|_| !dice.one_in(4));
+            unreliable.extend(method.map(|method| (method, dice.between(400, 900))));
+        }
+        let is_leader_busy = themes.iter().any(|theme| theme.needs_busy_leader) && setup.value_bytes <= 4000;
+        let (leader_bias, bursts) = if is_leader_busy { (800, 600) } else { (self.leader_bias, self.bursts) };
+        Self {
+            actions,
+            targets,
+            unreliable,
+            leader_bias,
+            bursts,
+            interval: dice.scaled(80 * MS, 639 * MS) + 3 * setup.round(),
+            outage: dice.scaled(400 * MS, 1599 * MS) + 10 * setup.round(),
+            lateness: dice.pick(&[300, 1000, 1000]),
+            ..self
         }
     }
 }

@@ -125,6 +125,7 @@ impl World {
         self.start_clients();
         self.after(0, Event::Network(NetworkEvent::CheckTimeouts));
         self.schedule_fault();
+        self.impair_methods();
         while self.is_fault_phase() {
             self.run_until(self.fault_phase_end)?;
         }
@@ -164,10 +165,11 @@ impl World {
             Event::AimedFault { at } => self.aimed_fault(at)?,
             Event::Branch { seed } => {
                 self.dice = Dice::new(seed);
+                self.fault_phase_end = self.fault_phase_end.max(self.now + AFTER_BRANCH);
                 if self.dice.one_in(2) {
                     self.faults = FaultMix::draw(&mut self.dice, &self.setup);
+                    self.impair_methods();
                 }
-                self.fault_phase_end = self.fault_phase_end.max(self.now + AFTER_BRANCH);
                 self.log(|world| format!("branch: {:?}", world.faults));
                 self.fault_anywhere()?;
             }

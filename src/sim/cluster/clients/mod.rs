@@ -1,6 +1,7 @@
 //! Clients that call the nodes over XML-RPC, one call at a time each, and retry writes that have a request ID.
 
 mod responses;
+mod unreplicated;
 mod workload;
 
 use std::collections::VecDeque;
@@ -8,6 +9,7 @@ use std::mem;
 
 use synod_history::{self as history, History, Kind, Op, check_alone};
 
+use self::unreplicated::Unreplicated;
 use self::workload::Request;
 pub(super) use self::workload::Task;
 use super::coverage::Sometimes;
@@ -32,6 +34,7 @@ pub(super) struct Clients {
     namespace: u64,
     /// The highest revision up to which a compaction was requested.
     compacted: u64,
+    unreplicated: Unreplicated,
 }
 
 #[derive(Default)]
@@ -134,6 +137,7 @@ impl Clients {
     pub(super) fn forget_cluster(&mut self) {
         self.all.fill_with(|| Client { role: Role::Dismissed, ..Client::default() });
         self.namespace += 1;
+        self.unreplicated = Unreplicated::default();
     }
 
     fn pending(&mut self, client: usize, attempt: u64) -> Option<&mut Pending> {
@@ -150,7 +154,7 @@ impl World {
 
     /// Several clients call one node at the same moment.
     pub(super) fn burst(&mut self, at: usize) {
-        for _ in 0..self.dice.scaled(4, 31) {
+        for _ in 0..self.dice.scaled(2, 127) {
             let task = self.dice.choose(&self.setup.workload).filter(|_| self.dice.one_in(6)).unwrap_or(Task::ProbePut);
             self.spawn(Client { role: Role::Visitor, tasks: [task].into(), node: Some(at), ..Client::default() });
         }
@@ -302,6 +306,7 @@ impl World {
 
     /// Checks what the clients have seen against the sequential models, which share no code with the nodes.
     pub(super) fn check_history(&mut self) -> Verdict {
+        self.check_payments()?;
         let broken = |what| BrokenInvariant { rule: rule::LINEARIZABLE.to_owned(), what };
         let history =
             History::from_events(mem::take(&mut self.clients.history)).map_err(|(_, why)| broken(why.to_string()))?;

@@ -3,7 +3,8 @@
 use serde_json::Value as Json;
 use synod_history::{Answer, Change, Event, Op, Post, Row};
 use synod_protocol::faults::{
-    COMPARE, DISK_FULL, EXISTS, FAULTS, FENCED, FORGOTTEN, NO_MEMBER, NO_SESSION, NOT_FOUND, NOT_HOLDER, UNAVAILABLE,
+    COMPARE, DISK_FULL, EXISTS, FAULTS, FENCED, FORGOTTEN, KEY_TOO_LONG, NO_MEMBER, NO_SESSION, NOT_FOUND, NOT_HOLDER,
+    TOO_LARGE, UNAVAILABLE,
 };
 use synod_xmlrpc::{Fault, Limits, from_response};
 
@@ -43,9 +44,18 @@ impl World {
             Some(Err(fault)) => format!("client {client}: {fault}"),
             None => format!("client {client}: no response"),
         });
+        if let Some(response) = response.as_ref().filter(|_| pending.task == Task::Oversized) {
+            self.reach(Sometimes::OverLimit);
+            let is_refused =
+                response.as_ref().is_err_and(|fault| [TOO_LARGE.code, KEY_TOO_LONG.code].contains(&fault.code));
+            ensure(is_refused, rule::LIMITS, || format!("the response is {:.300}", format!("{response:?}")))?;
+        }
         let is_definite = |fault: &Fault| FAULTS.iter().any(|kind| kind.code == fault.code && kind.definite);
         let is_unavailable =
             |fault: &Fault| [UNAVAILABLE, NO_MEMBER, DISK_FULL].iter().any(|kind| kind.code == fault.code);
+        if let Some(response) = response.as_ref().filter(|it| it.as_ref().err().is_none_or(is_definite)) {
+            self.on_unreplicated(&pending.request, pending.at, response.as_ref().ok())?;
+        }
         let outcome = match &response {
             Some(Ok(result)) => self.on_result(client, &pending, result)?,
             Some(Err(fault)) if is_definite(fault) && !is_unavailable(fault) => {
@@ -84,7 +94,6 @@ impl World {
         let (Request { method, params, op, id, .. }, mut session) = (&pending.request, pending.request.session);
         self.reach_if(pending.is_in_doubt, Sometimes::Retried);
         self.reach_if(*method == "kv.txn" && op.is_none(), Sometimes::EphemeralTxn);
-        ensure(pending.task != Task::Oversized, rule::ANSWER, || "a call beyond a limit succeeds".to_owned())?;
         let state = &mut self.clients.all[client];
         if let Some(CallId::Request { sequence, .. }) = id {
             state.acknowledged.push(*sequence);
@@ -165,7 +174,6 @@ impl World {
     ) -> Result<Outcome, BrokenInvariant> {
         let code = fault.code;
         self.reach_if(code == FENCED.code, Sometimes::Fenced);
-        self.reach_if(pending.task == Task::Oversized, Sometimes::OverLimit);
         if let Some((id, _)) = self.clients.all[client].session.take_if(|_| code == NO_SESSION.code) {
             let state = self.oracle.ledger.as_ref().and_then(|ledger| ledger.state_at(self.oracle.committed()));
             let is_open =

@@ -41,6 +41,8 @@ pub(crate) enum Task {
     Propose,
     ReadRegister,
     WriteRegister,
+    Overlay,
+    Payment,
     Oversized,
     ProbePut,
     ProbePropose,
@@ -52,7 +54,7 @@ pub(crate) enum Task {
 }
 
 impl Task {
-    pub(crate) const WORKLOAD: [Self; 21] = [
+    pub(crate) const WORKLOAD: [Self; 23] = [
         Self::Put,
         Self::Delete,
         Self::Cas,
@@ -73,6 +75,8 @@ impl Task {
         Self::Propose,
         Self::ReadRegister,
         Self::WriteRegister,
+        Self::Overlay,
+        Self::Payment,
         Self::Oversized,
     ];
 }
@@ -110,7 +114,7 @@ struct Draft<'a> {
 }
 
 impl Request {
-    fn plain(method: &'static str, params: Json) -> Self {
+    pub(super) fn plain(method: &'static str, params: Json) -> Self {
         Self { method, params, ..Self::default() }
     }
 
@@ -149,10 +153,16 @@ impl World {
         let value = tag.clone() + &".".repeat(self.dice.scaled(1, self.setup.value_bytes) as usize);
         let revisions =
             (self.oracle.ledger.as_ref().map_or(0, |ledger| ledger.committed_before(0)), self.oracle.committed());
-        let (dice, state) = (&mut self.dice, &mut self.clients.all[client]);
-        let mut request =
-            Draft { dice, client: state, owner: owner.clone(), number, namespace, tag, value, revisions }.call(task);
+        let mut request = match task {
+            Task::Overlay => self.overlay_request(&value),
+            Task::Payment => self.payment_request(client),
+            _ => {
+                let (dice, client) = (&mut self.dice, &mut self.clients.all[client]);
+                Draft { dice, client, owner: owner.clone(), number, namespace, tag, value, revisions }.call(task)
+            }
+        };
 
+        let (dice, state) = (&mut self.dice, &mut self.clients.all[client]);
         request.deadline_ms = DEFAULT_DEADLINE_MS;
         let options = request.params.as_array_mut().and_then(|params| params.last_mut()?.as_object_mut());
         if let Some(options) = options {
@@ -237,6 +247,7 @@ impl Draft<'_> {
             }
             Task::WriteRegister => Request::plain("register.write", json!([register, value, {}]))
                 .modelled(Op::WriteRegister { key: register, value: tag }),
+            Task::Overlay | Task::Payment => unreachable!("these calls are not drafted"),
             Task::Oversized => self.oversized(),
             Task::ProbePut => Request::write("kv.put", json!(["probe", tag, {}])),
             Task::Add { at, is_learner } => {

@@ -1,0 +1,84 @@
+//! Themes: the activities of a cluster that a seed can concentrate on.
+//!
+//! Each activity takes a few round trips, so independent faults seldom make two of them overlap, and most bugs need that.
+//! A themed seed draws two, provokes both in quick succession, and prolongs them by delaying their messages.
+
+use super::coverage::Sometimes;
+use super::nemesis::Action;
+
+#[derive(Debug)]
+pub(super) struct Theme {
+    /// The actions that start it.
+    pub(super) causes: &'static [Action],
+    /// The states that it passes through.
+    pub(super) states: &'static [Sometimes],
+    /// The methods that it waits for.
+    pub(super) methods: &'static [&'static str],
+    /// Whether it needs faults at the leader, with calls in flight.
+    pub(super) needs_busy_leader: bool,
+}
+
+/// A theme is as likely as its share of this list.
+pub(super) const THEMES: [&Theme; 12] = [
+    &ELECTION,
+    &ELECTION,
+    &ELECTION,
+    &RECOVERY,
+    &RECOVERY,
+    &REPAIR,
+    &REPAIR,
+    &DIVERGENCE,
+    &DIVERGENCE,
+    &CHANGE,
+    &COMPACTION,
+    &DISK,
+];
+
+const ELECTION: Theme = Theme {
+    causes: &[Action::Transfer, Action::Transfer, Action::Kill, Action::Restart],
+    states: &[Sometimes::Campaign, Sometimes::LeadershipTransfer],
+    methods: &["log.promise"],
+    needs_busy_leader: false,
+};
+const RECOVERY: Theme = Theme {
+    causes: &[Action::Wipe, Action::Rollback, Action::Wipe, Action::Stale, Action::CorruptRow],
+    states: &[
+        Sometimes::Recovering,
+        Sometimes::RecoveryAnswered,
+        Sometimes::Repairing,
+        Sometimes::Fetching,
+        Sometimes::Readmitted,
+    ],
+    methods: &["recovery.inquire", "recovery.told", "log.fetched"],
+    needs_busy_leader: false,
+};
+const REPAIR: Theme = Theme {
+    causes: &[Action::CorruptEntry],
+    states: &[Sometimes::Repairing, Sometimes::Readmitted],
+    methods: &["log.fetch", "log.fetched"],
+    needs_busy_leader: false,
+};
+const DIVERGENCE: Theme = Theme {
+    causes: &[Action::Isolate, Action::Transfer, Action::Isolate, Action::Partition],
+    states: &[Sometimes::Elected, Sometimes::Deposed, Sometimes::Truncated],
+    methods: &["log.accept", "log.accepted"],
+    needs_busy_leader: true,
+};
+const CHANGE: Theme = Theme {
+    causes: &[Action::Add, Action::Remove, Action::Replace],
+    states: &[Sometimes::Changing, Sometimes::Handoff],
+    methods: &["log.accept", "log.accepted", "log.copied", "recovery.told"],
+    needs_busy_leader: false,
+};
+const COMPACTION: Theme = Theme {
+    causes: &[Action::Compact, Action::Burst],
+    states: &[Sometimes::Snapshot, Sometimes::Fetching],
+    methods: &["log.accept", "log.fetched"],
+    needs_busy_leader: false,
+};
+const DISK: Theme = Theme {
+    causes: &[Action::FullDisk, Action::FullDisk, Action::SlowDisk, Action::PowerFailure],
+    states: &[Sometimes::Snapshot],
+    methods: &[],
+    needs_busy_leader: false,
+};
