@@ -33,7 +33,7 @@ use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::description::Description;
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::log::Log;
-use synod_protocol::log::state::Snapshot;
+use synod_protocol::log::state::{Record as LogRecord, Snapshot};
 use synod_protocol::method::Topic;
 use synod_protocol::paxos::Proposal;
 use synod_protocol::register::Register;
@@ -220,6 +220,11 @@ impl Driver {
 
     pub(crate) const fn host(&self) -> &Host {
         &self.host
+    }
+
+    /// Whether a full disk makes it ignore all messages.
+    pub(crate) const fn ignores_messages(&self) -> bool {
+        self.disk_space.is_exhausted()
     }
 
     /// The time of the next tick, when the next turn must run at the latest.
@@ -581,7 +586,11 @@ impl Driver {
                 action => later.push(action),
             }
         }
-        early.into_iter().for_each(|action| self.act(action));
+        if self.has_applied_unsaved_entries() {
+            later.splice(0..0, early);
+        } else {
+            early.into_iter().for_each(|action| self.act(action));
+        }
         // Notes alone wait for the next save, or for the next tick.
         let writes = saves || urgent;
         let records = if writes { std::mem::take(&mut self.records) } else { Vec::new() };
@@ -626,6 +635,13 @@ impl Driver {
             self.file_writer.hand_over(Job { tasks, then: Box::new(answer) });
         }
         Ok(())
+    }
+
+    /// A sole member commits and applies its entries before they are saved, and a call that ends now would see them.
+    fn has_applied_unsaved_entries(&self) -> bool {
+        let applied = self.host.strong().map_or(0, Strong::applied);
+        let is_applied = |record| matches!(record, &Record::Log(LogRecord::Append { after, .. }) if after < applied);
+        self.records.iter().any(is_applied)
     }
 
     /// Carries out an action that needs no transaction of its own.

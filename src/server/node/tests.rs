@@ -203,6 +203,23 @@ fn a_look_sees_nothing_that_is_not_saved() {
 }
 
 #[test]
+fn a_read_with_a_staleness_bound_sees_nothing_that_is_not_saved() {
+    let alone = Alone::start();
+    alone.read().unwrap();
+    let (open, (reply, seen)) = (alone.hold(), sync_channel(1));
+    let has_key = |host: &Host| host.strong().unwrap().services().kv_get("k").is_some();
+    let end: Completion = Box::new(move |host, _| _ = reply.send(host.is_some_and(has_key)));
+    alone.inputs.send(Input::Ask { ask: Ask::ReadWithin(60_000), deadline_ticks: 500, end }).unwrap();
+    let put = alone.put();
+    *alone.mode.lock() = Mode::DiskFull;
+    open.send(()).unwrap();
+    assert_eq!(put.recv().unwrap(), Err(Failure::NoRoom { node: NodeId::new(8000).unwrap() }));
+    assert_eq!(seen.recv(), Ok(false));
+    alone.inputs.send(Input::Stop).unwrap();
+    alone.thread.join().unwrap().unwrap();
+}
+
+#[test]
 fn whoever_brings_an_input_drives() {
     let alone = Alone::start();
     let me = thread::current().id();

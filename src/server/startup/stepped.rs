@@ -111,13 +111,13 @@ impl SteppedNode {
         self.driver.next_tick().saturating_duration_since(clock::now())
     }
 
-    /// Runs one turn of the driver. `observe` first sees the messages of the batch.
+    /// Runs one turn of the driver. `observe` first sees the messages that it will handle.
     ///
     /// # Errors
     /// The store has failed, which ends the process.
     pub fn turn(&mut self, observe: &mut dyn FnMut(&Sender, &Message)) -> Result<(), StoreError> {
         let batch = self.handle.inputs.batch();
-        for input in &batch {
+        for input in batch.iter().filter(|_| !self.driver.ignores_messages()) {
             match input {
                 Input::Call { sender, message, .. } => observe(sender, message),
                 Input::Arrived(arrivals) => arrivals.iter().for_each(|it| observe(&it.sender, &it.message)),
