@@ -338,8 +338,9 @@ impl Inspection {
         }
         let covered = snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         // A stale page can bring back entries that were replaced, and then the commit index is about other entries.
-        self.is_committed_bad |=
-            found.is_unlinked && self.notes.iter().any(|note| note.table == "log" && note.needs_peer);
+        // Only `log_epoch` tells such entries from current ones, if they continue the hash chain.
+        let has_damage = |table| self.notes.iter().any(|note| note.table == table && note.needs_peer);
+        self.is_committed_bad |= found.is_unlinked && has_damage("log") || has_damage(Table::LogEpoch.name());
         let committed = committed.filter(|_| !self.is_committed_bad);
         self.durable.log = Log {
             promised: self.epochs.promised,

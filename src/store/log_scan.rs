@@ -3,8 +3,8 @@
 //! The rows form a hash chain: each row stores the hash before its first entry, and its entries extend the chain to the
 //! next row. So a corrupt, missing or stale row leaves a [`Gap`] between two known hashes, and any entries that connect
 //! them are the right ones. Three sources record where the log ends: `log_epoch` holds its length at the start of the
-//! epoch; `log_lost` holds the end of a trailing gap found earlier; and the seal holds its length, if the seal is as
-//! recent as the database. Within a corrupt row, only the entries that cannot be verified become gaps
+//! epoch; `log_lost` holds the end of a trailing gap found earlier; and the seal holds its length, if the seal counts
+//! all synced batches. Within a corrupt row, only the entries that cannot be verified become gaps
 //! ([`entry_salvage`]).
 
 use std::collections::VecDeque;
@@ -30,7 +30,7 @@ pub(super) struct Evidence<'a> {
     pub(super) committed: u64,
     /// The end of the gap at the log's end, if one was found earlier.
     pub(super) lost: Option<Link>,
-    /// The end of the log by the seal, if the seal is as new as the database.
+    /// The end of the log by the seal, if the seal counts all synced batches.
     pub(super) sealed: Option<Link>,
 }
 

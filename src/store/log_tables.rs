@@ -140,6 +140,8 @@ pub(super) fn write(
         }
         Record::Fill { after, entries } => {
             let end = splice(writer.connection, *after, entries, batch)?;
+            // A compaction may delete the new row first, and with it the number of this batch.
+            Epochs { batch, ..epochs(writer)? }.write(writer)?;
             close_notes(writer.connection, end.0)?;
             if lost(writer.connection)? == Some(end) {
                 writer.clear(Table::LogLost)?;

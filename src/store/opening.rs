@@ -78,6 +78,10 @@ impl Opening {
             let connection = open_database(&file).map_err(failed)?;
             let kind = examine(&connection).map_err(|source| refusal(&file, source))?;
             match kind {
+                Kind::Current | Kind::Old(_) if let Some(page) = PartialPage::of(&connection, &file)? => {
+                    drop(connection);
+                    page.pad(&file)?;
+                }
                 Kind::Current => {
                     check_owner(&connection, dir, id)?;
                     return Ok(Self { connection, notes, was_old, is_new });
@@ -111,6 +115,27 @@ impl Opening {
             }
         }
         Err(StoreError::Damaged { file, what: "the rebuilt database is corrupt too".to_owned() })
+    }
+}
+
+/// The last page of a file that ends within it. SQLite's check reads the missing bytes as zeros, but a query of a long
+/// value fails with an I/O error.
+pub(super) struct PartialPage {
+    page_bytes: u64,
+}
+
+impl PartialPage {
+    pub(super) fn of(connection: &Connection, file: &Path) -> Result<Option<Self>, StoreError> {
+        let page_bytes = connection.pragma_query_value(None, "page_size", |row| row.get::<_, u32>(0));
+        let page_bytes = u64::from(page_bytes.map_err(|source| refusal(file, source))?);
+        let length = fs::metadata(file).map_err(io_error(file))?.len();
+        Ok((!length.is_multiple_of(page_bytes)).then_some(Self { page_bytes }))
+    }
+
+    /// Fills it with zeros, so that the checksums find the damage.
+    pub(super) fn pad(self, file: &Path) -> Result<(), StoreError> {
+        let pad = |file: File| file.set_len(file.metadata()?.len().next_multiple_of(self.page_bytes));
+        File::options().write(true).open(file).and_then(pad).map_err(io_error(file))
     }
 }
 

@@ -11,7 +11,7 @@ use synod_protocol::types::NodeId;
 
 use super::files::{io_error, lock};
 use super::loading::{self, Inspection};
-use super::opening::{Kind, examine, owner};
+use super::opening::{Kind, PartialPage, examine, owner};
 use super::schema::{FORMAT, OLDEST_FORMAT, shown};
 use super::seal::{self, SealContent};
 use super::{StoreError, conversion};
@@ -117,8 +117,15 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
         }
     }
     let failed = |source| StoreError::Sqlite { file: file.clone(), source };
-    let mut connection = Connection::open(copy.path().join("node.db")).map_err(failed)?;
-    match examine(&connection).map_err(failed)? {
+    let copied = copy.path().join("node.db");
+    let mut connection = Connection::open(&copied).map_err(failed)?;
+    let kind = examine(&connection).map_err(failed)?;
+    if matches!(kind, Kind::Current | Kind::Old(_))
+        && let Some(page) = PartialPage::of(&connection, &copied)?
+    {
+        page.pad(&copied)?;
+    }
+    match kind {
         Kind::Current => {}
         Kind::Empty => report.damages.push("node.db is empty".to_owned()),
         Kind::Damaged(why) => report.damages.push(format!("node.db: {why}")),

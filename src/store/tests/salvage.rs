@@ -288,8 +288,7 @@ fn the_seal_reveals_missing_entries_although_an_unsynced_batch_followed_it() {
     for record in [LogRecord::Prove, begin, append, LogRecord::Promise { epoch: epoch(2) }] {
         store.write(&[Record::Log(record)], "now", true).unwrap();
     }
-    let hear = synod_protocol::recovery::state::Record::Hear { node: id(8001), heard: Default::default() };
-    store.write(&[Record::Recovery(hear)], "now", false).unwrap();
+    store.write(&[any_note()], "now", false).unwrap();
     drop(store);
 
     Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM log WHERE first > 1", []).unwrap();
@@ -297,4 +296,62 @@ fn the_seal_reveals_missing_entries_although_an_unsynced_batch_followed_it() {
         let log = open(dir.path()).1.log;
         assert_eq!((log.votes(), log.end().0), (false, row.log.length()), "start {start}");
     }
+}
+
+#[test]
+fn a_database_that_ends_within_a_long_row_loses_only_that_entry() {
+    let (dir, row) = (TempDir::new().unwrap(), Row::of([(1, service(&[7; 40_000]))]));
+    let sync = LogRecord::Sync { epoch: epoch(1), after: 0, entries: row.log.page(0, usize::MAX, usize::MAX) };
+    open(dir.path()).0.write(&[LogRecord::Prove, sync].map(Record::Log), "now", true).unwrap();
+    let file = std::fs::File::options().write(true).open(dir.path().join("node.db")).unwrap();
+    file.set_len(file.metadata().unwrap().len() - 3072).unwrap();
+
+    assert!(!verify::verify(dir.path(), None).unwrap().is_whole());
+    assert_eq!(missing_slots(&open(dir.path()).1.log), [BASE + 1]);
+}
+
+#[test]
+fn replaced_entries_are_not_committed_if_the_epoch_is_stale_too() {
+    let dir = TempDir::new().unwrap();
+    let write = |round, text: &[u8], committed| {
+        let entries = Row::of([(round, service(text))]).log.page(0, usize::MAX, usize::MAX);
+        let sync = LogRecord::Sync { epoch: epoch(round), after: 0, entries };
+        let records = [LogRecord::Prove, sync, LogRecord::Commit { slot: committed }].map(Record::Log);
+        open(dir.path()).0.write(&records, "now", true).unwrap();
+    };
+    write(1, b"replaced", BASE);
+    std::fs::copy(dir.path().join("node.db"), dir.path().join("old.db")).unwrap();
+    write(2, b"chosen", BASE + 1);
+    open(dir.path()).0.write(&[any_note()], "now", false).unwrap();
+
+    let database = Connection::open(dir.path().join("node.db")).unwrap();
+    database.execute("ATTACH ?1 AS old", [dir.path().join("old.db").to_str()]).unwrap();
+    for table in ["log", "log_epoch"] {
+        database.execute_batch(&format!("DELETE FROM {table}; INSERT INTO {table} SELECT * FROM old.{table}")).unwrap();
+    }
+    drop(database);
+    for start in 1..=2 {
+        assert!(open(dir.path()).1.log.committed <= BASE, "start {start}");
+    }
+}
+
+#[test]
+fn the_batch_of_a_repair_still_counts_after_its_row_is_compacted() {
+    let (dir, row) = (TempDir::new().unwrap(), Row::uniform());
+    let entry = |slot: u64| row.log.page(slot - 1, 1, usize::MAX);
+    let write = |record| open(dir.path()).0.write(&[Record::Log(record)], "now", true).unwrap();
+    write(LogRecord::Prove);
+    write(LogRecord::Sync { epoch: epoch(1), after: 0, entries: entry(1) });
+    (2..=3).for_each(|slot| write(LogRecord::Append { after: slot - 1, entries: entry(slot) }));
+    Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM log WHERE first = 2", []).unwrap();
+    write(LogRecord::Fill { after: 1, entries: entry(2) });
+    let snapshot = Snapshot { slot: 3, hash: entry(3)[0].hash, state: Default::default(), members: None };
+    write(LogRecord::Compact { snapshot, through: 3 });
+    open(dir.path()).0.write(&[any_note()], "now", false).unwrap();
+    assert!(verify::verify(dir.path(), None).unwrap().is_whole());
+}
+
+/// A record that changes a digest.
+fn any_note() -> Record {
+    Record::Recovery(Recovery::Hear { node: id(8001), heard: Default::default() })
 }
