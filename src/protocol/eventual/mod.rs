@@ -401,9 +401,11 @@ impl Recoverable for Eventual {
         (self.newcomer, self.leaps) = (None, 0);
     }
 
-    /// The last reported version vector of the other node is no longer valid.
+    /// The last reported version vector of the other node is no longer valid. It may have been the only one to cover the
+    /// operations that this node has lost.
     fn renewed(&mut self, node: NodeId) {
         self.known.remove(&node);
+        self.lost = self.lost.map(|_| self.own_covered_by_peers().unwrap_or(0));
         self.repairs.remove(&node);
         self.era += 1;
     }
@@ -718,11 +720,15 @@ impl Eventual {
         self.lost.is_some() || self.leaps > 0
     }
 
+    /// The highest clock up to which another node has reported that it covers this node's operations.
+    fn own_covered_by_peers(&self) -> Option<u64> {
+        self.known.values().map(|have| have.versions.of(self.id)).max()
+    }
+
     /// Members were removed. Only they may have known the lost operations, so this node no longer waits for these.
     fn give_up_lost(&mut self, out: &mut Out) {
         if self.lost.is_some() {
-            let own = self.known.values().map(|have| have.versions.of(self.id)).max();
-            self.lost = own.filter(|own| *own > self.board.memory().versions.of(self.id));
+            self.lost = self.own_covered_by_peers().filter(|own| *own > self.board.memory().versions.of(self.id));
             if !self.is_unsure() {
                 self.repeat_own(out);
             }

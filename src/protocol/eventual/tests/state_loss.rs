@@ -69,3 +69,22 @@ fn boards_that_cover_the_same_and_differ_become_the_same() {
     wait(&mut world);
     assert_eq!(boards(&world), vec![Vec::<String>::new(); 3]);
 }
+
+#[test]
+fn a_node_does_not_wait_for_lost_operations_whose_only_other_copy_is_lost_too() {
+    let mut world = BoardCluster::of(2, Options::default());
+    let [one, two] = world.ids().try_into().unwrap();
+    world.act(one, |board, out| board.post("before", out)).unwrap();
+    wait(&mut world);
+    let report = world.board(two).have();
+    world.act(two, |board, out| board.on_state_loss(1, out));
+    world.act(one, |board, out| {
+        board.on_state_loss(1, out);
+        board.hear(two, &report);
+        board.renewed(two);
+    });
+    wait(&mut world);
+    world.act(one, |board, out| board.post("after", out)).unwrap();
+    wait(&mut world);
+    assert_eq!(boards(&world), vec![vec!["before", "after"]; 2]);
+}
