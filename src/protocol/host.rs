@@ -152,7 +152,9 @@ impl Done {
     /// `reached` may be on a disk somewhere. The host is the one that was built anew from its disk.
     #[must_use]
     pub fn withheld(self, host: &Host, reached: u64) -> Self {
-        let (node, alone) = (host.id(), host.members().len() == 1);
+        let members = host.strong().map_or_else(|| host.members(), |strong| strong.log().members());
+        let alone = [host.members(), members, &host.acceptors().nodes()].iter().all(|nodes| nodes.len() == 1);
+        let node = host.id();
         match self {
             Self::Chosen(Outcome::Chosen { ballot, attempts, .. }) => {
                 let unknown = Outcome::Unknown { ballot, silent: Vec::new(), attempts };
@@ -487,8 +489,8 @@ impl Host {
         let kept = durable.log.length();
         let reached = self.strong.as_mut().map_or(0, |strong| strong.on_disk_full(kept, out));
         self.registered.on_disk_full(&durable.registered, out);
-        *self = Self::new(self.id, self.contacts.clone(), self.options, durable, self.rng.random());
-        self.listening_ticks = 0;
+        let reloaded = Self::new(self.id, self.contacts.clone(), self.options, durable, self.rng.random());
+        *self = Self { listening_ticks: self.listening_ticks, ..reloaded };
         self.update_recovering();
         self.set_disk_low(true);
         if let Some(strong) = &self.strong {

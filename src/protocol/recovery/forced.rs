@@ -4,6 +4,7 @@ use super::state::{BootId, Part, Record};
 use crate::Record as AnyRecord;
 use crate::durable::Durable;
 use crate::log::state::Record as LogRecord;
+use crate::types::{Ballot, NodeId};
 
 /// What would be given up, and the records for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -42,7 +43,8 @@ impl Durable {
             AnyRecord::Recovery(Record::Renew { incarnation }),
             AnyRecord::Recovery(Record::Mark { what: losses.join("; "), at: at.to_owned() }),
         ];
-        if let (false, Some(accepted)) = (self.log.gaps.is_empty(), self.log.accepted) {
+        if !self.log.gaps.is_empty() {
+            let accepted = self.log.accepted.unwrap_or(Ballot { round: 0, node: NodeId::GUEST });
             let (snapshot, entries) = (None, Vec::new());
             records.push(AnyRecord::Log(LogRecord::Restore { accepted, snapshot, after: length, entries }));
         }
@@ -64,7 +66,14 @@ mod tests {
     use crate::log::entries::{Command, Entries};
     use crate::log::state::Gap;
     use crate::recovery::StartContext;
-    use crate::types::{Ballot, NodeId};
+
+    #[test]
+    fn a_gap_is_given_up_although_the_accepted_epoch_is_lost() {
+        let mut durable = Durable::default();
+        durable.log.gaps.push_back(Gap { through: 2, hash: 7, rest: Vec::new() });
+        durable.give_up("now", 1).records.iter().for_each(|record| durable.apply(record));
+        assert!(durable.log.votes());
+    }
 
     #[test]
     fn what_is_given_up_is_said_and_marked_and_nothing_stands_in_the_way_afterwards() {

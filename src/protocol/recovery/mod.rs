@@ -604,8 +604,8 @@ impl Recovery {
             let about = |asking: &PendingInquiry| asking.done.contains(&node) || asking.abstained.contains(&node);
             self.durable.forgotten.iter().all(|part| self.asking.get(part).is_some_and(about))
         };
-        // Of a node that only others have named, this one knows no start, and has no way to ask it.
-        let callers = self.durable.heard.iter().filter(|(_, heard)| heard.life.start > 0).map(|(node, _)| *node);
+        // A node known only through peers has no address, so it cannot be asked.
+        let callers = self.durable.heard.iter().filter(|(_, heard)| heard.is_first_hand()).map(|(node, _)| *node);
         let mut known = initial.others(self.id).chain(contacts.others(self.id)).chain(callers);
         initial.others(self.id).next().is_some()
             && initial.others(self.id).all(has_responded)

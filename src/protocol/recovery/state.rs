@@ -218,6 +218,14 @@ pub struct PeerState {
     pub progress: u64,
 }
 
+impl PeerState {
+    /// Whether the node itself has sent a message. One that only its peers have named has an incarnation, but no start.
+    #[must_use]
+    pub const fn is_first_hand(&self) -> bool {
+        self.life.start > 0
+    }
+}
+
 /// The records that a node saves about memories.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Record {

@@ -82,6 +82,26 @@ pub(crate) fn a_wiped_first_member_listens_for_its_peers() {
 }
 
 #[test]
+fn a_failed_save_denies_a_chosen_value_only_while_no_other_node_can_have_it() {
+    let mut cluster = HostCluster::of(&[1], 1);
+    let chosen = cluster.call(1, propose(0, "value"));
+    assert_eq!(chosen.clone().withheld(cluster.host(1), 0), Done::Chosen(Outcome::NoRoom));
+    cluster.add(2, 1);
+    assert!(matches!(chosen.withheld(cluster.host(1), 0), Done::Chosen(Outcome::Unknown { .. })));
+}
+
+#[test]
+fn a_failed_save_does_not_end_the_time_in_which_a_sole_member_listens() {
+    let mut cluster = HostCluster::of(&[1], 1);
+    cluster.stop(&[1]);
+    cluster.boot(1, &[1]);
+    let durable = cluster.disks[&node(1)].clone();
+    cluster.step(node(1), |host, out| host.on_disk_full(durable, out));
+    assert!(!cluster.votes(1));
+    cluster.until("the end of the wait", |cluster| cluster.votes(1));
+}
+
+#[test]
 pub(crate) fn a_member_rolled_back_to_when_it_was_alone_does_not_lead() {
     let mut cluster = HostCluster::of(&[1], 1);
     let alone = cluster.disks[&node(1)].clone();
