@@ -18,7 +18,7 @@ pub(super) enum Corruption {
     Row,
     /// A flipped bit, a zeroed sector, or a file that is truncated or missing.
     File,
-    /// A page of the database, or all of it, as it was earlier.
+    /// Some pages of the database, or all of it, as they were earlier.
     Stale,
 }
 
@@ -104,9 +104,11 @@ fn put_back(image: &mut Image, earlier: &Image, dice: &mut Dice) -> Option<Strin
         return Some("an earlier database".to_owned());
     }
     let pages = now.chunks_exact_mut(PAGE_BYTES).zip(old.chunks_exact(PAGE_BYTES)).enumerate();
-    let (number, (now, old)) = dice.shuffled(pages.collect()).into_iter().find(|(_, (now, old))| now != old)?;
-    now.copy_from_slice(old);
-    Some(format!("an earlier page {number}"))
+    let mut stale = dice.shuffled(pages.filter(|(_, (now, old))| now != old).collect());
+    stale.truncate(dice.scaled(1, 7) as usize);
+    stale.iter_mut().for_each(|(_, (now, old))| now.copy_from_slice(old));
+    let numbers: Vec<usize> = stale.iter().map(|(number, _)| *number).collect();
+    (!numbers.is_empty()).then(|| format!("earlier pages {numbers:?}"))
 }
 
 fn flip(bytes: &mut [u8], dice: &mut Dice) {

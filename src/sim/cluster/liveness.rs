@@ -66,7 +66,8 @@ impl World {
     }
 
     fn require_progress(&mut self, core: &[usize]) -> Step {
-        let (promise, intactness, members) = (self.promise(core), self.intactness(core), self.memberships(core));
+        let circumstances = |world: &Self| (world.memberships(core), world.is_bootstrapping());
+        let (mut promise, mut intactness, before) = (self.promise(core), self.intactness(core), circumstances(self));
         self.log(|_| format!("liveness: {promise:?} on nodes {:?}", core.iter().map(|at| at + 1).collect::<Vec<_>>()));
         let is_damaged = self.members_in(core).any(|at| self.oracle.nodes[at].view.health != Health::Voting);
         let mut probes = Vec::new();
@@ -81,9 +82,13 @@ impl World {
         while self.now < deadline && self.missing_progress(core, promise.max(Promise::Log), &probes).is_some() {
             self.run_until(self.now + POLL)?;
         }
-        // A membership change may have begun meanwhile. A node that has given up state by itself is no excuse.
-        let promise =
-            if members == self.memberships(core) { promise } else { promise.min(self.promise_to(core, &intactness)) };
+        // A membership change or the first write may have begun meanwhile. A node that has given up state by itself is no
+        // excuse.
+        if before != circumstances(self) {
+            let now = self.intactness(core);
+            intactness.iter_mut().flatten().zip(now.iter().flatten()).for_each(|(was, is)| *was |= is);
+            promise = promise.min(self.promise_to(core, &intactness));
+        }
         let missing = self.missing_progress(core, promise, &probes);
         probes.iter().for_each(|(.., client)| self.clients.dismiss(*client));
         if promise == Promise::Nothing {

@@ -306,7 +306,7 @@ impl World {
 
     /// Checks what the clients have seen against the sequential models, which share no code with the nodes.
     pub(super) fn check_history(&mut self) -> Verdict {
-        self.check_payments()?;
+        self.check_transfers()?;
         let broken = |what| BrokenInvariant { rule: rule::LINEARIZABLE.to_owned(), what };
         let history =
             History::from_events(mem::take(&mut self.clients.history)).map_err(|(_, why)| broken(why.to_string()))?;

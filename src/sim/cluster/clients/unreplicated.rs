@@ -11,18 +11,18 @@ use crate::cluster::coverage::Sometimes;
 use crate::cluster::oracle::rule;
 use crate::cluster::world::{World, node_id};
 
-/// Payment N moves 2^N from an account `OUT` to an account `IN`, so a balance shows which payments it includes.
+/// Transfer N moves 2^N from an account `OUT` to an account `IN`, so a balance shows which transfers it includes.
 const OUT: &str = "out";
 const IN: &str = "in";
-const MAX_PAYMENTS: usize = 39;
-const FUNDS: i64 = 1 << MAX_PAYMENTS;
+const MAX_TRANSFERS: usize = 39;
+const FUNDS: i64 = 1 << MAX_TRANSFERS;
 
 #[derive(Default)]
 pub(super) struct Unreplicated {
     /// The overlay writes, by value.
     writes: BTreeMap<String, Write>,
     accounts: BTreeSet<(usize, String)>,
-    payments: Vec<Payment>,
+    transfers: Vec<Transfer>,
 }
 
 struct Write {
@@ -31,7 +31,7 @@ struct Write {
     has_effect: Option<bool>,
 }
 
-struct Payment {
+struct Transfer {
     payer: usize,
     payee: usize,
     coordinator: usize,
@@ -53,10 +53,10 @@ impl World {
         Request::plain(set, json!([key, value, {}]))
     }
 
-    /// A payment between two initial members, or else the opening of one of its accounts.
-    pub(super) fn payment_request(&mut self, client: usize) -> Request {
+    /// A transfer between two initial members, or else the opening of one of its accounts.
+    pub(super) fn transfer_request(&mut self, client: usize) -> Request {
         let [payer, payee, coordinator] = [(); 3].map(|()| self.dice.index(self.oracle.initial.len()));
-        let (Unreplicated { accounts, payments, .. }, node) =
+        let (Unreplicated { accounts, transfers, .. }, node) =
             (&mut self.clients.unreplicated, &mut self.clients.all[client].node);
         for (at, account, balance) in [(payer, OUT, FUNDS), (payee, IN, 0)] {
             if !accounts.contains(&(at, account.to_owned())) {
@@ -64,25 +64,25 @@ impl World {
                 return Request::plain("tpc.open", json!([account, balance]));
             }
         }
-        if payments.len() == MAX_PAYMENTS {
+        if transfers.len() == MAX_TRANSFERS {
             return Request::plain("tpc.status", json!([]));
         }
         *node = Some(coordinator);
-        let amount = 1_i64 << payments.len();
-        payments.push(Payment { payer, payee, coordinator, is_committed: None });
+        let amount = 1_i64 << transfers.len();
+        transfers.push(Transfer { payer, payee, coordinator, is_committed: None });
         Request::plain("tpc.transfer", json!([amount, OUT, node_id(payer), IN, node_id(payee), {}]))
     }
 
     /// A call has ended with a result, or without one by a definite fault.
     pub(super) fn on_unreplicated(&mut self, request: &Request, at: usize, result: Option<&Json>) -> Verdict {
-        let (Unreplicated { writes, accounts, payments }, params) = (&mut self.clients.unreplicated, &request.params);
+        let (Unreplicated { writes, accounts, transfers }, params) = (&mut self.clients.unreplicated, &request.params);
         let value = match request.method {
             "tpc.open" => {
                 accounts.extend(result.map(|_| (at, tag(&params[0]))));
                 None
             }
             "tpc.transfer" => {
-                payments[params[0].as_u64().unwrap_or(1).ilog2() as usize].is_committed = Some(result.is_some());
+                transfers[params[0].as_u64().unwrap_or(1).ilog2() as usize].is_committed = Some(result.is_some());
                 None
             }
             "dht.set" | "flood.set" | "index.set" => Some(&params[1]),
@@ -96,17 +96,17 @@ impl World {
         ensure(is_possible, rule::OVERLAY, || format!("{} {}: {value}", request.method, params[0]))
     }
 
-    /// Each payment is in both accounts or in neither, as its client was told. Accounts have no replicas, so this holds only
+    /// Each transfer is in both accounts or in neither, as its client was told. Accounts have no replicas, so this holds only
     /// on disks that have lost nothing.
-    pub(super) fn check_payments(&mut self) -> Verdict {
+    pub(super) fn check_transfers(&mut self) -> Verdict {
         let balance = |at: usize, account: &str, coordinator: usize| {
             let state = self.machines[at].host()?.protocol::<Tpc>()?.memory();
             let is_in_doubt = state.prepared.keys().any(|id| id.coordinator == node_id(coordinator));
             state.accounts.get(account).copied().filter(|_| !is_in_doubt)
         };
         let mut has_moved = false;
-        for (bit, &Payment { payer, payee, coordinator, is_committed }) in
-            self.clients.unreplicated.payments.iter().enumerate()
+        for (bit, &Transfer { payer, payee, coordinator, is_committed }) in
+            self.clients.unreplicated.transfers.iter().enumerate()
         {
             if [payer, payee, coordinator].iter().any(|at| self.oracle.nodes[*at].last_harm.is_some()) {
                 continue;
@@ -115,7 +115,7 @@ impl World {
             let [is_paid, is_received] = moved.map(|moved| moved.map(|moved| moved >> bit & 1 == 1));
             let outcomes: BTreeSet<bool> = [is_committed, is_paid, is_received].into_iter().flatten().collect();
             ensure(outcomes.len() <= 1, rule::ATOMIC, || {
-                format!("payment {bit}: committed {is_committed:?}, paid {is_paid:?}, received {is_received:?}")
+                format!("transfer {bit}: committed {is_committed:?}, paid {is_paid:?}, received {is_received:?}")
             })?;
             has_moved |= payer != payee && is_received == Some(true);
         }

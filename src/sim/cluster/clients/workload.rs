@@ -42,7 +42,7 @@ pub(crate) enum Task {
     ReadRegister,
     WriteRegister,
     Overlay,
-    Payment,
+    MoveMoney,
     Oversized,
     ProbePut,
     ProbePropose,
@@ -76,7 +76,7 @@ impl Task {
         Self::ReadRegister,
         Self::WriteRegister,
         Self::Overlay,
-        Self::Payment,
+        Self::MoveMoney,
         Self::Oversized,
     ];
 }
@@ -155,7 +155,7 @@ impl World {
             (self.oracle.ledger.as_ref().map_or(0, |ledger| ledger.committed_before(0)), self.oracle.committed());
         let mut request = match task {
             Task::Overlay => self.overlay_request(&value),
-            Task::Payment => self.payment_request(client),
+            Task::MoveMoney => self.transfer_request(client),
             _ => {
                 let (dice, client) = (&mut self.dice, &mut self.clients.all[client]);
                 Draft { dice, client, owner: owner.clone(), number, namespace, tag, value, revisions }.call(task)
@@ -247,7 +247,7 @@ impl Draft<'_> {
             }
             Task::WriteRegister => Request::plain("register.write", json!([register, value, {}]))
                 .modelled(Op::WriteRegister { key: register, value: tag }),
-            Task::Overlay | Task::Payment => unreachable!("these calls are not drafted"),
+            Task::Overlay | Task::MoveMoney => unreachable!("these calls are not drafted"),
             Task::Oversized => self.oversized(),
             Task::ProbePut => Request::write("kv.put", json!(["probe", tag, {}])),
             Task::Add { at, is_learner } => {

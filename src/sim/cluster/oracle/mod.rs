@@ -16,7 +16,7 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
-use synod_protocol::recovery::state::{BootId, Part};
+use synod_protocol::recovery::state::{BootId, Part, PeerState};
 use synod_protocol::types::{Ballot, Instance, Value};
 use synod_protocol::{Message, Record, log, paxos};
 
@@ -204,6 +204,10 @@ impl Observed {
     }
 }
 
+fn has_heard(host: &Host, peer: usize) -> bool {
+    host.recovery().memory().heard.get(&node_id(peer)).is_some_and(PeerState::is_first_hand)
+}
+
 impl World {
     pub(super) fn observe_start(&mut self, at: usize) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &mut self.oracle.nodes[at]) else { return Ok(()) };
@@ -257,6 +261,8 @@ impl World {
         };
         let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
         node.loads += u64::from(has_reloaded);
+        // The messages of a batch that cannot be saved count as lost.
+        node.reached_by.retain(|peer| !has_reloaded || has_heard(host, *peer));
         self.oracle.renewals += u64::from(has_reloaded || view.incarnation != node.view.incarnation);
         if matches!(received, [(_, Message::Log(log::Message::Prepare { .. }))])
             && node.view.is_fetching
