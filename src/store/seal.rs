@@ -7,7 +7,7 @@
 //! [digests](super::digest) to the seal.
 //!
 //! - If the seal counts more batches than the database, the database has lost some.
-//! - If the counts are equal, the log must end where the seal says. The database must also match the seal's digest,
+//! - If the counts are equal, the log must have the length in the seal. The database must also match the seal's digest,
 //!   unless an unsynced batch has followed.
 //! - If the seal counts fewer, it is out of date and proves nothing.
 //!

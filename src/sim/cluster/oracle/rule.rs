@@ -18,6 +18,6 @@ pub(crate) const TIMESTAMPS: &str = "a register's timestamps skip at most once p
 pub(crate) const RESPONDS: &str = "every call gets a well-formed response by its deadline";
 pub(crate) const LIMITS: &str = "a call beyond a limit is refused as too large";
 pub(crate) const OVERLAY: &str = "an overlay returns only values that were set for the key without a definite fault";
-pub(crate) const ATOMIC: &str = "a transfer changes both accounts or neither, as its response says";
+pub(crate) const ATOMIC: &str = "a transfer changes both accounts or neither, as its response reports";
 pub(crate) const BACKUP: &str = "a backup is the state at a revision that includes all acknowledged writes";
 pub(crate) const LIVE: &str = "a majority with enough intact members makes progress";
