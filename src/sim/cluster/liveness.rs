@@ -109,6 +109,13 @@ impl World {
     /// Time for several timeouts and elections, and for transferring the whole log a few times.
     fn patience(&self) -> u64 {
         let (entries, bytes) = self.oracle.ledger.as_ref().map_or((0, 0), |ledger| ledger.size());
+        // Uncommitted entries are transferred too.
+        let tail = |log: &DurableState| {
+            let entries = (self.oracle.committed() + 1..=log.end().0).filter_map(|slot| log.intact_entry(slot));
+            entries.fold((0, 0), |(count, bytes), entry| (count + 1, bytes + entry.command.weight()))
+        };
+        let (more_entries, more_bytes) = self.logs_of(&self.in_use()).map(tail).max().unwrap_or_default();
+        let (entries, bytes) = (entries + more_entries, bytes + more_bytes);
         let options = self.setup.strong.log;
         let chunks = entries / options.batch_entries + (3 * bytes / options.batch_bytes).min(3 * entries);
         30 * SECOND + (200 + 4 * chunks as u64) * self.setup.round()

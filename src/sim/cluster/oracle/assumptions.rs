@@ -35,8 +35,10 @@ impl World {
                 format!("node {} votes {} ms after its start", host.id(), (self.now - node.started) / MS)
             })
         };
+        if node.started_alone && log.votes() {
+            has_listened(SOLE_MEMBER_LISTENS)?;
+        }
         if node.is_rolled_back && is_alone && log.votes() {
-            has_listened(if view.rank.1 > 0 { SOLE_MEMBER_LISTENS } else { 0 })?;
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
         let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);

@@ -67,6 +67,8 @@ pub(super) struct Observed {
     /// The hashes of the entries that it has written, by log index.
     pub(super) hashes: BTreeMap<u64, u64>,
     started: u64,
+    /// Whether its log had entries then, and named it as the only member.
+    started_alone: bool,
     /// When it last got its first client data.
     filled: u64,
     votes: Votes,
@@ -219,6 +221,7 @@ impl World {
         // A seal on another disk must reveal the rollback at once, so it excuses nothing.
         node.is_rolled_back &= !self.setup.has_seal_disk;
         node.reached_by.clear();
+        node.started_alone = log.length() > 0 && strong(host).log().members().iter().eq([host.id()]);
         node.stale_boots.extend(node.is_rolled_back.then_some(host.identity().life));
         (node.is_harmed, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
         (node.view.incarnation, node.owed_log, node.owed_values) = (view.incarnation, None, None);
