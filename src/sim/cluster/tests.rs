@@ -44,7 +44,7 @@ fn a_case_gives_the_same_run_and_a_branch_shares_its_beginning() {
 #[test]
 #[ignore = "slow"]
 fn a_campaign_holds_and_reaches_every_condition() {
-    let totals = campaign(0..192, &Options::default());
+    let totals = campaign(0..384, &Options::default());
     let mut unreached = totals.unreached();
     unreached.retain(|name| *name != Sometimes::Undecided.name());
     assert_eq!(unreached, [""; 0]);

@@ -90,8 +90,9 @@ impl World {
             _ => None,
         };
         let Some(value) = value.map(tag) else { return Ok(()) };
+        let has_effect = result.is_some();
         let write = writes.get_mut(&value).filter(|write| params[0] == write.key);
-        let is_possible = write.is_some_and(|it| *it.has_effect.get_or_insert(result.is_some()) == result.is_some());
+        let is_possible = write.is_some_and(|it| *it.has_effect.get_or_insert(has_effect) == has_effect);
         self.reach_if(request.method.ends_with("get"), Sometimes::OverlayRead);
         ensure(is_possible, rule::OVERLAY, || format!("{} {}: {value}", request.method, params[0]))
     }
