@@ -617,6 +617,8 @@ impl Store for Sqlite {
         if !self.is_loaded {
             self.load_and_repair()?;
         }
+        // The seal follows only synced batches, and its end of the log must stay true.
+        let sync = sync || kinds(records).0 || records.iter().any(|record| matches!(record, Record::Generation { .. }));
         let mode = |connection: &Connection, mode: &str| -> rusqlite::Result<()> {
             connection.prepare_cached(&format!("PRAGMA synchronous={mode}"))?.execute([]).map(|_| ())
         };
