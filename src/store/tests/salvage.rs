@@ -254,16 +254,7 @@ fn salvaged_runs_survive_restarts_and_their_gaps_can_be_filled() {
 
 #[test]
 fn replaced_entries_that_a_stale_page_brings_back_are_not_committed() {
-    let dir = TempDir::new().unwrap();
-    let write = |round, text: &[u8], committed| {
-        let entries = Row::of([(round, service(text))]).log.page(0, usize::MAX, usize::MAX);
-        let sync = LogRecord::Sync { epoch: epoch(round), after: 0, entries };
-        let records = [LogRecord::Prove, sync, LogRecord::Commit { slot: committed }].map(Record::Log);
-        open(dir.path()).0.write(&records, "now", true).unwrap();
-    };
-    write(1, b"replaced", BASE);
-    std::fs::copy(dir.path().join("node.db"), dir.path().join("old.db")).unwrap();
-    write(2, b"chosen", BASE + 1);
+    let dir = with_replaced_entry();
     let later = LogRecord::Sync { epoch: epoch(3), after: BASE + 1, entries: Vec::new() };
     open(dir.path()).0.write(&[Record::Log(later)], "now", true).unwrap();
 
@@ -312,16 +303,7 @@ fn a_database_that_ends_within_a_long_row_loses_only_that_entry() {
 
 #[test]
 fn replaced_entries_are_not_committed_if_the_epoch_is_stale_too() {
-    let dir = TempDir::new().unwrap();
-    let write = |round, text: &[u8], committed| {
-        let entries = Row::of([(round, service(text))]).log.page(0, usize::MAX, usize::MAX);
-        let sync = LogRecord::Sync { epoch: epoch(round), after: 0, entries };
-        let records = [LogRecord::Prove, sync, LogRecord::Commit { slot: committed }].map(Record::Log);
-        open(dir.path()).0.write(&records, "now", true).unwrap();
-    };
-    write(1, b"replaced", BASE);
-    std::fs::copy(dir.path().join("node.db"), dir.path().join("old.db")).unwrap();
-    write(2, b"chosen", BASE + 1);
+    let dir = with_replaced_entry();
     open(dir.path()).0.write(&[any_note()], "now", false).unwrap();
 
     let database = Connection::open(dir.path().join("node.db")).unwrap();
@@ -354,4 +336,19 @@ fn the_batch_of_a_repair_still_counts_after_its_row_is_compacted() {
 /// A record that changes a digest.
 fn any_note() -> Record {
     Record::Recovery(Recovery::Hear { node: id(8001), heard: Default::default() })
+}
+
+/// A directory whose last entry was replaced and committed. `old.db` is its database before that.
+fn with_replaced_entry() -> TempDir {
+    let dir = TempDir::new().unwrap();
+    let write = |round, text: &[u8], committed| {
+        let entries = Row::of([(round, service(text))]).log.page(0, usize::MAX, usize::MAX);
+        let sync = LogRecord::Sync { epoch: epoch(round), after: 0, entries };
+        let records = [LogRecord::Prove, sync, LogRecord::Commit { slot: committed }].map(Record::Log);
+        open(dir.path()).0.write(&records, "now", true).unwrap();
+    };
+    write(1, b"replaced", BASE);
+    std::fs::copy(dir.path().join("node.db"), dir.path().join("old.db")).unwrap();
+    write(2, b"chosen", BASE + 1);
+    dir
 }
