@@ -136,13 +136,15 @@ impl DurableState {
         let StartContext { is_new, joins, progress, random } = how;
         let life = self.life.next(random, progress);
         let mut records = vec![Record::Start { life }];
-        let is_empty = self.is_empty();
-        // The node may have the id of a member that lost its disk.
-        let joins_empty = is_empty && !is_new && joins;
-        let forgot_all = joins_empty || self.forgotten.len() == Part::ALL.len();
-        if is_empty && is_new {
+        let bootstraps = self.is_empty() && is_new;
+        // An empty disk may be that of a member that lost its state. So a node that leaves the empty state by joining or by
+        // corruption has no intact part.
+        let leaves_empty = !self.is_founded && !bootstraps && (joins || has_forgotten_log || !self.is_empty());
+        let had_forgotten_all = self.forgotten.len() == Part::ALL.len();
+        let forgot_all = leaves_empty || had_forgotten_all;
+        if bootstraps {
             records.push(Record::Found);
-        } else if joins_empty {
+        } else if leaves_empty && !had_forgotten_all {
             records.push(Record::Forget { parts: Part::ALL.into() });
         }
         if has_forgotten_log && !self.forgotten.contains(&Part::Log) {

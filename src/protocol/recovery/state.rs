@@ -274,7 +274,7 @@ pub enum Record {
 pub struct DurableState {
     /// This node's life.
     pub life: BootId,
-    /// Whether the node belongs to a founded cluster. If not, and no damage was found, it may be new.
+    /// Whether the node belongs to a founded cluster. If not, and no part is forgotten, it may be new.
     pub is_founded: bool,
     /// The parts that may have forgotten something.
     pub forgotten: BTreeSet<Part>,
@@ -303,7 +303,7 @@ impl DurableState {
     /// Whether the disk is empty, and the node does not know yet whether it ever held state.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        !self.is_founded && self.forgotten.is_empty() && self.damages.is_empty()
+        !self.is_founded && self.forgotten.is_empty()
     }
 
     /// Applies a record.

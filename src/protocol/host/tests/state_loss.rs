@@ -56,6 +56,20 @@ pub(crate) fn who_has_found_damage_does_not_say_that_it_has_no_memory() {
     }
 }
 
+/// The empty disk may have replaced one with votes.
+#[test]
+fn corruption_of_an_empty_disk_lets_no_part_vote() {
+    let damage = Corruption { table: "node".to_owned(), what: "a row".to_owned(), at: String::new() };
+    for forgotten in [None].into_iter().chain(Part::ALL.map(Some)) {
+        let (forgotten, damages) = (forgotten.into_iter().collect(), vec![damage.clone()]);
+        let recovery = DurableState { forgotten, damages, ..DurableState::empty() };
+        let mut durable = Durable { recovery, ..Durable::default() };
+        durable.begin(StartContext::default()).iter().for_each(|record| durable.apply(record));
+        let host = Host::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), durable, 7);
+        assert_eq!(Part::ALL.map(|part| host.recovery().is_forgotten(part)), Part::ALL.map(|_| true));
+    }
+}
+
 /// The page with the epochs is stale, the one with the entries is not.
 #[test]
 pub(crate) fn an_epoch_older_than_the_entries_is_noticed_at_the_start() {
