@@ -118,10 +118,12 @@ impl Clock {
 
     /// An entry of this epoch is committed; `command` is empty if it has no time.
     pub(super) fn committed(&mut self, epoch: Ballot, command: &[u8]) {
-        match (self.own.filter(|own| own.epoch == epoch), proposed_time(command)) {
-            (_, None) => {}
-            (Some(own), _) => self.merge_own(own),
-            (None, Some(time_ms)) => self.observe(LogTime { epoch, time_ms }),
+        let Some(time_ms) = proposed_time(command) else { return };
+        // The entry follows the snapshot, even if the epoch assumed for that is higher.
+        self.known.take_if(|known| known.is_private);
+        match self.own.filter(|own| own.epoch == epoch) {
+            Some(own) => self.merge_own(own),
+            None => self.observe(LogTime { epoch, time_ms }),
         }
     }
 
@@ -149,6 +151,17 @@ impl Clock {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::service::command::{Action, Command as ServiceCommand};
+
+    #[test]
+    fn an_entry_after_a_snapshot_advances_the_time() {
+        let epoch = |node| Ballot { round: 7, node: NodeId::new(node).unwrap() };
+        let snapshot = Anchor { epoch: epoch(i32::MAX.cast_unsigned()), time_ms: 1000, local_ms: 1, is_private: true };
+        let mut clock = Clock { known: Some(snapshot), ..Clock::default() };
+        let command = ServiceCommand { request: None, time_ms: 5000, author: 3, action: Action::Expire };
+        clock.committed(epoch(3), &command.encode());
+        assert_eq!(clock.reading(), Some(LogTime { epoch: epoch(3), time_ms: 5000 }));
+    }
 
     #[test]
     fn a_fast_clock_never_gets_ahead_of_the_leader() {
