@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use synod_base::clock;
 use synod_lab::links::FaultAction;
 use synod_protocol::Message;
-use synod_protocol::delivery::Outgoing;
+use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::types::NodeId;
 use synod_store::sqlite::Sqlite;
@@ -95,6 +95,11 @@ impl SteppedNode {
     #[must_use]
     pub fn response(&self, call: PendingCall) -> Vec<u8> {
         self.service.reply(call).body
+    }
+
+    /// Passes a peer's message to the driver, as a connection does.
+    pub fn deliver(&self, arrival: Arrival) {
+        _ = self.handle.inputs.send(Input::Arrived(vec![arrival]));
     }
 
     /// The caller has closed its connection.

@@ -31,6 +31,7 @@ conditions! {
     AllReplaced: "no initial member is left",
     ShrunkToOne: "a cluster shrinks to one member",
     Handoff: "a handoff of acceptors begins",
+    Unaware: "a node starts without knowing that it has lost state",
     Recovering: "a node begins to recover",
     RecoveryAnswered: "a recovering node has some responses",
     Repairing: "a node begins to repair its log",
@@ -51,6 +52,7 @@ conditions! {
     Restored: "a cluster is restored from a backup",
     AimedFault: "a fault is aimed at a state",
     LateReplay: "a message is replayed after more than 30 s",
+    Echo: "a message is duplicated at a change of state",
     PeerTimeout: "a call to a peer times out",
     Retried: "a retried write succeeds",
     Indefinite: "a call's outcome stays unknown",
@@ -70,13 +72,14 @@ conditions! {
     LiveWithDamage: "liveness holds with a recovering member in the majority",
     Live: "liveness holds with all nodes up",
     NotLive: "liveness is not promised: too few intact members",
+    Disaster: "a disaster follows the liveness phase",
     SecondBootstrap: "ended early: wiped nodes bootstrap again",
     UnwitnessedRollback: "ended early: no witness sees a rollback",
 }
 
 impl Sometimes {
     /// The states at which faults can be aimed.
-    pub(super) const TARGETS: [Self; 13] = [
+    pub(super) const TARGETS: [Self; 14] = [
         Self::Campaign,
         Self::Elected,
         Self::Deposed,
@@ -84,6 +87,7 @@ impl Sometimes {
         Self::LeadershipTransfer,
         Self::Changing,
         Self::Handoff,
+        Self::Unaware,
         Self::Recovering,
         Self::RecoveryAnswered,
         Self::Repairing,
@@ -98,6 +102,7 @@ impl Sometimes {
             Self::Campaign | Self::LeadershipTransfer => &["log.promise"],
             Self::Elected | Self::Changing | Self::Truncated => &["log.accept", "log.accepted"],
             Self::Handoff => &["log.copied", "recovery.told"],
+            Self::Unaware => &["recovery.remember"],
             Self::Recovering | Self::RecoveryAnswered => &["recovery.inquire", "recovery.told"],
             Self::Repairing | Self::Fetching => &["log.fetch", "log.fetched"],
             _ => &[],

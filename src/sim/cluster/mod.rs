@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `swarm`, `theme` | draw the parameters of a run |
 //! | `world`, `machine` | the event loop; starting, stepping and killing processes |
-//! | `network`, `disk`, `corruption` | the simulated I/O and its faults |
+//! | `network`, `echo`, `disk`, `corruption` | the simulated I/O and its faults |
 //! | `nemesis`, `operator` | choose faults and operator actions, at random or aimed at a state |
 //! | `clients` | make XML-RPC calls and check the responses |
 //! | `oracle` | checks the safety invariants after each turn of a driver |
@@ -21,6 +21,7 @@ mod clients;
 mod corruption;
 pub mod coverage;
 mod disk;
+mod echo;
 mod liveness;
 mod machine;
 mod nemesis;

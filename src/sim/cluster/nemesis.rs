@@ -6,12 +6,10 @@ use super::coverage::Sometimes;
 use super::disk::{CrashPoint, Image, Space};
 use super::machine::Crash;
 use super::network::NetworkEvent;
-use super::swarm::{MS, SECOND};
-use super::world::{Event, Step, World, node_id};
+use super::swarm::{FaultMix, MS, SECOND};
+use super::world::{Event, Step, Stop, World, index, node_id};
 use crate::network::{Cut, Shape};
 
-/// How many aimed faults may follow each random one.
-const AIMS: u32 = 6;
 /// How many earlier copies of a directory are kept.
 const COPIES: usize = 3;
 
@@ -48,6 +46,7 @@ actions! {
     CorruptFile: "fault: corrupt file",
     Stale: "fault: stale page or database",
     Rollback: "fault: rolled-back directory",
+    ZoneOutage: "fault: zone outage",
     Restart: "operator: planned restart",
     Add: "operator: add a member or learner",
     Remove: "operator: remove a member",
@@ -78,12 +77,20 @@ impl World {
 
     pub(super) fn random_fault(&mut self) -> Step {
         self.schedule_fault();
-        self.fault_anywhere()
+        self.dice
+            .choose(&self.in_use())
+            .filter(|_| self.dice.one_in(3))
+            .map_or(Ok(()), |at| self.copy_directory(at))?;
+        // Some bugs need a working cluster, which frequent faults never leave.
+        let nodes = &self.oracle.nodes;
+        let has_recovered = nodes.iter().any(|node| node.view.leads.is_some())
+            && self.oracle.members().iter().all(|member| nodes[index(member)].is_intact());
+        if !has_recovered && self.dice.per_thousand(self.faults.patience) { Ok(()) } else { self.fault_anywhere() }
     }
 
     /// Injects one kind of fault on one machine, or on any number at once.
     pub(super) fn fault_anywhere(&mut self) -> Step {
-        self.aims_left = AIMS;
+        self.aims_left = self.faults.aims;
         let Some(action) = self.dice.choose(&self.faults.actions) else { return Ok(()) };
         let mut machines = self.dice.shuffled(self.in_use());
         if self.dice.per_thousand(self.faults.leader_bias) {
@@ -148,6 +155,7 @@ impl World {
             Action::Pause => self.machines[at].process.iter_mut().for_each(|process| process.paused_until = until),
             Action::Partition => self.cut(at, &Shape::ALL, lasts),
             Action::Isolate => self.cut(at, &[Shape::Isolated, Shape::Deaf, Shape::Mute, Shape::Halves], lasts),
+            Action::ZoneOutage => self.zone_outage(lasts)?,
             Action::Flaky => self.network.flaky_until[at] = until,
             Action::Block => self.block_random_methods(at, until),
             Action::Replay => self.replay_requests(at, lasts),
@@ -195,6 +203,43 @@ impl World {
         }
     }
 
+    /// Several machines fail together, each with its own damage, and start again before their uplink does. Mostly the leader
+    /// survives, since only a running node has votes to miscount.
+    fn zone_outage(&mut self, lasts: u64) -> Step {
+        let mut machines = self.dice.shuffled(self.in_use());
+        if !self.dice.one_in(4) {
+            machines.sort_by_key(|at| self.oracle.nodes[*at].view.leads.is_some());
+        }
+        let size = if self.dice.one_in(3) { self.dice.index(machines.len()) + 1 } else { 2 };
+        let (zone, others) = machines.split_at(size.min(machines.len()));
+        let harms = self.dice.shuffled([&Action::STATE_LOSS[..], &[Action::Rollback, Action::Stale]].concat());
+        for (&at, &harm) in zone.iter().zip(harms.iter().cycle()) {
+            self.disconnect(at, others, lasts);
+            self.harm_disk(harm, at)?;
+            self.crash(at, Crash::Process)?;
+            let downtime = self.dice.between(0, lasts / 4);
+            self.after(downtime, Event::Start { at, boot: self.machines[at].boot });
+        }
+        Ok(())
+    }
+
+    /// Ends a run with an outage that may destroy any number of disks, and checks safety alone. The fault phase seldom does that
+    /// to a healthy cluster, because the rest of the run would be wasted.
+    pub(super) fn play_disaster(&mut self) -> Step {
+        let lasts = self.dice.scaled(60 * MS, 479 * MS) + 4 * self.setup.round();
+        self.faults = FaultMix { interval: lasts, outage: lasts, recklessness: 1000, ..FaultMix::default() };
+        self.fault_phase_end = self.now + lasts + 300 * MS + 10 * self.setup.round();
+        self.log(|_| format!("disaster for {} ms", lasts / MS));
+        self.reach(Sometimes::Disaster);
+        // A branch from here would repeat the whole run.
+        let states = self.coverage.states.clone();
+        self.start_clients();
+        self.clients.idle_until = self.now;
+        let result = self.zone_outage(lasts).and_then(|()| self.run_until(self.fault_phase_end));
+        self.coverage.states = states;
+        if matches!(result, Err(Stop::Undetectable(_))) { Ok(()) } else { result }
+    }
+
     fn cut<const N: usize>(&mut self, first: usize, shapes: &[Shape; N], lasts: u64) {
         let mut order = self.dice.shuffled(self.in_use());
         order.sort_by_key(|at| *at != first);
@@ -240,11 +285,13 @@ impl World {
         Ok(())
     }
 
-    /// Takes a snapshot of a file system, if this run may go back to one.
+    /// Takes a snapshot of a file system, to which a later fault may go back.
     fn copy_directory(&mut self, at: usize) -> Step {
         let machine = &mut self.machines[at];
-        let is_needed = self.faults.actions.iter().any(|action| matches!(action, Action::Stale | Action::Rollback));
-        if is_needed && machine.copies.len() < COPIES && machine.dir.exists() && !self.oracle.nodes[at].is_harmed {
+        if machine.dir.exists() && !self.oracle.nodes[at].is_harmed {
+            if machine.copies.len() == COPIES {
+                machine.copies.swap_remove(self.dice.index(COPIES));
+            }
             machine.copies.push(Image::of(&machine.dir)?);
         }
         Ok(())
@@ -253,6 +300,7 @@ impl World {
     /// Ends the fault phase with fresh damage, so that the liveness phase has something to repair.
     pub(super) fn final_faults(&mut self) -> Step {
         for at in self.dice.shuffled(self.in_use()) {
+            self.copy_directory(at)?;
             let action = self.dice.pick(&[Action::Wipe, Action::CorruptEntry, Action::CorruptRow, Action::CorruptFile]);
             if self.dice.one_in(4) {
                 self.harm_disk(action, at)?;

@@ -228,6 +228,14 @@ impl World {
         self.network.filters.push(Filter { at, peers, methods: finders(names), rate, until });
     }
 
+    /// Cuts a machine off from these peers. Each link heals at its own time, so news may take a detour.
+    pub(super) fn disconnect(&mut self, at: usize, peers: &[usize], lasts: u64) {
+        for &peer in peers {
+            let (until, methods) = (self.now + self.dice.between(lasts / 2, lasts), vec![Finder::new("")]);
+            self.network.filters.push(Filter { at, peers: vec![peer], methods, rate: 1000, until });
+        }
+    }
+
     /// Makes the seed's unreliable methods fail on all links, until the fault phase ends.
     pub(super) fn impair_methods(&mut self) {
         let (machines, until) = (self.machines.len(), self.fault_phase_end);
@@ -349,6 +357,12 @@ impl World {
                 self.after(process.paused_until - self.now, Event::Network(NetworkEvent::Arrive(packet)));
             }
             (_, Kind::Request) => self.accept(to, Caller::Peer(route), &packet.body),
+            // The caller has given up, or the request was a duplicate.
+            (_, Kind::Response) if !is_awaited => {
+                if self.dice.per_thousand(self.faults.lateness) {
+                    self.network.late.push((self.now, packet));
+                }
+            }
             (_, Kind::Response) => self.complete(exchange, |link| link.respond(&packet.body)),
         }
     }

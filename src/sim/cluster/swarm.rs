@@ -51,12 +51,16 @@ pub(super) struct FaultMix {
     pub(super) actions: Vec<Action>,
     /// The mean time between random actions.
     pub(super) interval: u64,
+    /// How often a random action is skipped while the cluster has not recovered from the earlier ones.
+    pub(super) patience: u64,
     /// The longest time for which a fault lasts.
     pub(super) outage: u64,
     /// The states at which actions are aimed.
     pub(super) targets: Vec<Sometimes>,
     /// How often a fault follows when a node enters one.
     pub(super) aim: u64,
+    /// How many aimed faults may follow each random one.
+    pub(super) aims: u32,
     /// The action with which half of the aimed faults interrupt a state.
     pub(super) interruption: Option<Action>,
     /// How often a random fault strikes the leader first.
@@ -68,6 +72,8 @@ pub(super) struct FaultMix {
     pub(super) loss: u64,
     pub(super) delay: u64,
     pub(super) replay: u64,
+    /// How often a recent message is duplicated when its sender or receiver changes its state.
+    pub(super) echoes: u64,
     /// How often a lost packet arrives after all.
     pub(super) lateness: u64,
     /// How often a cut link holds a packet back; otherwise it resets the connection.
@@ -113,7 +119,7 @@ impl Setup {
         Self {
             // The cost of a run grows with the square of the members, and five suffice for any two themes to meet.
             members: match is_themed {
-                true => dice.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 4, 5]),
+                true => dice.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 5, 5]),
                 false => dice.pick(&[1, 1, 1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]),
             },
             is_themed,
@@ -152,12 +158,15 @@ impl FaultMix {
         for family in [Action::STATE_LOSS, Action::DELAY, Action::CHANGE] {
             actions.extend(std::iter::repeat_n(dice.pick(&family), dice.index(6)));
         }
+        let (patience, aims) = dice.pick(&[(0, 6), (700, 6), (900, 1)]);
         Self {
             actions,
             interval: setup.fault_phase / dice.scaled(6, 47),
             outage: dice.scaled(200 * MS, setup.fault_phase / 2) + 10 * setup.round(),
+            patience,
             targets: dice.mix(&Sometimes::TARGETS, 2),
             aim: dice.pick(&[200, 400, 800]),
+            aims,
             interruption: dice.choose(&Action::INTERRUPTIONS).filter(|_| !dice.one_in(4)),
             leader_bias: dice.pick(&[0, 250, 500, 900]),
             unreliable: Vec::new(),
@@ -165,6 +174,7 @@ impl FaultMix {
             loss,
             delay,
             replay,
+            echoes: dice.pick(&[0, 300, 900, 900]),
             lateness: dice.pick(&[0, 300, 1000]),
             bursts: if setup.value_bytes > 4000 { 0 } else { dice.pick(&[0, 0, 100, 400]) },
             blackhole: dice.pick(&[0, 0, 700, 1000]),

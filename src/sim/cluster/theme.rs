@@ -41,15 +41,16 @@ const ELECTION: Theme = Theme {
     needs_busy_leader: false,
 };
 const RECOVERY: Theme = Theme {
-    causes: &[Action::Wipe, Action::Rollback, Action::Wipe, Action::Stale, Action::CorruptRow],
+    causes: &[Action::Wipe, Action::ZoneOutage, Action::Rollback, Action::Wipe, Action::Stale, Action::CorruptRow],
     states: &[
+        Sometimes::Unaware,
         Sometimes::Recovering,
         Sometimes::RecoveryAnswered,
         Sometimes::Repairing,
         Sometimes::Fetching,
         Sometimes::Readmitted,
     ],
-    methods: &["recovery.inquire", "recovery.told", "log.fetched"],
+    methods: &["recovery.remember", "recovery.inquire", "recovery.told", "log.fetched"],
     needs_busy_leader: false,
 };
 const REPAIR: Theme = Theme {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{io, mem};
 
 use synod_base::clock;
+use synod_protocol::delivery::Arrival;
 use synod_protocol::types::NodeId;
 use synod_server::startup::stepped::Job;
 use tempfile::TempDir;
@@ -13,6 +14,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::clients::{ClientEvent, Clients};
 use super::coverage::{Coverage, Sometimes};
 use super::disk::Image;
+use super::echo::Echoes;
 use super::machine::{Crash, Machine};
 use super::network::{Network, NetworkEvent};
 use super::operator::Operator;
@@ -45,6 +47,7 @@ pub(super) enum Event {
     Crash { at: usize, boot: u64, crash: Crash },
     DiskHealed { at: usize },
     Network(NetworkEvent),
+    Echo { at: usize, arrival: Box<Arrival> },
     Client(ClientEvent),
     RandomFault,
     AimedFault { at: usize },
@@ -62,6 +65,7 @@ pub(super) struct World {
     pub(super) aims_left: u32,
     pub(super) machines: Vec<Machine>,
     pub(super) network: Network,
+    pub(super) echoes: Echoes,
     pub(super) clients: Clients,
     pub(super) operator: Operator,
     pub(super) oracle: Oracle,
@@ -102,6 +106,7 @@ impl World {
             has_old_data: options.data.is_some(),
             machines,
             network: Network::new(count, &setup, &mut dice),
+            echoes: Echoes::default(),
             clients: Clients::new(options.data.is_none()),
             operator: Operator::default(),
             oracle: Oracle::new(count, setup.members, 1),
@@ -129,7 +134,9 @@ impl World {
         while self.is_fault_phase() {
             self.run_until(self.fault_phase_end)?;
         }
-        self.check_liveness()
+        self.check_liveness()?;
+        self.check_transfers()?;
+        self.play_disaster()
     }
 
     pub(super) const fn is_fault_phase(&self) -> bool {
@@ -161,6 +168,7 @@ impl World {
             Event::Crash { at, boot, crash } if self.machines[at].runs(boot) => self.crash(at, crash)?,
             Event::Job { .. } | Event::Start { .. } | Event::Crash { .. } => {}
             Event::DiskHealed { at } => self.machines[at].disk.lock().heal(),
+            Event::Echo { at, arrival } => self.deliver_echo(at, *arrival),
             Event::RandomFault => self.random_fault()?,
             Event::AimedFault { at } => self.aimed_fault(at)?,
             Event::Branch { seed } => {

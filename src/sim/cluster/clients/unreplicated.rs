@@ -99,7 +99,7 @@ impl World {
 
     /// Each transfer is in both accounts or in neither, as its client was told. Accounts have no replicas, so this holds only
     /// on disks that have lost nothing.
-    pub(super) fn check_transfers(&mut self) -> Verdict {
+    pub(crate) fn check_transfers(&mut self) -> Verdict {
         let balance = |at: usize, account: &str, coordinator: usize| {
             let state = self.machines[at].host()?.protocol::<Tpc>()?.memory();
             let is_in_doubt = state.prepared.keys().any(|id| id.coordinator == node_id(coordinator));

@@ -1,7 +1,9 @@
 //! Ends a run at a fault that no node can detect. The guide's chapter `guarantees` lists these under "Assumptions and
 //! limits". The faults are injected freely; a run ends only once a node has really missed one.
 
-use synod_protocol::host::Sender;
+use synod_protocol::Message;
+use synod_protocol::host::{Host, Sender};
+use synod_protocol::recovery::state::Part;
 
 use super::{Health, View, rule, strong};
 use crate::check::ensure;
@@ -14,15 +16,21 @@ const EMPTY_LISTENS: u64 = 940 * MS;
 const SOLE_MEMBER_LISTENS: u64 = 240 * MS;
 
 impl World {
-    /// A rolled-back node has reached a peer that never saw its later state.
-    pub(super) fn assume_witness(&self, at: usize, sender: &Sender) -> Step {
+    /// A rolled-back node has reached a peer that never saw its later state. A peer without any state acts on that only
+    /// when it recovers.
+    pub(super) fn assume_witness(&mut self, at: usize, sender: &Sender, message: &Message) -> Step {
         let (Some(host), Some(identity)) = (self.machines[at].host(), &sender.identity) else { return Ok(()) };
         let is_stale = self.oracle.nodes[index(sender.from)].stale_boots.contains(&identity.life);
         let (life, seen) =
             (identity.life, host.recovery().memory().heard.get(&sender.from).copied().unwrap_or_default());
         let has_seen_later =
             !life.accounts_for(seen.life) || life.incarnation == seen.life.incarnation && seen.progress > life.progress;
-        if is_stale && !has_seen_later { Err(Stop::Undetectable(Sometimes::UnwitnessedRollback)) } else { Ok(()) }
+        if !is_stale || has_seen_later {
+            return Ok(());
+        }
+        self.oracle.nodes[at].is_misled = true;
+        let is_harmless = has_lost_all(host) && !matches!(message, Message::Paxos(_) | Message::Strong(_));
+        if is_harmless { Ok(()) } else { Err(Stop::Undetectable(Sometimes::UnwitnessedRollback)) }
     }
 
     /// A node goes on without the state that it once had, because no peer that knows better has reached it.
@@ -38,7 +46,7 @@ impl World {
         if node.started_alone && log.votes() {
             has_listened(SOLE_MEMBER_LISTENS)?;
         }
-        if node.is_rolled_back && is_alone && log.votes() {
+        if node.is_rolled_back && is_alone && log.votes() || node.is_misled && !has_lost_all(host) {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
         let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);
@@ -47,10 +55,15 @@ impl World {
         let bootstraps = has_lost(before) && !has_lost(view) && !knows_of_data && host.members().iter().all(was_empty);
         let is_second =
             self.oracle.has_lost_data || node.was_wiped && (is_alone || *host.members() != self.oracle.initial);
-        if bootstraps && is_second && node.reached_by.iter().all(|peer| was_empty(node_id(*peer))) {
+        let is_witness = |peer: &usize| self.oracle.nodes[*peer].view.is_used && !was_empty(node_id(*peer));
+        if bootstraps && is_second && !node.reached_by.iter().any(is_witness) {
             has_listened(EMPTY_LISTENS)?;
             return Err(Stop::Undetectable(Sometimes::SecondBootstrap));
         }
         Ok(())
     }
+}
+
+fn has_lost_all(host: &Host) -> bool {
+    Part::ALL.into_iter().all(|part| host.recovery().is_forgotten(part))
 }

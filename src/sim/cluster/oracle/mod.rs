@@ -61,6 +61,8 @@ pub(super) struct Observed {
     /// Whether its directory was rolled back, and it does not know that yet.
     pub(super) is_rolled_back: bool,
     stale_boots: Vec<BootId>,
+    /// Whether it has heard a rolled-back node while it had no state itself, so that its recovery may be incomplete.
+    is_misled: bool,
     /// How often it has loaded its state from its disk or from a peer's snapshot.
     pub(super) loads: u64,
     pub(super) last_heard: Option<usize>,
@@ -223,9 +225,13 @@ impl World {
         node.reached_by.clear();
         node.started_alone = log.length() > 0 && strong(host).log().members().iter().eq([host.id()]);
         node.stale_boots.extend(node.is_rolled_back.then_some(host.identity().life));
+        let is_unaware = node.is_rolled_back || node.was_wiped && view.health == Health::Empty;
         (node.is_harmed, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
         (node.view.incarnation, node.owed_log, node.owed_values) = (view.incarnation, None, None);
         self.oracle.renewals += u64::from(view.incarnation > 0);
+        if is_unaware {
+            self.enter_state(at, Sometimes::Unaware);
+        }
         self.observe(at, view, true)
     }
 
@@ -240,7 +246,8 @@ impl World {
         for (sender, message) in received.iter().filter(|(sender, _)| sender.generation == generation) {
             let (from, incarnation) = (sender.from, sender.identity.as_ref().map_or(0, |it| it.life.incarnation));
             self.log(|_| format!("{from} -> {}: {:.400}", node_id(at), format!("{message:?}")));
-            self.assume_witness(at, sender)?;
+            self.record_for_echo(at, sender, message);
+            self.assume_witness(at, sender, message)?;
             self.oracle.check_message(at, index(from), message)?;
             let node = &mut self.oracle.nodes[at];
             node.reached_by.insert(index(from));
@@ -355,6 +362,9 @@ impl World {
         if let Some(host) = self.machines[at].host() {
             self.oracle.check_voter(host, &view)?;
             self.oracle.check_acceptor(host, &view)?;
+        }
+        if is_start || (view.health, view.leads) != (before.health, before.leads) {
+            self.schedule_echoes(at);
         }
         self.note_transitions(at, &before, &view);
         Ok(())

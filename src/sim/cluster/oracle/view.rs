@@ -41,7 +41,9 @@ pub(crate) struct View {
     pub(super) is_changing: bool,
     pub(super) is_in_handoff: bool,
     pub(super) has_responses: bool,
-    /// Whether it holds client data, a membership change or a trace of corruption.
+    /// Whether it holds client data or a membership change.
+    pub(super) is_used: bool,
+    /// Whether it is used, or holds a trace of corruption.
     pub(super) has_data: bool,
 }
 
@@ -60,6 +62,7 @@ impl View {
             () if !durable.gaps.is_empty() => Health::Gaps,
             () => Health::Voting,
         };
+        let is_used = !log.is_unused() || host.has_accepted();
         Self {
             health,
             is_acceptor_intact: !recovery.is_forgotten(Part::Single) && !recovery.is_forgotten(Part::Register),
@@ -77,7 +80,8 @@ impl View {
             is_changing: durable.is_changing(),
             is_in_handoff: host.acceptors().previous.is_some(),
             has_responses: recovery.logs().next().is_some(),
-            has_data: !log.is_unused() || host.has_accepted() || !recovery.memory().damages.is_empty(),
+            is_used,
+            has_data: is_used || !recovery.memory().damages.is_empty(),
         }
     }
 
