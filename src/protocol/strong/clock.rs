@@ -120,7 +120,7 @@ impl Clock {
     pub(super) fn committed(&mut self, epoch: Ballot, command: &[u8]) {
         let Some(time_ms) = proposed_time(command) else { return };
         // The entry follows the snapshot, even if the epoch assumed for that is higher.
-        self.known.take_if(|known| known.is_private);
+        self.known.take_if(|known| known.is_private && known.epoch > epoch);
         match self.own.filter(|own| own.epoch == epoch) {
             Some(own) => self.merge_own(own),
             None => self.observe(LogTime { epoch, time_ms }),
