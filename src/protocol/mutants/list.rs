@@ -337,6 +337,10 @@ mutants! {
     OutcomeDeniesEarlier: "reports a client's earlier request as not applied", NodeSeeds;
     QuietWatchFallsBehind: "fails a waiting watch when changes to other keys are compacted", NodeSeeds;
     OptionsUnlimited: "accepts options of any size, and appends an entry too large to replicate", NodeSeeds;
+    HistoryUndercounted: "leaves new values out of the size of the key history", NodeSeeds;
+    MulticallUnbounded: "computes all results of a multicall before it applies the limit", NodeSeeds;
+    NoDepthHeadroom: "reads a whole call with the limit on the nesting of one value", NodeSeeds;
+    CursorOutsidePrefix: "reveals through a listing's cursor whether any key exists", NodeSeeds;
     LatencyIgnored: "uses fixed timeouts on any network", NodeSeeds;
     VoteByPosition: "credits a Paxos response to the request that it arrives for", NodeSeeds;
     AcceptorsStay: "keeps Paxos instances and registers on the initial members", NodeSeeds;

@@ -7,6 +7,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use synod_protocol::faults::TOO_LARGE;
+use synod_protocol::mutant;
 use synod_xmlrpc::Fault;
 
 use super::multicall::too_much;
@@ -36,6 +37,9 @@ impl Budget {
 
     /// Charges a result, or replaces it with a fault if it is too large.
     pub(super) fn charge(&self, outcome: Outcome) -> Outcome {
+        if mutant!(MulticallUnbounded) {
+            return outcome;
+        }
         let result = outcome?;
         let size = result.size_within(self.left.load(Ordering::Relaxed).max(SMALL_BYTES));
         let rest = |left: usize| Some(size.map_or(0, |size| left.saturating_sub(size)));

@@ -84,7 +84,8 @@ impl PendingCall {
 
 impl Service {
     pub(crate) fn new(handle: Arc<Handle>) -> Self {
-        Self { handle, limits: Limits::CALL, multicall: Default::default(), panics: AtomicU64::new(0) }
+        let limits = if synod_protocol::mutant!(NoDepthHeadroom) { Limits::default() } else { Limits::CALL };
+        Self { handle, limits, multicall: Default::default(), panics: AtomicU64::new(0) }
     }
 
     /// Answers the body of a POST with the body of the response. Errors are XML-RPC faults, too.

@@ -5,8 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use synod_protocol::eventual::Eventual;
-use synod_protocol::host::Host;
 use synod_protocol::log::entries::{Command, Entry};
 use synod_protocol::log::state::DurableState;
 use synod_protocol::quorum::Members;
@@ -102,7 +100,10 @@ impl World {
         })?;
         self.reach_if(self.members_in(core).count() < self.oracle.members().len(), Sometimes::LiveWithOutsiders);
         self.reach_if(is_damaged, Sometimes::LiveWithDamage);
-        self.reach_if(core == self.in_use(), Sometimes::Live);
+        if core == self.in_use() {
+            self.reach(Sometimes::Live);
+            self.check_board()?;
+        }
         Ok(())
     }
 
@@ -136,9 +137,7 @@ impl World {
                 return Some(format!("{task:?} fails at node {}", node_id(at)));
             }
         }
-        let posts = |host: &Host| Some(host.protocol::<Eventual>()?.board().posts(None).map(|(id, ..)| id).collect());
-        let boards: BTreeSet<Vec<_>> =
-            self.members_in(core).filter_map(|at| posts(self.machines[at].host()?)).collect();
+        let boards: BTreeSet<_> = self.members_in(core).filter_map(|at| self.board_of(at)).collect();
         (boards.len() > 1 && core == self.in_use()).then(|| "the eventual boards differ".to_owned())
     }
 

@@ -230,14 +230,16 @@ impl World {
         self.faults = FaultMix { interval: lasts, outage: lasts, recklessness: 1000, ..FaultMix::default() };
         self.fault_phase_end = self.now + lasts + 300 * MS + 10 * self.setup.round();
         self.log(|_| format!("disaster for {} ms", lasts / MS));
-        self.reach(Sometimes::Disaster);
         // A branch from here would repeat the whole run.
         let states = self.coverage.states.clone();
         self.start_clients();
         self.clients.idle_until = self.now;
         let result = self.zone_outage(lasts).and_then(|()| self.run_until(self.fault_phase_end));
         self.coverage.states = states;
-        if matches!(result, Err(Stop::Undetectable(_))) { Ok(()) } else { result }
+        match result {
+            Err(Stop::Undetectable(_)) => Err(Stop::Undetectable(Sometimes::UndetectableDisaster)),
+            result => result.map(|()| self.reach(Sometimes::Disaster)),
+        }
     }
 
     fn cut<const N: usize>(&mut self, first: usize, shapes: &[Shape; N], lasts: u64) {

@@ -147,6 +147,7 @@ struct Change {
 impl Change {
     fn bytes(&self, with_new_value: bool) -> u64 {
         let replaced = self.before.as_ref().map_or(0, |entry| entry.value.as_str().len());
+        let with_new_value = with_new_value && !mutant!(HistoryUndercounted);
         (if with_new_value { self.event.bytes() } else { self.event.key.len() } + replaced) as u64 + ROW
     }
 

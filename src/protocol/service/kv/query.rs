@@ -75,8 +75,8 @@ impl Kv {
         limit: usize,
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
         // A caller may only be allowed to see the prefix, so a key outside it counts as absent.
-        let stored =
-            |key| self.history.at(key, self.entries.get(key), revision).filter(|_| key.starts_with(range.prefix));
+        let is_visible = |key: &str| key.starts_with(range.prefix) || mutant!(CursorOutsidePrefix);
+        let stored = |key| self.history.at(key, self.entries.get(key), revision).filter(|_| is_visible(key));
         let last = match after.map(|after| (after, stored(after))) {
             Some((key, Some(entry))) => Some(order(&(key.into(), entry))),
             Some((key, None)) => return Err(Refusal::NoKey { key: key.into() }),

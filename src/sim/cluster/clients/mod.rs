@@ -1,5 +1,7 @@
 //! Clients that call the nodes over XML-RPC, one call at a time each, and retry writes that have a request ID.
 
+mod board;
+mod keys;
 mod responses;
 mod unreplicated;
 mod workload;
@@ -9,6 +11,7 @@ use std::mem;
 
 use synod_history::{self as history, History, Kind, Op, check_alone};
 
+use self::board::BoardWrites;
 use self::unreplicated::Unreplicated;
 use self::workload::Request;
 pub(super) use self::workload::Task;
@@ -35,6 +38,7 @@ pub(super) struct Clients {
     /// The highest revision up to which a compaction was requested.
     compacted: u64,
     unreplicated: Unreplicated,
+    board: BoardWrites,
 }
 
 #[derive(Default)]
@@ -137,7 +141,7 @@ impl Clients {
     pub(super) fn forget_cluster(&mut self) {
         self.all.fill_with(|| Client { role: Role::Dismissed, ..Client::default() });
         self.namespace += 1;
-        self.unreplicated = Unreplicated::default();
+        (self.unreplicated, self.board) = Default::default();
     }
 
     fn pending(&mut self, client: usize, attempt: u64) -> Option<&mut Pending> {

@@ -93,7 +93,11 @@ impl World {
     fn on_result(&mut self, client: usize, pending: &Pending, result: &Json) -> Result<Outcome, BrokenInvariant> {
         let (Request { method, params, op, id, .. }, mut session) = (&pending.request, pending.request.session);
         self.reach_if(pending.is_in_doubt, Sometimes::Retried);
-        self.reach_if(*method == "kv.txn" && op.is_none(), Sometimes::EphemeralTxn);
+        self.reach_if(
+            *method == "kv.txn" && matches!(pending.task, Task::Ephemeral | Task::Session),
+            Sometimes::EphemeralTxn,
+        );
+        self.check_keys(&pending.request, result)?;
         let state = &mut self.clients.all[client];
         if let Some(CallId::Request { sequence, .. }) = id {
             state.acknowledged.push(*sequence);
@@ -126,6 +130,7 @@ impl World {
                 let most = self.clients.calls + self.oracle.renewals * TIMESTAMP_GAP;
                 ensure(counter.is_some_and(|it| it <= most), rule::TIMESTAMPS, || format!("{result} exceeds {most}"))?;
             }
+            _ if pending.task == Task::EventualWrite => self.on_board_write(pending.at, result),
             _ => {}
         }
         if let (Some((id, ttl_ms)), Some(ledger)) = (session, &mut self.oracle.ledger) {
@@ -155,6 +160,8 @@ impl World {
         let (oldest, rule) = match params[1]["max_behind_ms"].as_u64() {
             // Clocks drift by a thousandth, and count whole milliseconds.
             Some(ms) => (ledger.committed_before(pending.sent.saturating_sub(ms * (MS + 1) + MS)), rule::TOO_OLD),
+            None if params[1]["read"] == "local" && result["found"] != true => return Ok(()),
+            None if params[1]["read"] == "local" => (0, rule::STALE),
             None => (pending.committed, rule::STALE),
         };
         let (key, written) = (tag(&params[0]), (result["found"] == true).then(|| number(&result["counter"])));
@@ -224,7 +231,7 @@ fn decode<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<Result<T, Fault
 }
 
 /// Large numbers arrive as doubles.
-fn number(value: &Json) -> u64 {
+pub(super) fn number(value: &Json) -> u64 {
     value.as_f64().unwrap_or_default() as u64
 }
 

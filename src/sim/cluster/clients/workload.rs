@@ -17,6 +17,12 @@ const CALLS_PER_NAME: u64 = 60;
 const UNMODELLED: &str = "x";
 /// The deadline of a call that names none.
 const DEFAULT_DEADLINE_MS: u64 = 5000;
+/// The most levels of a value, including the innermost.
+const MAX_DEPTH: usize = 64;
+/// Stands for a nested value until its call is encoded, because the encoder limits the nesting of the whole call.
+const NESTED: &str = "innermost";
+/// The size of the value that multicalls read.
+pub(super) const LARGE_BYTES: usize = 16 << 10;
 
 /// A kind of call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +34,9 @@ pub(crate) enum Task {
     Txn,
     LocalGet,
     List,
+    Changes,
+    Nested,
+    Multicall,
     Watch,
     QuietWatch,
     Outcome,
@@ -37,7 +46,7 @@ pub(crate) enum Task {
     Queue,
     File,
     Board,
-    EventualPost,
+    EventualWrite,
     Propose,
     ReadRegister,
     WriteRegister,
@@ -54,12 +63,15 @@ pub(crate) enum Task {
 }
 
 impl Task {
-    pub(crate) const WORKLOAD: [Self; 23] = [
+    pub(crate) const WORKLOAD: [Self; 26] = [
         Self::Put,
         Self::Delete,
         Self::Cas,
         Self::LocalGet,
         Self::List,
+        Self::Changes,
+        Self::Nested,
+        Self::Multicall,
         Self::Watch,
         Self::QuietWatch,
         Self::Outcome,
@@ -70,7 +82,7 @@ impl Task {
         Self::Queue,
         Self::File,
         Self::Board,
-        Self::EventualPost,
+        Self::EventualWrite,
         Self::Propose,
         Self::Propose,
         Self::ReadRegister,
@@ -155,6 +167,7 @@ impl World {
             (self.oracle.ledger.as_ref().map_or(0, |ledger| ledger.committed_before(0)), self.oracle.committed());
         let mut request = match task {
             Task::Overlay => self.overlay_request(&value),
+            Task::EventualWrite => self.board_request(&tag),
             Task::MoveMoney => self.transfer_request(client),
             _ => {
                 let (dice, client) = (&mut self.dice, &mut self.clients.all[client]);
@@ -165,7 +178,7 @@ impl World {
         let (dice, state) = (&mut self.dice, &mut self.clients.all[client]);
         request.deadline_ms = DEFAULT_DEADLINE_MS;
         let options = request.params.as_array_mut().and_then(|params| params.last_mut()?.as_object_mut());
-        if let Some(options) = options {
+        if let Some(options) = options.filter(|_| request.method != "kv.watch") {
             let (least_ms, rounds) = match state.role {
                 Role::User => (dice.scaled(100, 8000), 4),
                 Role::Visitor => (DEFAULT_DEADLINE_MS, 4),
@@ -186,6 +199,11 @@ impl World {
             _ => to_call(request.method, &request.params, &mut request.body),
         };
         encoded.expect("the parameters have no nil");
+        if task == Task::Nested {
+            let (flat, depth) = (format!("<string>{NESTED}</string>"), MAX_DEPTH - self.dice.scaled(1, 15) as usize);
+            let nested = "<array><data><value>".repeat(depth) + &flat + &"</value></data></array>".repeat(depth);
+            request.body = String::from_utf8_lossy(&request.body).replace(&flat, &nested).into_bytes();
+        }
         if logs {
             request.description = format!("{} {:.300}", request.method, request.params.to_string().replace("..", ""));
         }
@@ -210,14 +228,21 @@ impl Draft<'_> {
                 })
             }
             Task::Txn => self.transaction(),
+            Task::LocalGet if self.dice.one_in(4) => Request::plain("kv.get", json!([key, {"read": "local"}])),
             Task::LocalGet => {
                 Request::plain("kv.get", json!([key, {"read": "local", "max_behind_ms": self.dice.scaled(1, 5000)}]))
+            }
+            Task::List if self.dice.one_in(4) => {
+                Request::plain("kv.list", json!([self.name("k"), {"newest": true, "after": key}]))
             }
             Task::List => {
                 let (prefix, at) = (self.prefix("k"), self.dice.one_in(2).then(|| self.past_revision()));
                 let options = json!({"at": at.map_or_else(|| json!("now"), Json::from)});
                 Request::plain("kv.list", json!([prefix, options])).modelled(Op::ListKeys { prefix, at })
             }
+            Task::Changes => Request::plain("kv.history", json!([key, {"limit": self.dice.scaled(1, 100)}])),
+            Task::Nested => self.nested(),
+            Task::Multicall => self.multicall(),
             Task::Watch | Task::QuietWatch => self.watch(task == Task::QuietWatch),
             Task::Outcome => {
                 let sequence = (self.client.sequence + 1).saturating_sub(self.dice.between(0, 3)).max(1);
@@ -234,7 +259,6 @@ impl Draft<'_> {
             Task::Board => {
                 Request::write("board.strong.post", json!([tag, {}])).modelled(self.if_empty(Op::Post { text: tag }))
             }
-            Task::EventualPost => Request::plain("board.eventual.post", json!([tag])),
             Task::Propose | Task::ProbePropose => {
                 // Mostly the newest instance, for contention; sometimes an old one, whose value must have survived.
                 let newest = self.number / 8;
@@ -247,7 +271,7 @@ impl Draft<'_> {
             }
             Task::WriteRegister => Request::plain("register.write", json!([register, value, {}]))
                 .modelled(Op::WriteRegister { key: register, value: tag }),
-            Task::Overlay | Task::MoveMoney => unreachable!("these calls are not drafted"),
+            Task::Overlay | Task::MoveMoney | Task::EventualWrite => unreachable!("these calls are not drafted"),
             Task::Oversized => self.oversized(),
             Task::ProbePut => Request::write("kv.put", json!(["probe", tag, {}])),
             Task::Add { at, is_learner } => {
@@ -310,7 +334,8 @@ impl Draft<'_> {
         let prefix = if is_quiet { "quiet".to_owned() } else { format!("k{}-", self.namespace) };
         let since = self.client.watched.take_if(|_| !is_quiet).unwrap_or(self.revisions.1);
         let wait_ms = self.dice.scaled(10, 2000);
-        let request = Request { wait_ms, ..Request::plain("kv.watch", json!([prefix, since, wait_ms])) };
+        let params = json!([prefix, since, wait_ms, {"prev": self.dice.one_in(2)}]);
+        let request = Request { wait_ms, ..Request::plain("kv.watch", params) };
         request.modelled(Op::Watch { prefixes: vec![prefix], since })
     }
 
@@ -401,6 +426,28 @@ impl Draft<'_> {
             _ => Request::write("files.append", json!([name, self.tag, {}]))
                 .modelled(Op::Append { name, text: format!("{}\n", self.tag) }),
         }
+    }
+
+    /// Writes or reads a value near the limit on nesting.
+    fn nested(&mut self) -> Request {
+        let value = NESTED;
+        match self.dice.between(0, 4) {
+            0 => Request::write("kv.put", json!(["nested", value, {}])),
+            1 => Request::write("kv.txn", json!([[], [{"put": "nested", "value": value}], [], {}])),
+            2 => Request::plain("kv.list", json!(["nested", {}])),
+            3 => Request::plain("register.write", json!(["nested", value, {}])),
+            _ => Request::plain("propose", json!([value, self.tag, {}])),
+        }
+    }
+
+    /// Writes a large value, or reads it many times and then a missing key.
+    fn multicall(&mut self) -> Request {
+        if self.dice.one_in(5) {
+            return Request::write("kv.put", json!(["large", self.tag.clone() + &".".repeat(LARGE_BYTES), {}]));
+        }
+        let keys = std::iter::repeat_n("large", if self.dice.one_in(8) { 999 } else { self.dice.index(4) });
+        let get = |key| json!({"methodName": "kv.get", "params": [key, {"read": "local"}]});
+        Request::plain("system.multicall", json!([keys.chain(["missing"]).map(get).collect::<Json>()]))
     }
 
     /// A put in which one string exceeds its limit, by any amount that fits into a request.

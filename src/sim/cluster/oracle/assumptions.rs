@@ -28,9 +28,22 @@ impl World {
         if !is_stale || has_seen_later {
             return Ok(());
         }
-        self.oracle.nodes[at].is_misled = true;
+        self.oracle.nodes[at].misled_by.insert(index(sender.from));
         let is_harmless = has_lost_all(host) && !matches!(message, Message::Paxos(_) | Message::Strong(_));
         if is_harmless { Ok(()) } else { Err(Stop::Undetectable(Sometimes::UnwitnessedRollback)) }
+    }
+
+    /// A node has recovered some state while it trusts a rolled-back peer.
+    pub(super) fn assume_true_responses(&mut self, at: usize) -> Step {
+        let (Some(host), nodes) = (self.machines[at].host(), &mut self.oracle.nodes) else { return Ok(()) };
+        let mut peers = std::mem::take(&mut nodes[at].misled_by);
+        if !peers.is_empty() && !has_lost_all(host) {
+            return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
+        }
+        let heard = &host.recovery().memory().heard;
+        peers.retain(|peer| heard.get(&node_id(*peer)).is_some_and(|it| nodes[*peer].stale_boots.contains(&it.life)));
+        nodes[at].misled_by = peers;
+        Ok(())
     }
 
     /// A node goes on without the state that it once had, because no peer that knows better has reached it.
@@ -46,7 +59,7 @@ impl World {
         if node.started_alone && log.votes() {
             has_listened(SOLE_MEMBER_LISTENS)?;
         }
-        if node.is_rolled_back && is_alone && log.votes() || node.is_misled && !has_lost_all(host) {
+        if node.is_rolled_back && is_alone && log.votes() {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
         let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);
@@ -55,7 +68,7 @@ impl World {
         let bootstraps = has_lost(before) && !has_lost(view) && !knows_of_data && host.members().iter().all(was_empty);
         let is_second =
             self.oracle.has_lost_data || node.was_wiped && (is_alone || *host.members() != self.oracle.initial);
-        let is_witness = |peer: &usize| self.oracle.nodes[*peer].view.is_used && !was_empty(node_id(*peer));
+        let is_witness = |peer: &usize| self.oracle.nodes[*peer].was_used && !was_empty(node_id(*peer));
         if bootstraps && is_second && !node.reached_by.iter().any(is_witness) {
             has_listened(EMPTY_LISTENS)?;
             return Err(Stop::Undetectable(Sometimes::SecondBootstrap));

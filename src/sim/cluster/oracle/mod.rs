@@ -58,11 +58,13 @@ pub(super) struct Observed {
     /// The nodes whose messages have reached its present process.
     reached_by: BTreeSet<usize>,
     was_wiped: bool,
+    /// Whether its present disk has ever held client data or a membership change.
+    was_used: bool,
     /// Whether its directory was rolled back, and it does not know that yet.
     pub(super) is_rolled_back: bool,
     stale_boots: Vec<BootId>,
-    /// Whether it has heard a rolled-back node while it had no state itself, so that its recovery may be incomplete.
-    is_misled: bool,
+    /// The rolled-back nodes that it has heard while it had no state itself, and whose responses it still trusts.
+    misled_by: BTreeSet<usize>,
     /// How often it has loaded its state from its disk or from a peer's snapshot.
     pub(super) loads: u64,
     pub(super) last_heard: Option<usize>,
@@ -196,6 +198,7 @@ impl Observed {
     pub(super) fn harm(&mut self, fault: Action) {
         (self.is_harmed, self.last_harm) = (true, Some(fault));
         self.was_wiped |= fault == Action::Wipe;
+        self.was_used &= !matches!(fault, Action::Wipe | Action::Rollback);
         self.is_rolled_back = fault == Action::Rollback || self.is_rolled_back && fault != Action::Wipe;
     }
 
@@ -338,6 +341,7 @@ impl World {
 
     fn observe(&mut self, at: usize, view: View, is_start: bool) -> Step {
         let before = self.oracle.nodes[at].view;
+        self.assume_true_responses(at)?;
         self.assume_contact(at, if is_start { &view } else { &before }, &view)?;
         if view == before && !is_start {
             return Ok(());
@@ -346,6 +350,7 @@ impl World {
         let (Some(host), oracle) = (self.machines[at].host(), &mut self.oracle) else { return Ok(()) };
         let node = &mut oracle.nodes[at];
         node.view = view;
+        node.was_used |= view.is_used;
         node.highest = (node.highest.0.max(view.promised), node.highest.1.max(view.rank));
         node.filled = if before.has_data { node.filled } else { self.now };
         oracle.has_held_data |= view.has_data;

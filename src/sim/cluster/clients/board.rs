@@ -1,0 +1,78 @@
+//! Clients of the eventual board.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value as Json, json};
+use synod_protocol::eventual::Eventual;
+use synod_protocol::eventual::state::Stamp;
+
+use super::responses::number;
+use super::workload::{Request, tag};
+use crate::check::{Verdict, ensure};
+use crate::cluster::coverage::Sometimes;
+use crate::cluster::oracle::rule;
+use crate::cluster::world::{World, index, node_id};
+
+#[derive(Default)]
+pub(super) struct BoardWrites {
+    acknowledged: Vec<Write>,
+    /// The entries whose deletion was requested.
+    doomed: BTreeSet<Stamp>,
+}
+
+#[derive(Debug, Clone)]
+struct Write {
+    id: Stamp,
+    stamp: Stamp,
+    /// `None` for a delete.
+    text: Option<String>,
+}
+
+impl World {
+    pub(super) fn board_request(&mut self, text: &str) -> Request {
+        let board = &mut self.clients.board;
+        match (self.dice.choose(&board.acknowledged), self.dice.between(0, 5)) {
+            (Some(Write { id, .. }), 0) => {
+                board.doomed.insert(id);
+                Request::plain("board.eventual.delete", json!([id.to_string()]))
+            }
+            (Some(Write { id, .. }), 1 | 2) => Request::plain("board.eventual.modify", json!([id.to_string(), text])),
+            _ => Request::plain("board.eventual.post", json!([text])),
+        }
+    }
+
+    pub(super) fn on_board_write(&mut self, at: usize, result: &Json) {
+        let (stamp, text) =
+            (Stamp { clock: number(&result["clock"]), server: node_id(at) }, result.get("text").map(tag));
+        self.clients.board.acknowledged.extend(tag(&result["id"]).parse().map(|id| Write { id, stamp, text }));
+    }
+
+    /// A running node's entries by ID, each with the stamp of its last write.
+    pub(crate) fn board_of(&self, at: usize) -> Option<BTreeMap<Stamp, (Stamp, String)>> {
+        let posts = self.machines[at].host()?.protocol::<Eventual>()?.board().posts(None);
+        Some(posts.map(|(id, stamp, text)| (id, (stamp, text.to_string()))).collect())
+    }
+
+    /// The boards have converged. A write is synced on one node only, so it may be lost with that node's disk or membership.
+    pub(crate) fn check_board(&mut self) -> Verdict {
+        let (members, BoardWrites { acknowledged, doomed }) = (self.oracle.members(), &self.clients.board);
+        let Some(board) = members.iter().find_map(|member| self.board_of(index(member))) else { return Ok(()) };
+        let is_durable =
+            |by: Stamp| members.contains(by.server) && self.oracle.nodes[index(by.server)].last_harm.is_none();
+        let mut is_overwritten = false;
+        for write in acknowledged.iter().filter(|write| is_durable(write.id) && is_durable(write.stamp)) {
+            let entry = board.get(&write.id);
+            let holds = match (entry, &write.text) {
+                (None, _) => doomed.contains(&write.id),
+                (Some(_), None) => false,
+                (Some((stamp, text)), Some(written)) => {
+                    *stamp > write.stamp || (*stamp, text) == (write.stamp, written)
+                }
+            };
+            ensure(holds, rule::LAST_WRITER, || format!("{write:?} was acknowledged, but the board has {entry:?}"))?;
+            is_overwritten |= entry.is_some_and(|(stamp, _)| *stamp > write.stamp);
+        }
+        self.reach_if(is_overwritten, Sometimes::LastWriterWins);
+        Ok(())
+    }
+}
