@@ -212,8 +212,6 @@ impl Host {
         let mut recovery = Recovery::new(id, memories, of_recovery);
         recovery.begin_anew(restarts);
         recovery.set_lacks_contacts(contacts.members().others(id).next().is_none());
-        let is_alone = |strong: &Strong| strong.log().members().iter().eq([id]) && strong.log().memory().length() > 0;
-        let listens = strong.as_ref().is_some_and(is_alone) && !mutant!(SoleMemberLeadsAtOnce);
         let mut host = Self {
             id,
             contacts,
@@ -222,7 +220,7 @@ impl Host {
             without_contacts: BTreeSet::new(),
             foreign: None,
             running: BTreeMap::new(),
-            listening_ticks: if listens { LISTEN_TICKS } else { 0 },
+            listening_ticks: 0,
             candidate_id: xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes()),
             bootstrapped: BTreeMap::new(),
             assigned: 0,
@@ -240,9 +238,20 @@ impl Host {
             disk_low,
             rng,
         };
+        if host.restarts_alone() && !mutant!(SoleMemberLeadsAtOnce) {
+            host.listening_ticks = LISTEN_TICKS;
+        }
         host.update_recovering();
         host.configure(&mut Out::default());
         host
+    }
+
+    /// Whether this node has run before and is a quorum by itself, so that no vote would reveal a rollback.
+    fn restarts_alone(&self) -> bool {
+        let Some(log) = self.strong.as_ref().map(Strong::log) else { return false };
+        let acceptors = self.cluster().view.as_ref().map_or_else(|| self.members(), |view| &view.acceptors.members);
+        let has_run = self.identity().life.start > 1 || log.memory().length() > 0;
+        has_run && [log.members(), acceptors].iter().any(|quorum| quorum.iter().eq([self.id]))
     }
 
     /// Handles one message, unless it comes from a stranger or out of another generation. The log and the election know no

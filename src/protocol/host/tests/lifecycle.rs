@@ -102,6 +102,24 @@ fn a_failed_save_does_not_end_the_time_in_which_a_sole_member_listens() {
 }
 
 #[test]
+fn a_sole_acceptor_listens_whatever_its_log_holds() {
+    use crate::log::entries::Command;
+
+    for has_added_member in [false, true] {
+        let mut durable = Durable::default();
+        durable.recovery.life.start = 2;
+        if has_added_member {
+            let members = Arc::new(Members::new([1, 2].map(node)).unwrap().into());
+            durable.log.entries.append(ballot(1, 1), Command::Members(members));
+            (durable.log.promised, durable.log.accepted) = (Some(ballot(1, 1)), Some(ballot(1, 1)));
+        }
+        let options = Options { strong: Some(strong::Options::default()), ..Options::default() };
+        let host = Host::new(node(1), Members::new([node(1)]).unwrap(), options, durable, 7);
+        assert_eq!(host.listening_ticks, LISTEN_TICKS);
+    }
+}
+
+#[test]
 pub(crate) fn a_member_rolled_back_to_when_it_was_alone_does_not_lead() {
     let mut cluster = HostCluster::of(&[1], 1);
     let alone = cluster.disks[&node(1)].clone();

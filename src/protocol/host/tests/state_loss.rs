@@ -60,11 +60,15 @@ pub(crate) fn who_has_found_damage_does_not_say_that_it_has_no_memory() {
 #[test]
 fn corruption_of_an_empty_disk_lets_no_part_vote() {
     let damage = Corruption { table: "node".to_owned(), what: "a row".to_owned(), at: String::new() };
-    for forgotten in [None].into_iter().chain(Part::ALL.map(Some)) {
+    let parts = [None].into_iter().chain(Part::ALL.map(Some));
+    for (forgotten, joins) in parts.flat_map(|part| [(part, false), (part, true)]) {
         let (forgotten, damages) = (forgotten.into_iter().collect(), vec![damage.clone()]);
         let recovery = DurableState { forgotten, damages, ..DurableState::empty() };
         let mut durable = Durable { recovery, ..Durable::default() };
-        durable.begin(StartContext::default()).iter().for_each(|record| durable.apply(record));
+        durable
+            .begin(StartContext { joins, ..StartContext::default() })
+            .iter()
+            .for_each(|record| durable.apply(record));
         let host = Host::new(node(1), Members::new((1..=3).map(node)).unwrap(), Options::default(), durable, 7);
         assert_eq!(Part::ALL.map(|part| host.recovery().is_forgotten(part)), Part::ALL.map(|_| true));
     }

@@ -59,7 +59,10 @@ impl World {
         if node.started_alone && log.votes() {
             has_listened(SOLE_MEMBER_LISTENS)?;
         }
-        if node.is_rolled_back && is_alone && log.votes() {
+        let accepts_alone = host.acceptors().nodes().iter().eq([host.id()])
+            && !has_lost_all(host)
+            && self.now - node.started >= SOLE_MEMBER_LISTENS;
+        if node.is_rolled_back && (is_alone && log.votes() || accepts_alone) {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
         let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);
