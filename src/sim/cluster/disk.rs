@@ -45,6 +45,8 @@ pub(super) enum Space {
     Enough,
     Reserve,
     Full,
+    /// The next write fails without warning.
+    FullOnce,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -87,9 +89,13 @@ impl Disk {
         image.map_or(Ok(false), |image| image.write_to(&self.dir).map(|()| true))
     }
 
-    fn check_space(&self) -> Result<(), StoreError> {
-        let full = || StoreError::NoRoom { file: DATABASE.into(), why: "simulated full disk".to_owned() };
-        if self.space == Space::Full { Err(full()) } else { Ok(()) }
+    fn check_space(&mut self) -> Result<(), StoreError> {
+        match self.space {
+            Space::Enough | Space::Reserve => return Ok(()),
+            Space::FullOnce => self.space = Space::Enough,
+            Space::Full => {}
+        }
+        Err(StoreError::NoRoom { file: DATABASE.into(), why: "simulated full disk".to_owned() })
     }
 
     fn image(&self) -> Result<Image, StoreError> {
@@ -135,7 +141,7 @@ impl Store for FaultyStore {
     }
 
     fn is_short(&self) -> bool {
-        self.disk.lock().space != Space::Enough
+        matches!(self.disk.lock().space, Space::Reserve | Space::Full)
     }
 
     fn find_room(&mut self) -> Result<bool, StoreError> {

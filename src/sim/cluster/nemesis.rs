@@ -35,6 +35,7 @@ actions! {
     Pause: "fault: pause",
     Partition: "fault: partition",
     Isolate: "fault: isolation",
+    Depose: "fault: a busy leader is cut off",
     Flaky: "fault: flaky connections",
     Block: "fault: blocked methods",
     Replay: "fault: replayed requests",
@@ -104,6 +105,7 @@ impl World {
     /// heard, or at any.
     pub(super) fn enter_state(&mut self, at: usize, state: Sometimes) {
         self.reach(state);
+        self.stress(at, state);
         let weight = self.faults.targets.iter().filter(|target| **target == state).count();
         let mut window = 30 * self.setup.round();
         // Most states last for one round trip, in which little else can happen.
@@ -124,6 +126,22 @@ impl World {
                 let delay = if self.dice.one_in(2) { 0 } else { self.dice.scaled(window / 32, window) };
                 self.after(delay, Event::AimedFault { at });
             }
+        }
+    }
+
+    /// Follows up on a state in any seed, whatever its targets. A repair ends with a write, which may fail; and many defects in
+    /// a rewritten log show only while its node leads.
+    fn stress(&mut self, at: usize, state: Sometimes) {
+        let is_restoring = matches!(state, Sometimes::RecoveryAnswered | Sometimes::Repairing | Sometimes::Fetching);
+        if is_restoring && self.dice.per_thousand(self.faults.failed_writes) {
+            self.machines[at].disk.lock().space = Space::FullOnce;
+        }
+        if matches!(state, Sometimes::Truncated | Sometimes::Readmitted)
+            && self.dice.per_thousand(self.faults.promotions)
+        {
+            let others: Vec<usize> = self.oracle.members().others(node_id(at)).map(index).collect();
+            let leaders = [at].into_iter().chain(self.dice.choose(&others));
+            self.visit(at, leaders.map(Task::Transfer).collect());
         }
     }
 
@@ -155,6 +173,7 @@ impl World {
             Action::Pause => self.machines[at].process.iter_mut().for_each(|process| process.paused_until = until),
             Action::Partition => self.cut(at, &Shape::ALL, lasts),
             Action::Isolate => self.cut(at, &[Shape::Isolated, Shape::Deaf, Shape::Mute, Shape::Halves], lasts),
+            Action::Depose => self.depose(),
             Action::ZoneOutage => self.zone_outage(lasts)?,
             Action::Flaky => self.network.flaky_until[at] = until,
             Action::Block => self.block_random_methods(at, until),
@@ -201,6 +220,14 @@ impl World {
             let delay = self.dice.scaled(MS, SECOND);
             self.after(delay, Event::Crash { at, boot: machine.boot, crash: Crash::Power });
         }
+    }
+
+    /// Cuts a busy leader off for little more than an election, so that it returns with entries that must be replaced.
+    fn depose(&mut self) {
+        let Some(at) = self.oracle.nodes.iter().position(|node| node.view.leads.is_some()) else { return };
+        let lasts = self.dice.between(300 * MS, 500 * MS) + 10 * self.setup.round();
+        self.cut(at, &[Shape::Isolated, Shape::Mute, Shape::Halves], lasts.min(self.fault_phase_end - self.now));
+        (0..self.dice.between(1, 40)).for_each(|_| self.visit(at, vec![Task::ProbePut]));
     }
 
     /// Several machines fail together, each with its own damage, and start again before their uplink does. Mostly the leader

@@ -63,6 +63,10 @@ pub(super) struct FaultMix {
     pub(super) aims: u32,
     /// The action with which half of the aimed faults interrupt a state.
     pub(super) interruption: Option<Action>,
+    /// How often a write fails during a recovery or a state transfer.
+    pub(super) failed_writes: u64,
+    /// How often a node is made leader after its log was replaced or repaired.
+    pub(super) promotions: u64,
     /// How often a random fault strikes the leader first.
     pub(super) leader_bias: u64,
     /// The methods that fail on all links throughout, each with its rate.
@@ -116,6 +120,9 @@ impl Setup {
         let (clients, calls) = (dice.between(2, 6), dice.scaled(40, if value_bytes > 4000 { 100 } else { 600 }));
         let mut workload = dice.mix(&Task::WORKLOAD, 2);
         workload.extend([Task::Put, Task::Put, Task::Get, Task::Txn, Task::Txn]);
+        if value_bytes > 4000 {
+            workload.extend([Task::Ballast, Task::WriteRegister, Task::ReadRegister]);
+        }
         Self {
             // The cost of a run grows with the square of the members, and five suffice for any two themes to meet.
             members: match is_themed {
@@ -147,7 +154,10 @@ impl Setup {
 impl FaultMix {
     pub(super) fn draw(dice: &mut Dice, setup: &Setup) -> Self {
         let mix = Self::independent(dice, setup);
-        if setup.is_themed { mix.themed(dice, setup) } else { mix }
+        let mut mix = if setup.is_themed { mix.themed(dice, setup) } else { mix };
+        // Any activity may meet diverging logs.
+        mix.actions.extend(std::iter::repeat_n(Action::Depose, dice.index(3)));
+        mix
     }
 
     fn independent(dice: &mut Dice, setup: &Setup) -> Self {
@@ -168,6 +178,8 @@ impl FaultMix {
             aim: dice.pick(&[200, 400, 800]),
             aims,
             interruption: dice.choose(&Action::INTERRUPTIONS).filter(|_| !dice.one_in(4)),
+            failed_writes: dice.pick(&[0, 0, 60, 200]),
+            promotions: dice.pick(&[0, 500, 1000]),
             leader_bias: dice.pick(&[0, 250, 500, 900]),
             unreliable: Vec::new(),
             holds: dice.pick(&[0, 300, 700]),

@@ -67,8 +67,8 @@ fn clusters_of_both_releases_are_migrated_under_faults() {
     }
 }
 
-/// `tests/record/known_bugs.txt` has a case for each bug that seeds have found, as the example `known_bugs` prints it. If
-/// the case misses, random seeds search again. The guide's chapter `simulation` lists the other bugs.
+/// `tests/record/known_bugs.txt` has a case for each bug, as the example `known_bugs` prints it. If the case misses,
+/// random seeds search again.
 #[test]
 #[cfg(feature = "testing")]
 fn seeds_find_the_known_bugs() {
@@ -83,7 +83,7 @@ fn seeds_find_the_known_bugs() {
         Some(Case { seed: parts.next()?.parse().ok()?, branches: parts.map(|part| part.parse().unwrap()).collect() })
     };
     let cases: Vec<(Mutant, Case)> = bugs::KNOWN.iter().filter_map(|bug| Some((*bug, recorded(*bug)?))).collect();
-    assert!(!cases.is_empty() && cases.len() == record.lines().count());
+    assert_eq!([cases.len(), record.lines().count()], [bugs::KNOWN.len(); 2]);
     cases.into_par_iter().with_max_len(1).for_each(|(bug, case)| {
         let is_found = bugs::run(bug, &case).unwrap().violation.is_some()
             || bugs::search(bug, 0..2000, || true).unwrap().is_some();

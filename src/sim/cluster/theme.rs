@@ -19,7 +19,7 @@ pub(super) struct Theme {
 }
 
 /// A theme is as likely as its share of this list.
-pub(super) const THEMES: [&Theme; 12] = [
+pub(super) const THEMES: [&Theme; 13] = [
     &ELECTION,
     &ELECTION,
     &ELECTION,
@@ -29,6 +29,7 @@ pub(super) const THEMES: [&Theme; 12] = [
     &REPAIR,
     &DIVERGENCE,
     &DIVERGENCE,
+    &CHANGE,
     &CHANGE,
     &COMPACTION,
     &DISK,
@@ -60,7 +61,7 @@ const REPAIR: Theme = Theme {
     needs_busy_leader: false,
 };
 const DIVERGENCE: Theme = Theme {
-    causes: &[Action::Isolate, Action::Transfer, Action::Isolate, Action::Partition],
+    causes: &[Action::Depose, Action::Transfer, Action::Isolate, Action::Partition],
     states: &[Sometimes::Elected, Sometimes::Deposed, Sometimes::Truncated],
     methods: &["log.accept", "log.accepted"],
     needs_busy_leader: true,

@@ -69,7 +69,7 @@ enum Role {
     /// It draws tasks from the workload until the fault phase ends.
     #[default]
     User,
-    /// It makes one call.
+    /// It makes a few calls at one node, until one fails.
     Visitor,
     /// It gives its tasks up when one fails.
     Operator,
@@ -160,7 +160,7 @@ impl World {
     pub(super) fn burst(&mut self, at: usize) {
         for _ in 0..self.dice.scaled(2, 127) {
             let task = self.dice.choose(&self.setup.workload).filter(|_| self.dice.one_in(6)).unwrap_or(Task::ProbePut);
-            self.spawn(Client { role: Role::Visitor, tasks: [task].into(), node: Some(at), ..Client::default() });
+            self.visit(at, vec![task]);
         }
     }
 
@@ -173,6 +173,11 @@ impl World {
         if self.has_idle_operator() {
             self.spawn(Client { role: Role::Operator, tasks: tasks.into(), ..Client::default() });
         }
+    }
+
+    /// A new client makes these calls at one node.
+    pub(super) fn visit(&mut self, at: usize, tasks: Vec<Task>) {
+        self.spawn(Client { role: Role::Visitor, tasks: tasks.into(), node: Some(at), ..Client::default() });
     }
 
     pub(super) fn probe(&mut self, at: usize, tasks: &[Task]) -> usize {

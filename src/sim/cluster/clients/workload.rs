@@ -53,9 +53,14 @@ pub(crate) enum Task {
     Overlay,
     MoveMoney,
     Oversized,
+    /// Writes a register that fills the first page of a recovery.
+    Ballast,
     ProbePut,
     ProbePropose,
-    Add { at: usize, is_learner: bool },
+    Add {
+        at: usize,
+        is_learner: bool,
+    },
     Remove(usize),
     Transfer(usize),
     Compact,
@@ -273,6 +278,7 @@ impl Draft<'_> {
                 .modelled(Op::WriteRegister { key: register, value: tag }),
             Task::Overlay | Task::MoveMoney | Task::EventualWrite => unreachable!("these calls are not drafted"),
             Task::Oversized => self.oversized(),
+            Task::Ballast => Request::plain("register.write", json!(["ballast", ".".repeat(512 << 10), {}])),
             Task::ProbePut => Request::write("kv.put", json!(["probe", tag, {}])),
             Task::Add { at, is_learner } => {
                 Request::plain("cluster.add", json!([node_id(at), address(node_id(at)), {"learner": is_learner}]))
