@@ -5,7 +5,7 @@ use synod_protocol::Message;
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::recovery::state::Part;
 
-use super::{Health, View, rule, strong};
+use super::{Health, View, is_sole_acceptor, rule, strong};
 use crate::check::ensure;
 use crate::cluster::coverage::Sometimes;
 use crate::cluster::swarm::MS;
@@ -59,9 +59,9 @@ impl World {
         if node.started_alone && log.votes() {
             has_listened(SOLE_MEMBER_LISTENS)?;
         }
-        let accepts_alone = host.acceptors().nodes().iter().eq([host.id()])
+        let accepts_alone = is_sole_acceptor(host)
             && !has_lost_all(host)
-            && self.now - node.started >= SOLE_MEMBER_LISTENS;
+            && (!node.started_as_sole_acceptor || self.now - node.started >= SOLE_MEMBER_LISTENS);
         if node.is_rolled_back && (is_alone && log.votes() || accepts_alone) {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }

@@ -38,6 +38,8 @@ pub(super) struct Oracle {
     pub(super) nodes: Vec<Observed>,
     /// Begins with the first client data. Until then a cluster may bootstrap again.
     pub(super) ledger: Option<Ledger>,
+    /// The highest commit index before that.
+    committed_early: u64,
     pub(super) calls: Calls,
     pub(super) has_held_data: bool,
     /// Whether a node with client data has lost all of it.
@@ -73,6 +75,7 @@ pub(super) struct Observed {
     started: u64,
     /// Whether its log had entries then, and named it as the only member.
     started_alone: bool,
+    started_as_sole_acceptor: bool,
     /// When it last got its first client data.
     filled: u64,
     votes: Votes,
@@ -94,6 +97,7 @@ impl Oracle {
             initial: Members::new((0..members).map(node_id)).expect("a cluster has a member"),
             nodes: (0..machines).map(|_| Observed::default()).collect(),
             ledger: None,
+            committed_early: 0,
             calls: Calls::default(),
             has_held_data: false,
             has_lost_data: false,
@@ -110,6 +114,11 @@ impl Oracle {
 
     pub(super) fn committed(&self) -> u64 {
         self.ledger.as_ref().map_or(0, Ledger::committed)
+    }
+
+    /// The log index up to which no other entry can be chosen.
+    pub(super) fn settled(&self) -> u64 {
+        self.ledger.as_ref().map_or(self.committed_early, Ledger::committed)
     }
 
     /// The committed members.
@@ -211,6 +220,10 @@ impl Observed {
     }
 }
 
+fn is_sole_acceptor(host: &Host) -> bool {
+    host.acceptors().nodes().iter().eq([host.id()])
+}
+
 fn has_heard(host: &Host, peer: usize) -> bool {
     host.recovery().memory().heard.get(&node_id(peer)).is_some_and(PeerState::is_first_hand)
 }
@@ -227,6 +240,7 @@ impl World {
         node.is_rolled_back &= !self.setup.has_seal_disk;
         node.reached_by.clear();
         node.started_alone = log.length() > 0 && strong(host).log().members().iter().eq([host.id()]);
+        node.started_as_sole_acceptor = is_sole_acceptor(host);
         node.stale_boots.extend(node.is_rolled_back.then_some(host.identity().life));
         let is_unaware = node.is_rolled_back || node.was_wiped && view.health == Health::Empty;
         (node.is_harmed, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
@@ -328,7 +342,7 @@ impl World {
             ) => (*after, entries),
             _ => return Ok(()),
         };
-        let (committed, mut replaces) = (self.oracle.committed(), false);
+        let (committed, mut replaces) = (self.oracle.settled(), false);
         for (slot, entry) in (after + 1..).zip(entries) {
             replaces |= self.oracle.nodes[at].hashes.insert(slot, entry.hash).is_some_and(|old| old != entry.hash);
             self.oracle.calls.append(entry, slot, committed)?;
@@ -383,6 +397,7 @@ impl World {
             log.entries.get(slot).is_none_or(|entry| matches!(entry.command, Command::Service(_) | Command::Members(_)))
         };
         if oracle.ledger.is_none() && view.snapshot == 0 && !(1..=view.committed).any(has_data) {
+            oracle.committed_early = oracle.committed_early.max(view.committed);
             return Ok(());
         }
         let ledger = oracle.ledger.get_or_insert_with(|| Ledger::new(log, &oracle.initial));
