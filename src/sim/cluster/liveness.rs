@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use synod_protocol::log::entries::{Command, Entry};
 use synod_protocol::log::state::DurableState;
 use synod_protocol::quorum::Members;
+use synod_protocol::service::command::V7;
 
 use super::clients::Task;
 use super::coverage::Sometimes;
@@ -171,11 +172,20 @@ impl World {
             Promise::LogAndAcceptors
         } else if !suffice(&members, 0) {
             Promise::Nothing
-        } else if suffice(&[members, self.oracle.acceptors()].concat(), 1) {
+        } else if suffice(&[members, self.oracle.acceptors()].concat(), 1) && !self.awaits_upgrade(up) {
             Promise::LogAndAcceptors
         } else {
             Promise::Log
         }
+    }
+
+    /// Whether a member that is down keeps the cluster at a version whose acceptors do not follow the members.
+    fn awaits_upgrade(&self, up: &[usize]) -> bool {
+        let (members, ledger) = (self.oracle.members(), self.oracle.ledger.as_ref());
+        let state = ledger.and_then(|ledger| ledger.state_at(ledger.committed()));
+        state.is_some_and(|state| state.version() < V7)
+            && *members != self.oracle.initial
+            && self.members_in(up).count() < members.len()
     }
 
     /// A bootstrap survives any restarts and wipes before the first write.
@@ -214,7 +224,10 @@ impl World {
         let is_available = |slot: u64| {
             let hash = self.oracle.nodes[at].hashes.get(&slot);
             let has = |log: &DurableState| log.intact_entry(slot).is_some_and(|entry| Some(&entry.hash) == hash);
-            self.logs_of(&members).any(|log| has(log) || log.votes() && log.entries.base() >= slot)
+            // A snapshot does not contain an entry whose index another one has taken.
+            let chosen = self.oracle.ledger.as_ref().and_then(|ledger| ledger.hash_at(slot));
+            let is_replaced = chosen.zip(hash).is_some_and(|(chosen, own)| chosen != *own);
+            self.logs_of(&members).any(|log| has(log) || !is_replaced && log.votes() && log.entries.base() >= slot)
         };
         self.logs_of(&[at]).all(|log| log.corrupt_slots().all(is_available))
     }

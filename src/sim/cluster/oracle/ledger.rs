@@ -72,7 +72,7 @@ impl Ledger {
         self.slots.get(usize::try_from(slot.checked_sub(self.base)?).ok()?)
     }
 
-    pub(super) fn hash_at(&self, slot: u64) -> Option<u64> {
+    pub(crate) fn hash_at(&self, slot: u64) -> Option<u64> {
         self.slot(slot).map(|slot| slot.hash)
     }
 
