@@ -31,6 +31,7 @@ import logging
 import os
 import re
 import select
+import selectors
 import socket
 import ssl
 import threading
@@ -38,7 +39,7 @@ import time
 import uuid
 from base64 import b64encode
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta, timezone
 from http.client import BadStatusLine, HTTPException, HTTPResponse
 from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict
@@ -52,7 +53,7 @@ if TYPE_CHECKING:
 
 __version__ = "0.2.0"
 __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", "Post", "Decision", "Transaction", "Options"]
-__all__ += ["Barrier", "Queue", "Item", "Service"]
+__all__ += ["Barrier", "Queue", "Item", "Service", "Level"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]
 __all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost", "ResultEvicted", "OtherCluster"]
 
@@ -66,6 +67,14 @@ _PAUSE = 0.05
 _POLL = 5.0
 # How long a place in a lock's queue, and the first grant, outlive a program that was killed.
 _PLACE = 5.0
+# How long a call waits for its node before it probes for a better one.
+_HEDGE = 0.2
+# Between the probes of a healthy node at which a call is waiting.
+_PROBE_INTERVAL = 0.5
+# How often a waiting call checks its pending probes.
+_PROBE_TICK = 0.02
+# What a probe has shown of a node, from worst to best: nothing, a local read, a linearizable read.
+_SILENT, _RESPONSIVE, _CURRENT = range(3)
 
 
 class SynodError(Exception):
@@ -159,7 +168,7 @@ _WRITES = {"kv.put": 2, "kv.cas": 3, "kv.delete": 1, "kv.incr": 2, "kv.txn": 3, 
 _WRITES.update({"files.create": 1, "files.append": 2, "files.delete": 1, "kv.set_limits": 1, "kv.compact": 1, "lock.steal": 3})
 _WRITES.update({"board.strong.post": 1, "board.strong.modify": 2, "board.strong.delete": 1})
 _WRITES.update({"session.open": 2, "session.close": 1, "queue.put": 2, "queue.take": 4, "queue.ack": 2})
-_WRITES.update({"election.campaign": 4, "election.resign": 3, "service.register": 3})
+_WRITES.update({"election.campaign": 4, "election.resign": 3, "service.register": 3, "kv.delete_prefix": 1})
 # These do no harm when they are done twice.
 _REPEATABLE = {"propose": 2, "lock.renew": 4, "session.renew": 1, "session.renew_all": 1}
 _OPTIONS = {**_READS, **_WRITES, **_REPEATABLE}
@@ -302,11 +311,105 @@ class _Status(Exception):
     """The node answered, but not with XML-RPC."""
 
 
+_EXCHANGE_ERRORS = (_Unreached, _Status, OSError, HTTPException, ExpatError, XmlRpcError)
+
+
+class _Probe:
+    """A background health check of one node, shared by concurrent calls."""
+
+    def __init__(self, cluster: Cluster, address: _Address, identity: _Identity) -> None:
+        self.health = _SILENT
+        self.is_done = False
+        self.started = time.monotonic()
+        self._pool = cluster._idle_probes
+        try:
+            threading.Thread(target=self._run, args=(cluster, address, identity), daemon=True).start()
+        except RuntimeError:
+            # No thread can start, as at interpreter shutdown. The call falls back on its timeout.
+            self.is_done = True
+
+    def _run(self, cluster: Cluster, address: _Address, identity: _Identity) -> None:
+        def read(**options: Any) -> Any:
+            message = _encode("cluster.members", [options])
+            return cluster._exchange(address, message, self.started + _ATTEMPT, False, identity, pool=self._pool)
+
+        try:
+            members = read(read="local")["members"]
+            self.health = _RESPONSIVE
+            # The only known node may be partitioned, so that no call succeeds and discovers the others.
+            if not cluster._members and identity is cluster._identity:
+                cluster._members = [_Address.of(member["address"], address.tls) for member in members]
+            read(deadline_ms=_ms(_ATTEMPT - _MARGIN))
+            self.health = _CURRENT
+        except (*_EXCHANGE_ERRORS, ValueError) as error:
+            if _is_rejection(error):
+                self.health = _RESPONSIVE
+        finally:
+            self.is_done = True
+
+
+class _Hedge:
+    """Abandons a slow attempt once another node proves healthier.
+
+    After `delay` it probes the attempt's node, and the others if that probe is slow too. Racing probes instead of copies
+    of the call distinguishes a hung or partitioned node from a long poll or an expensive call, and does not multiply
+    the writes of an overloaded cluster. It runs on the caller's thread, so a prompt response costs no thread.
+    """
+
+    def __init__(self, cluster: Cluster, address: _Address, identity: _Identity, delay: float) -> None:
+        self._cluster, self._address, self._identity, self._delay = cluster, address, identity, delay
+        self._due = time.monotonic() + delay
+        self._own: _Probe | None = None
+        self._others: dict[_Address, _Probe] = {}
+        self._behind_since: float | None = None
+        self.winner: _Address | None = None
+
+    def check(self) -> float:
+        """Returns the seconds until the next check, or raises `socket.timeout` after setting `winner`."""
+        now = time.monotonic()
+        if now < self._due:
+            return self._due - now
+        own = self._own = self._own or self._cluster._probe(self._address, self._identity)
+        if own.health == _CURRENT:
+            return self._restart(own.started + _PROBE_INTERVAL)
+        if now < self._due + self._delay / 4:
+            return _PROBE_TICK
+        for address in self._cluster._order(self._address)[1:]:
+            if address not in self._others:
+                # A node that has not received the call must not determine the client's cluster.
+                identity = self._identity if self._identity.id else _Identity()
+                self._others[address] = self._cluster._probe(address, identity)
+        better = [address for address, probe in self._others.items() if probe.health > own.health]
+        if not better:
+            self._behind_since = None
+            if own.is_done or now >= self._due + _PROBE_INTERVAL:
+                return self._restart(now + self._delay)
+        elif self._behind_since is None:
+            # After an election all probes return at about the same time, which is no reason to move.
+            self._behind_since = now
+        elif now >= self._behind_since + self._delay / 4:
+            self.winner = max(better, key=lambda address: self._others[address].health)
+            raise socket.timeout("timed out")
+        return _PROBE_TICK
+
+    def _restart(self, due: float) -> float:
+        self._due = max(due, time.monotonic())
+        self._own, self._others, self._behind_since = None, {}, None
+        return _PROBE_TICK
+
+
+def _is_rejection(error: Exception) -> bool:
+    """True if a working node refused the caller or the arguments, so that waiting will not help."""
+    if isinstance(error, Fault):
+        return error.faultCode in (115, 123) or (error.faultCode < 0 and error.faultCode in _DEFINITE)
+    return isinstance(error, _Status) and error.args[0] in (400, 401, 403, 413)
+
+
 class _Connection:
     """A connection that is kept. What is done on it ends at a deadline, even if the answer comes byte by byte."""
 
-    def __init__(self, address: _Address, tls: ssl.SSLContext | None, until: float) -> None:
-        self._until = until
+    def __init__(self, address: _Address, tls: ssl.SSLContext | None, until: float, hedge: _Hedge | None = None) -> None:
+        self._until, self._hedge = until, hedge
         self.kept = True
         # The cluster ID in the last response.
         self.cluster_id: str | None = None
@@ -315,8 +418,7 @@ class _Connection:
             for at, (family, kind, protocol, _, place) in enumerate(found):
                 self.sock = socket.socket(family, kind, protocol)
                 try:
-                    self.sock.settimeout(self.left())
-                    self.sock.connect(place)
+                    self._connect(place)
                     break
                 except OSError:
                     self.sock.close()
@@ -324,8 +426,12 @@ class _Connection:
                         raise
             self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if tls:
-                self.sock.settimeout(self.left())
-                self.sock = tls.wrap_socket(self.sock, server_hostname=address.host)
+                self.sock = tls.wrap_socket(self.sock, server_hostname=address.host, do_handshake_on_connect=False)
+                try:
+                    self.wait_for(self.sock.do_handshake)
+                except BaseException:
+                    self.sock.close()
+                    raise
         except ssl.SSLCertVerificationError as error:
             why = f"certificate verify failed: {error.verify_message}"
             advice = "check ca= (it must contain the certificate's CA) and the address (the certificate must list it)"
@@ -337,13 +443,38 @@ class _Connection:
         left = self._until - time.monotonic()
         if left <= 0:
             raise socket.timeout("timed out")
-        return left
+        return min(left, self._hedge.check()) if self._hedge else left
 
-    def post(self, message: bytes, until: float) -> bytes:
-        self._until = until
-        self.sock.settimeout(self.left())
+    def _connect(self, target: Any) -> None:
+        self.sock.setblocking(False)
         try:
-            self.sock.sendall(message)
+            self.sock.connect(target)
+        except (BlockingIOError, InterruptedError):
+            with selectors.DefaultSelector() as selector:
+                selector.register(self.sock, selectors.EVENT_WRITE)
+                while not selector.select(self.left()):
+                    pass
+            code = self.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+            if code:
+                raise OSError(code, os.strerror(code)) from None
+
+    def wait_for(self, operation: Callable[..., Any], *args: Any) -> Any:
+        """Runs a blocking socket operation, interrupting it whenever the hedge is due."""
+        while True:
+            self.sock.settimeout(self.left())
+            try:
+                return operation(*args)
+            except socket.timeout as error:
+                # The kernel's ETIMEDOUT means that the connection is dead.
+                if error.errno is not None:
+                    raise
+
+    def post(self, message: bytes, until: float, hedge: _Hedge | None = None) -> bytes:
+        self._until, self._hedge = until, hedge
+        try:
+            unsent = memoryview(message)
+            while unsent:
+                unsent = unsent[self.wait_for(self.sock.send, unsent) :]
         except (BrokenPipeError, ConnectionResetError):
             pass  # It may have said why, below.
         response = HTTPResponse(self, method="POST")  # type: ignore[arg-type]
@@ -381,8 +512,7 @@ class _Reader(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
-        self._connection.sock.settimeout(self._connection.left())
-        return self._connection.sock.recv_into(buffer)
+        return int(self._connection.wait_for(self._connection.sock.recv_into, buffer))
 
 
 class _Call:
@@ -511,8 +641,10 @@ class _Client:
 class Cluster:
     """A cluster, by the addresses of some of its nodes: `HOST:PORT` or a URL. The others are learned from those.
 
-    `user` and `secret` are what `synod credentials add` made; the secret may stand in the variable SYNOD_SECRET. With
-    `ca`, TLS is spoken: it is a file with the authorities that the nodes' certificates come from, or an
+    `user` and `secret` are what `synod credentials add` made; the secret may stand in the variable SYNOD_SECRET, or
+    else in the file named by SYNOD_SECRET_FILE.
+
+    With `ca`, TLS is spoken: it is a file with the authorities that the nodes' certificates come from, or an
     `ssl.SSLContext`. `timeout` is that of all calls that are given none.
     """
 
@@ -534,9 +666,9 @@ class Cluster:
                 user, secret = unquote(url.username), unquote(url.password or "")
         self._head = ""
         if user is not None:
-            secret = os.environ.get("SYNOD_SECRET") if secret is None else secret
+            secret = _secret_from_environment() if secret is None else secret
             if secret is None:
-                raise ValueError(f"missing secret for {user!r}: pass secret= or set SYNOD_SECRET")
+                raise ValueError(f"missing secret for {user!r}: pass secret= or set SYNOD_SECRET or SYNOD_SECRET_FILE")
             self._head = f"Authorization: Basic {b64encode(f'{user}:{secret}'.encode()).decode()}\r\n"
         self._tls = _context(ca) if ca is not None or any(node.tls for node in self._given) else None
         self.timeout = timeout
@@ -557,6 +689,9 @@ class Cluster:
         self._names = 0
         self._clients: list[_Client] = []
         self._idle: dict[_Address, list[_Connection]] = {}
+        # Probes have their own connections, so that they never cost a call a handshake.
+        self._idle_probes: dict[_Address, list[_Connection]] = {}
+        self._probes: dict[tuple[_Address, str | None], _Probe] = {}
         self._is_known = False
         self._good = self._given[0]
         self._process = os.getpid()
@@ -574,7 +709,8 @@ class Cluster:
         """Closes the connections. A later call opens new ones."""
         with self._guard:
             idle, self._idle = self._idle, {}
-        for connection in [connection for kept in idle.values() for connection in kept]:
+            probes, self._idle_probes = self._idle_probes, {}
+        for connection in [connection for kept in (*idle.values(), *probes.values()) for connection in kept]:
             connection.sock.close()
 
     # Calls.
@@ -702,6 +838,7 @@ class Cluster:
         fence: Lock | int | None = None,
         session: Session | int | None = None,
         ttl: float | None = None,
+        keep_ttl: bool = False,
         request: str | None = None,
         timeout: float | None = None,
         node: _Address | None = None,
@@ -720,7 +857,7 @@ class Cluster:
             options.update(token=fence.token, lock=fence.name)
         elif fence is not None:
             options.update(token=fence)
-        options.update(_with_life(session=session, ttl=ttl))
+        options.update(_with_life(session=session, ttl=ttl, keep_ttl=keep_ttl))
         own = client or self._client()
         options["request"] = request or own.next()
         is_free = client is None and method not in _TAKING
@@ -763,32 +900,53 @@ class Cluster:
         timeout: float | None = None,
         node: _Address | None = None,
         poll: float = 0.0,
-        shun: _Address | None = None,
+        first: _Address | None = None,
+        lease: float = float("inf"),
         identity: _Identity | None = None,
     ) -> _Call:
-        """Asks one node after the other; first the one behind `shun`. It may take `poll` seconds to answer.
+        """Asks one node after the other, starting with `first`. It may take `poll` seconds to answer.
 
-        Only nodes of the cluster `identity` execute the call; by default that is the present one.
+        Only nodes of the cluster `identity` execute the call; by default that is the present one. A renewal passes the
+        remaining TTL as `lease`, and no single node may use it up.
         """
         self._mind_fork()
         identity = identity or self._identity
         call = _Call(method, args, options or {})
         until = time.monotonic() + (self.timeout if timeout is None else timeout)
+        poll_until = time.monotonic() + poll
+        delay = min(_HEDGE, lease / 8)
+        if not call.may_repeat and not node and len(self._order(None)) > 1:
+            first = self._responsive_node(method, until, identity)
         while True:
             # In this round: the refusals of nodes of other clusters, and whether a node of this one may be up.
             foreign: dict[_Address, str] = {}
             is_up = False
-            for address in [node] if node else self._order(shun):
+            rejection: Exception | None = None
+            pending = [node] if node else self._order(first)
+            while pending:
+                address = pending.pop(0)
                 if identity.replaced:
                     raise self._other_cluster(call, identity, identity.replaced)
                 now = time.monotonic()
                 if now >= until:
                     raise call.ended()
                 span = min(until - now, _ATTEMPT + poll)
+                if poll:
+                    # The next node waits only for the rest of the long poll's timeout_ms.
+                    call.args[2] = _ms(poll_until - now)
+                ends = now + (min(span, lease / 2) if pending else span)
+                hedge = _Hedge(self, address, identity, delay) if call.may_repeat and not node else None
                 try:
-                    call.answer = self._exchange(address, call.message(span), now + span, not call.may_repeat, identity)
-                except (_Unreached, _Status, OSError, HTTPException, ExpatError, XmlRpcError) as error:
+                    call.answer = self._exchange(address, call.message(span), ends, not call.may_repeat, identity, hedge)
+                except _EXCHANGE_ERRORS as error:
                     self._is_known = False
+                    if hedge and hedge.winner:
+                        first = self._good = hedge.winner
+                        pending = [first, *(other for other in pending if other != first)]
+                        # A call that itself stalls each node must eventually be left to finish.
+                        delay *= 2
+                    if _is_rejection(error):
+                        rejection = error
                     if isinstance(error, Fault) and error.faultCode == _OTHER_CLUSTER:
                         foreign[address] = error.faultString
                         continue
@@ -803,7 +961,35 @@ class Cluster:
                 raise self._other_cluster(call, identity, self._judge(identity, foreign))
             if not call.was_heard:
                 raise call.ended()
+            if rejection and call.doubt:
+                why = rejection.faultString if isinstance(rejection, Fault) else f"HTTP status {rejection.args[0]}"
+                text = f"{call.doubt}; a retry was rejected: {why.partition('; ')[0]}"
+                raise IndefiniteError(text, call.doubt.code, call.request)
             time.sleep(max(0.0, min(_PAUSE, until - time.monotonic())))
+
+    def _probe(self, address: _Address, identity: _Identity) -> _Probe:
+        """The pending or recent probe of a node, or else a new one."""
+        with self._guard:
+            probe = self._probes.get((address, identity.id))
+            if probe is None or (probe.is_done and time.monotonic() - probe.started > _HEDGE / 2):
+                probe = self._probes[address, identity.id] = _Probe(self, address, identity)
+            return probe
+
+    def _responsive_node(self, method: str, until: float, identity: _Identity) -> _Address | None:
+        """A node that has just responded, for a call that can be sent only once."""
+        reads: list[tuple[dict[str, Any], float]] = [({"read": "local"}, _ATTEMPT)]
+        # The other methods are meant to work in a minority partition too.
+        if method.startswith(("cluster.", "register.", "tpc.", "system.multicall")) or method in _WRITES:
+            reads.insert(0, ({}, 4 * _HEDGE))
+        for options, limit in reads:
+            timeout = min(limit, (until - time.monotonic()) / 2)
+            try:
+                return self._ask("cluster.members", (), options, timeout=timeout, identity=identity).node
+            except OtherCluster:
+                raise
+            except DefiniteError:
+                continue  # The call itself reports what is wrong.
+        return None
 
     def _judge(self, identity: _Identity, foreign: dict[_Address, str]) -> str:
         """Describes these refusals, and ends the cluster if they come from a majority of its members' addresses."""
@@ -830,10 +1016,9 @@ class Cluster:
         ended = "the locks, sessions and watches of the former cluster have ended"
         return OtherCluster(f"{why}; nothing was done; {ended}", _OTHER_CLUSTER)
 
-    def _order(self, shun: _Address | None) -> list[_Address]:
-        """The one that answered last comes first."""
-        nodes = list(dict.fromkeys([self._good, *self._members, *self._given]))
-        return nodes if shun not in nodes else nodes[nodes.index(shun) + 1 :] + nodes[: nodes.index(shun) + 1]
+    def _order(self, first: _Address | None) -> list[_Address]:
+        """All known nodes, starting with `first` and the one that responded last."""
+        return list(dict.fromkeys([first or self._good, self._good, *self._members, *self._given]))
 
     def _answered(self, address: _Address, until: float, is_poll: bool, identity: _Identity) -> None:
         """Asks it who the members are, if that is not known."""
@@ -844,43 +1029,101 @@ class Cluster:
         self._is_known = True
         try:
             message = _encode("cluster.members", [{"read": "local"}])
-            answer = self._exchange(address, message, min(until, time.monotonic() + _MARGIN), False, identity)
+            hedge = _Hedge(self, address, identity, _HEDGE)
+            answer = self._exchange(address, message, min(until, time.monotonic() + _MARGIN), False, identity, hedge)
             self._members = [_Address.of(member["address"], address.tls) for member in answer["members"]]
         except (_Unreached, _Status, OSError, HTTPException, ExpatError, XmlRpcError, ValueError):
             pass  # The call has its answer. Those that are known will do.
 
-    def _exchange(self, address: _Address, body: bytes, until: float, is_new: bool, identity: _Identity) -> Any:
+    def _exchange(
+        self,
+        address: _Address,
+        body: bytes,
+        until: float,
+        is_new: bool,
+        identity: _Identity,
+        hedge: _Hedge | None = None,
+        pool: dict[_Address, list[_Connection]] | None = None,
+    ) -> Any:
         connection = None
         with self._guard:
-            kept = self._idle.setdefault(address, [])
+            pool = self._idle if pool is None else pool
+            kept = pool.setdefault(address, [])
             while kept and not is_new and connection is None:
                 connection = kept.pop()
                 if connection.is_over():
                     connection.sock.close()
                     connection = None
-        connection = connection or _Connection(address, self._tls if address.tls else None, until)
+        connection = connection or _Connection(address, self._tls if address.tls else None, until, hedge)
         head = f"POST /RPC2 HTTP/1.1\r\nHost: {address}\r\n{self._head}Content-Type: text/xml\r\n"
         if identity.id:
             head += f"Synod-Cluster: {identity.id}\r\n"
         head += f"Content-Length: {len(body)}\r\n\r\n"
         try:
-            answer = connection.post(head.encode() + body, until)
+            answer = connection.post(head.encode() + body, until, hedge)
         except BaseException:
             connection.sock.close()
             raise
         identity.observe(address, connection.cluster_id)
-        if connection.kept:
-            with self._guard:
-                self._idle.setdefault(address, []).append(connection)
-        else:
-            connection.sock.close()
+        with self._guard:
+            # A probe may outlast `close`. Calls that never take a connection from the pool must not grow it.
+            is_open = pool is self._idle or pool is self._idle_probes
+            if connection.kept and is_open and not (is_new and kept):
+                kept.append(connection)
+            else:
+                connection.sock.close()
         return _decode(answer)
+
+
+def _read_text(path: str | os.PathLike[str]) -> str:
+    """Reads a UTF-8 or UTF-16 file, without its byte order mark."""
+    with open(path, "rb") as file:
+        data = file.read()
+    encoding = "utf-8"
+    if data.startswith(b"\xff\xfe") or data[1:2] == b"\0":
+        encoding = "utf-16-le"
+    elif data.startswith((b"\xfe\xff", b"\0")):
+        encoding = "utf-16-be"
+    try:
+        return data.decode(encoding).removeprefix("\ufeff")
+    except UnicodeDecodeError as error:
+        line = data[: error.start].decode(encoding).count("\n") + 1
+    # Raised outside the handler, because the decoder's exception holds the contents, which may be secret.
+    raise ValueError(f"{path}:{line}: invalid {encoding.upper()}; save the file as UTF-8")
+
+
+def _secret_from_environment() -> str | None:
+    secret, path = os.environ.get("SYNOD_SECRET"), os.environ.get("SYNOD_SECRET_FILE")
+    if secret is not None or not path:
+        return secret
+    try:
+        secret = _read_text(path).rstrip("\r\n")
+    except OSError as error:
+        raise ValueError(f"cannot read {path} (SYNOD_SECRET_FILE): {error.strerror}") from error
+    if not secret:
+        raise ValueError(f"{path} (SYNOD_SECRET_FILE) is empty")
+    return secret
+
+
+def _context_from_text(path: str | os.PathLike[str]) -> ssl.SSLContext:
+    """Loads a PEM file whose encoding or line ends OpenSSL rejects."""
+    try:
+        # Never empty, which would select the system's CAs.
+        pem = "\n".join(filter(None, map(str.strip, _read_text(path).splitlines()))) + "\n"
+        return ssl.create_default_context(cadata=pem.encode("ascii", "ignore").decode())
+    except (ssl.SSLError, ValueError) as error:
+        raise ssl.SSLError(ssl.SSL_ERROR_SSL, f"cannot load PEM certificates from {path}: {error}") from error
 
 
 def _context(ca: str | os.PathLike[str] | ssl.SSLContext | None) -> ssl.SSLContext:
     if isinstance(ca, ssl.SSLContext):
         return ca
-    context = ssl.create_default_context(cafile=ca)
+    try:
+        context = ssl.create_default_context(cafile=None if ca is None else os.fspath(ca))
+    except OSError:
+        if ca is None:
+            raise
+        context = _context_from_text(ca)
     if ca is not None:
         # Since Python 3.13 it asks for extensions that one's own authority often lacks.
         context.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)
@@ -905,6 +1148,8 @@ class KeyOptions(Options, total=False):
     session: Session | int
     #: The key is deleted after so many seconds.
     ttl: float
+    #: The key keeps its current TTL or session. Excludes `ttl` and `session`.
+    keep_ttl: bool
 
 
 class Entry(NamedTuple):
@@ -913,6 +1158,13 @@ class Entry(NamedTuple):
     key: str
     value: Any
     version: int
+
+
+class Level(NamedTuple):
+    """One level of a key hierarchy: its keys, and the prefixes of deeper keys, each ending with the delimiter."""
+
+    entries: list[Entry]
+    prefixes: list[str]
 
 
 class Transaction(NamedTuple):
@@ -981,6 +1233,7 @@ class Keys:
         A comparison has `key`, and `value`, `version` (0: no such key) or `exists`; or `lock` and `token`. An operation is
         `get`, `put` with `value`, `delete`, `incr` with `by`, `append` to a file with `line`, or `post`. If one is refused,
         nothing is done. A put may have `ttl` or `session`, as `put` has them; all puts that name a session must name the same.
+        A put may have `keep_ttl` instead. The operation `delete_prefix` returns `deleted`, the number of keys.
         """
         args = [builtins.list(compare), *([_with_life(**row) for row in rows] for rows in (then, otherwise))]
         answer = self._cluster._write("kv.txn", args, **options)
@@ -989,6 +1242,30 @@ class Keys:
     def delete(self, key: str, **options: Unpack[Options]) -> bool:
         """Deletes a key, and says whether there was one."""
         return "version" in self._cluster._write("kv.delete", (key,), **options)
+
+    def delete_prefix(self, prefix: str, **options: Unpack[Options]) -> int:
+        """Atomically deletes all keys with this prefix, and returns their number.
+
+        If there are more than 1000, it raises a `DefiniteError` and deletes nothing.
+        """
+        return int(self._cluster._write("kv.delete_prefix", (prefix,), **options)["deleted"])
+
+    def list_level(self, prefix: str = "", delimiter: str = "/", *, at: int | str | None = None) -> Level:
+        """Lists one level, like a directory: keys that contain `delimiter` after `prefix` are grouped into prefixes.
+
+        `at` is as for `list`.
+        """
+        options: dict[str, Any] = {"delimiter": delimiter} if at is None else {"delimiter": delimiter, "at": at}
+        level = Level([], [])
+        while True:
+            page = self._cluster.call("kv.list", prefix, options)
+            level.entries.extend(Entry(row["key"], row["value"], int(row["version"])) for row in page["entries"])
+            level.prefixes.extend(page["prefixes"])
+            if not page["more"]:
+                return level
+            options["after"] = max([row["key"] for row in page["entries"][-1:]] + page["prefixes"][-1:])
+            if "revision" in page:
+                options["at"] = int(page["revision"])
 
     def list(
         self,
@@ -1136,16 +1413,25 @@ class _Renewed:
     def _renew(self, number: int) -> None:
         raise NotImplementedError
 
+    def _remaining(self) -> float:
+        return max(0.0, self._until - time.monotonic())
+
+    def _extend(self, method: str, *args: Any) -> None:
+        """Sends a renewal, within the remaining TTL. A new grant has no known expiry, and gets a whole TTL."""
+        begun, lease = time.monotonic(), self._remaining() or self.ttl
+        self._cluster._ask(method, args, timeout=min(self._cluster.timeout, lease), lease=lease, identity=self._identity)
+        self._until = begun + self.ttl
+
     def _begin(self, number: int) -> None:
         self._over = threading.Event()
         threading.Thread(target=self._keep, args=(number, self._over), daemon=True).start()
 
     def _keep(self, number: int, over: threading.Event) -> None:
-        pause = self.ttl / 3
+        pause = self._remaining() / 3
         while not over.wait(pause) and not self.is_lost:
             try:
                 self._renew(number)
-                pause = self.ttl / 3
+                pause = self._remaining() / 3
             except (Unavailable, IndefiniteError):
                 pause = min(0.2, self.ttl / 10)
             except SynodError as error:
@@ -1196,7 +1482,10 @@ class Session(_Renewed):
         return self
 
     def close(self) -> None:
-        """Ends the session, and all that is bound to it. Raises `SessionLost` if it ended before."""
+        """Ends the session, and all that is bound to it. Raises `SessionLost` if it ended before.
+
+        Raises `Unavailable` or `IndefiniteError` if the cluster does not confirm the call.
+        """
         id, self._id = self.id, None
         self._over.set()
         self.check()
@@ -1205,8 +1494,9 @@ class Session(_Renewed):
             self._cluster._write("session.close", (id,), identity=self._identity)
         except OtherCluster as error:
             raise SessionLost(f"session {self.name!r} was lost: {error}", error.code) from error
-        except (Unavailable, IndefiniteError):
-            pass  # It ends by itself when its time is over.
+        except (Unavailable, IndefiniteError) as error:
+            text = f"closing session {self.name!r} is unconfirmed, so it may last until its TTL expires: {error}"
+            raise type(error)(text, error.code, error.request) from error
 
     def __enter__(self) -> Session:
         return self.open()
@@ -1220,9 +1510,7 @@ class Session(_Renewed):
                 raise
 
     def _renew(self, number: int) -> None:
-        begun = time.monotonic()
-        self._cluster._ask("session.renew", (number,), timeout=min(self._cluster.timeout, self.ttl), identity=self._identity)
-        self._until = begun + self.ttl
+        self._extend("session.renew", number)
 
 
 class Lock(_Renewed):
@@ -1280,7 +1568,7 @@ class Lock(_Renewed):
         """Takes the lock, and keeps it until `release`. Raises `LockBusy` when the time to wait is over."""
         if self._token is not None:
             raise ValueError(f"lock {self.name!r} is already acquired; create another Lock for another holder")
-        self._why = None
+        self._why, self._until = None, 0.0
         self._identity = self._cluster._identity
         # The queue knows a client by the name of its requests.
         client = self._client = self._cluster._client()
@@ -1305,6 +1593,9 @@ class Lock(_Renewed):
                     self._granted(answer)
                 except Fenced:
                     pass  # It was over before its answer came.
+                except Unavailable as error:
+                    text = f"{self.name!r} was granted but not renewed; the grant lasts until its TTL or session ends"
+                    raise IndefiniteError(text, error.code) from error
             elif left <= 0:
                 raise LockBusy(self._in_vain.format(name=self.name, holder=holder, wait=self.wait))
         self._begin(self._token)
@@ -1314,7 +1605,10 @@ class Lock(_Renewed):
         """Looks at what came with the grant."""
 
     def release(self) -> None:
-        """Lets go of the lock. Raises `LockLost` if it was lost before."""
+        """Lets go of the lock. Raises `LockLost` if it was lost before.
+
+        Raises `Unavailable` or `IndefiniteError` if the cluster does not confirm the call.
+        """
         self._end("lock.release", self.name, self.owner)
 
     def _end(self, method: str, *args: str, **options: Any) -> None:
@@ -1326,6 +1620,7 @@ class Lock(_Renewed):
         finally:
             self._token = None
         request = self._client.next()
+        answer: dict[str, Any] | None = None
         try:
             # It is not released as long as others hold the lock for whom it shall wait.
             released = False
@@ -1337,8 +1632,12 @@ class Lock(_Renewed):
             self._cluster._give_back(self._client)
         except (Fenced, OtherCluster) as error:
             raise LockLost(f"lock {self.name!r} was lost: {error}", error.code) from error
-        except (Unavailable, IndefiniteError):
-            pass  # It was held until now, and ends by itself when its time is over.
+        except (Unavailable, IndefiniteError) as error:
+            if answer is not None:
+                text = f"left barrier {self.name!r}, but cannot confirm that the other parties have"
+                raise IndefiniteError(text, error.code, request) from error
+            text = f"{method} of {self.name!r} is unconfirmed, so the grant may last until its TTL or session ends"
+            raise type(error)(f"{text}: {error}", error.code, error.request) from error
 
     def __enter__(self) -> Self:
         return self.acquire()
@@ -1352,10 +1651,7 @@ class Lock(_Renewed):
                 raise
 
     def _renew(self, number: int) -> None:
-        begun = time.monotonic()
-        timeout = min(self._cluster.timeout, self.ttl)
-        self._cluster._ask("lock.renew", (self.name, self.owner, number, _ms(self.ttl)), timeout=timeout, identity=self._identity)
-        self._until = begun + self.ttl
+        self._extend("lock.renew", self.name, self.owner, number, _ms(self.ttl))
 
 
 class Barrier(Lock):
@@ -1368,7 +1664,10 @@ class Barrier(Lock):
     """
 
     def release(self) -> None:
-        """Leaves, and waits until all others have. Raises `LockLost` if it had to leave before."""
+        """Leaves, and waits until all others have. Raises `LockLost` if it had to leave before.
+
+        Raises `Unavailable` or `IndefiniteError` if the cluster does not confirm the call.
+        """
         self._end("lock.release", self.name, self.owner, wait_ms=1000)
 
 
@@ -1421,7 +1720,10 @@ class Item(Lock):
         self.value, self.id, self.deliveries = item["value"], int(item["id"]), int(item["deliveries"])
 
     def ack(self) -> None:
-        """Removes the item: the work is done. Raises `LockLost` if it went to another client before."""
+        """Removes the item: the work is done. Raises `LockLost` if it went to another client before.
+
+        Raises `Unavailable` or `IndefiniteError` if the cluster does not confirm the call.
+        """
         self._end("queue.ack", self.name)
 
     def __exit__(self, kind: Any, *_: Any) -> None:
@@ -1461,6 +1763,9 @@ class Election:
                 timeout = self._cluster.timeout + _POLL
                 args = (self.name, int(token), _ms(_POLL))
                 answer = self._cluster._ask("election.observe", args, timeout=timeout, poll=_POLL, identity=identity).answer
+                if answer.get("token", 0) == token:
+                    # A partitioned node also reports no change.
+                    answer = self._cluster._ask("election.leader", (self.name,), identity=identity).answer
 
 
 class Service:
@@ -1522,7 +1827,7 @@ class Watch:
     """The changes of keys, one after the other: see `Cluster.watch`.
 
     The cluster keeps changes for a while, so neither the death of a node nor a pause of the reader loses one. If the
-    reader was away for too long, the loop ends with `HistoryLost`. If no node answers, it ends with `Unavailable`, and
+    reader was away for too long, the loop ends with `HistoryLost`. Without a majority, it ends with `Unavailable`, and
     a new loop over the same watch goes on from there. If only another cluster answers, it ends with `OtherCluster`.
     """
 
@@ -1538,7 +1843,6 @@ class Watch:
         self._cluster, self._prefix, self._options, self._idle = cluster, prefix, options, idle
         self._identity = cluster._identity
         self._events: deque[tuple[int, Event]] = deque()
-        self._shun: _Address | None = None
         self._listed: dict[str, int] = {}
         # What the next events follow, what those that are here follow, and the last one that was taken: its counter, and its
         # place among the changes of one transaction, which have the same.
@@ -1565,16 +1869,18 @@ class Watch:
 
     def _now(self) -> str:
         """The counter of a node that knows of all that was answered before."""
-        until = time.monotonic() + self._cluster.timeout
+        return str(int(self._read_current("bully.status", ())["applied"]))
+
+    def _read_current(self, method: str, args: Sequence[Any]) -> Any:
+        """A local read at a node that has just served a linearizable one, and so has every acknowledged write."""
+        ask, until = self._cluster._ask, time.monotonic() + self._cluster.timeout
+        options = {"limit": 1, "keys": True}
         while True:
             # What is watched may be all that this caller may read.
-            left = until - time.monotonic()
-            node = self._cluster._ask("kv.list", (self._prefix,), {"limit": 1, "keys": True}, timeout=left).node
-            try:
-                return str(int(self._cluster._ask("bully.status", (), node=node, timeout=1.0).answer["applied"]))
-            except Unavailable:
-                if time.monotonic() >= until:
-                    raise
+            node = ask("kv.list", (self._prefix,), options, timeout=until - time.monotonic(), identity=self._identity).node
+            call = ask(method, args, first=node, timeout=until - time.monotonic(), identity=self._identity)
+            if call.node == node:
+                return call.answer
 
     def __iter__(self) -> Watch:
         return self
@@ -1583,21 +1889,27 @@ class Watch:
         ends = None if self._idle is None else time.monotonic() + self._idle
         while not self._events:
             left = _POLL if ends is None else min(_POLL, ends - time.monotonic())
-            if left <= 0:
+            if left > 0 and self._fetch(left):
+                continue
+            # A partitioned node also reports no changes.
+            if not self._fetch(0.0, is_linearizable=True) and ends is not None and time.monotonic() >= ends:
                 raise StopIteration
-            self._fetch(left)
         place, event = self._events.popleft()
         self._seen = max(self._seen, (event.counter, place))
         return event
 
-    def _fetch(self, wait: float) -> None:
+    def _fetch(self, wait: float, is_linearizable: bool = False) -> bool:
+        """Queues the new events. Returns False if the node reported none."""
         args: tuple[Any, ...] = (self._prefix, self._since, _ms(wait))
         if self._options:
             args = (*args, self._options)
         timeout = self._cluster.timeout + wait
-        call = self._cluster._ask("kv.watch", args, timeout=timeout, poll=wait, shun=self._shun, identity=self._identity)
+        if is_linearizable:
+            answer = self._read_current("kv.watch", args)
+        else:
+            answer = self._cluster._ask("kv.watch", args, timeout=timeout, poll=wait, identity=self._identity).answer
         last = place = 0
-        for row in call.answer["events"]:
+        for row in answer["events"]:
             event = _event(row)
             last, place = event.counter, place + 1 if event.counter == last else 0
             listed = self._listed.get(event.key, 0)
@@ -1606,16 +1918,17 @@ class Watch:
             if is_new and (event.counter, place) > self._seen:
                 self._listed.pop(event.key, None)
                 self._events.append((place, event))
-        self._before, self._since = self._since, call.answer["position"]
-        # A node that is cut off has nothing to tell.
-        self._shun = None if call.answer["events"] else call.node
+        self._before, self._since = self._since, answer["position"]
+        return bool(answer["events"])
 
 
 def _own_name() -> str:
     return f"{socket.gethostname()}-{os.getpid()}"
 
 
-def _with_life(*, session: Session | int | None = None, ttl: float | None = None, **members: Any) -> dict[str, Any]:
+def _with_life(
+    *, session: Session | int | None = None, ttl: float | None = None, keep_ttl: bool = False, **members: Any
+) -> dict[str, Any]:
     """The members of a struct, with those that say how long a key lives."""
     if isinstance(session, Session) and session._identity.replaced:
         session.check()
@@ -1623,6 +1936,8 @@ def _with_life(*, session: Session | int | None = None, ttl: float | None = None
         members.update(session=session.id if isinstance(session, Session) else session)
     if ttl is not None:
         members.update(ttl_ms=_ms(ttl))
+    if keep_ttl:
+        members.update(keep_ttl=keep_ttl)
     return members
 
 

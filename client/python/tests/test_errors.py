@@ -46,7 +46,8 @@ class Listener:
         with connection:
             try:
                 request = request_from(connection)
-                self.calls += 1
+                # A slow call is accompanied by probes.
+                self.calls += b"cluster.members" not in request
                 self._serve(connection, request)
             except OSError:
                 pass  # The client has left.

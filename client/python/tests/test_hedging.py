@@ -1,0 +1,134 @@
+"""A hung or partitioned node neither blocks a call nor turns a failure into a success."""
+
+import unittest
+from unittest import mock
+
+import synod
+from nodes import Nodes, until
+from synod import Cluster, Conflict, IndefiniteError, Unavailable
+
+
+class OneFaultyNode(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = Nodes(lab=True)
+        cls.addClassCleanup(cls.nodes.__exit__)
+
+    def setUp(self):
+        # Without hedging, one attempt now uses up the whole timeout, so no test needs to measure time.
+        patch = mock.patch.multiple(synod, _ATTEMPT=30, _MARGIN=0)
+        patch.start()
+        self.addCleanup(patch.stop)
+        admin = self.connect(self.nodes.addresses)
+        for address in self.nodes.addresses:
+            admin.call("kv.put", "ready", True, node=address)
+        leader = until("a leader", lambda: admin.call("bully.status").get("leader"))
+        self.port = min(set(self.nodes.ports) - {leader})
+        self.faulty = f"127.0.0.1:{self.port}"
+        self.others = [address for address in self.nodes.addresses if address != self.faulty]
+        self.healthy = self.connect(self.others)
+
+    def connect(self, addresses=None):
+        cluster = Cluster(addresses or [self.faulty, *self.others], timeout=20)
+        self.addCleanup(cluster.close)
+        return cluster
+
+    def hang(self):
+        self.nodes.pause(self.port)
+        self.addCleanup(self.nodes.resume, self.port)
+
+    def partition(self):
+        for other in set(self.nodes.ports) - {self.port}:
+            for source, target in [(self.port, other), (other, self.port)]:
+                self.healthy.call("lab.link.cut", target, node=f"127.0.0.1:{source}")
+                self.addCleanup(self.healthy.call, "lab.link.heal", target, node=f"127.0.0.1:{source}")
+
+    def test_calls_leave_a_hung_node(self):
+        cluster = self.connect()
+        watch = self.connect().watch("count")
+        self.hang()
+        self.assertEqual(cluster.kv.incr("count"), 1)
+        self.assertIn(str(cluster._good), self.others)
+        self.assertEqual(self.connect().kv.get("count"), 1)
+        self.assertEqual(next(watch).value, 1)
+        self.assertRaises(Conflict, self.connect().kv.cas, "count", 0, 5)
+        self.nodes.resume(self.port)
+        self.assertEqual(cluster.call("kv.incr", "count", node=self.faulty)["value"], 2)
+
+    def test_a_non_idempotent_call_avoids_a_hung_node(self):
+        self.hang()
+        self.connect().call("register.write", "r", 5)
+        self.assertEqual(self.healthy.call("register.read", "r")["value"], 5)
+
+    def test_non_idempotent_calls_do_not_accumulate_connections(self):
+        for value in range(5):
+            self.healthy.call("register.write", "pooled", value)
+        self.assertEqual(max(map(len, self.healthy._idle.values())), 1)
+
+    def test_a_rejected_retry_stays_indefinite(self):
+        self.hang()
+        self.assertRaisesRegex(IndefiniteError, "a retry was rejected", self.connect().call, "kv.put", [], 1)
+
+    def test_leases_survive_a_hung_node(self):
+        self.healthy.queue("jobs").put(1)
+        leases = [
+            self.connect().session(ttl=4),
+            self.connect().lock("lock", ttl=4),
+            self.connect().election("election", ttl=4).campaign(),
+            self.connect().queue("jobs").take(ttl=4),
+        ]
+        with leases[0], leases[1], leases[2], leases[3]:
+            self.hang()
+            self.healthy.kv.put("timer", 1, ttl=4.5)
+            until("a whole TTL", lambda: self.healthy.kv.get("timer") is None)
+
+    def test_calls_and_watches_leave_a_partitioned_node(self):
+        brief, endless = self.connect().watch("cut", idle=0.01), self.connect().watch("cut")
+        self.partition()
+        self.connect([self.faulty]).kv.put("cut", 1)
+        self.assertEqual([event.value for event in brief], [1])
+        # The event must arrive within the first long poll, not from the check that follows it.
+        endless._read_current = lambda *_: self.fail("the poll stayed at the partitioned node")
+        with mock.patch.object(synod, "_POLL", 20):
+            self.assertEqual(next(endless).value, 1)
+
+
+class Outage(unittest.TestCase):
+    def test_unconfirmed_releases_raise(self):
+        with Nodes(1) as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
+            cluster.queue("jobs").put(1)
+            calls = {
+                "item": cluster.queue("jobs").take(ttl=600).acquire().ack,
+                "lock": cluster.lock("lock", ttl=600).acquire().release,
+                "barrier": cluster.barrier("barrier", 1, ttl=600).acquire().release,
+                "election": cluster.election("election", ttl=600).campaign().acquire().release,
+                "session": cluster.session(ttl=600).open().close,
+            }
+            with self.assertRaises(Unavailable), cluster.lock("block", ttl=600):
+                nodes.kill(nodes.ports[0])
+            for name, call in calls.items():
+                with self.subTest(name):
+                    self.assertRaisesRegex(Unavailable, "unconfirmed", call)
+
+    def test_an_outage_after_a_grant_is_indefinite(self):
+        with Nodes(1) as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
+            lock = cluster.lock("lock")
+            renew = lock._renew
+
+            def crash_and_renew(token):
+                nodes.kill(nodes.ports[0])
+                renew(token)
+
+            lock._renew = crash_and_renew
+            self.assertRaisesRegex(IndefiniteError, "was granted", lock.acquire)
+
+    def test_watches_raise_without_a_majority(self):
+        with Nodes() as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
+            watch, leaders = cluster.watch(idle=0.01), cluster.election("election").observe()
+            next(leaders)
+            for port in nodes.ports[1:]:
+                nodes.kill(port)
+            cluster.timeout = 0.5
+            self.assertRaises(Unavailable, list, watch)
+            with mock.patch.object(synod, "_POLL", 0.01):
+                self.assertRaises(Unavailable, next, leaders)
