@@ -182,7 +182,7 @@ impl World {
     /// Whether a member that is down keeps the cluster at a version whose acceptors do not follow the members.
     fn awaits_upgrade(&self, up: &[usize]) -> bool {
         let (members, ledger) = (self.oracle.members(), self.oracle.ledger.as_ref());
-        let state = ledger.and_then(|ledger| ledger.state_at(ledger.committed()));
+        let state = ledger.and_then(|ledger| ledger.state_at(self.oracle.committed()));
         state.is_some_and(|state| state.version() < V7)
             && *members != self.oracle.initial
             && self.members_in(up).count() < members.len()
