@@ -14,6 +14,7 @@ RUN install -d -o 10001 -g 10001 -m 700 /var/lib/synod /etc/synod
 USER 10001:10001
 WORKDIR /var/lib/synod
 EXPOSE 7001
-# Readiness check. Override it when using TLS or another port.
-HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["curl", "-fsS", "http://127.0.0.1:7001/readyz"]
+# Readiness check. Override it when using TLS or another port. Docker passes its proxy settings to containers.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=60s \
+  CMD ["curl", "-fsS", "--noproxy", "*", "http://127.0.0.1:7001/readyz"]
 ENTRYPOINT ["synod"]

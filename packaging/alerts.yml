@@ -1,5 +1,6 @@
-# Prometheus alerts. Some rules compare the nodes of a job, so use one job per cluster. This example authenticates as a
-# user with the reader role:
+# Prometheus alerts. Some rules compare the nodes of a job, so use one job per cluster. Start its name with "synod":
+# other jobs are recognised only for a day after their last successful scrape. This example authenticates as a user with
+# the reader role:
 #   scrape_configs:
 #     - job_name: synod
 #       scheme: https                     # this line and the next only with TLS
@@ -10,6 +11,30 @@
 groups:
   - name: synod
     rules:
+      - alert: SynodClusterDown
+        # Not "up == 0": service discovery removes the targets of deleted pods, and their "up" series with them.
+        expr: |
+          group by (job) (up{job=~"synod.*"} or last_over_time(synod_server_id[1d]))
+            unless on (job) up == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus cannot scrape any node of {{ $labels.job }}."
+          description: "Start the nodes. If they are running, check the scrape errors on Prometheus' targets page."
+      - alert: SynodScrapeFails
+        expr: up == 0 and on (job) synod_server_id
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}, so its other alerts cannot fire."
+          description: "Start the node. If it is running, check the network, its certificate and the credentials."
+      - alert: SynodNoTargets
+        expr: absent(up{job=~"synod.*"} or last_over_time(synod_server_id[1d]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus has no Synod targets."
+          description: "Check the scrape configuration and service discovery, and that the job name starts with 'synod'."
       - alert: SynodNoLeader
         expr: synod_server_has_leader == 0
         for: 1m
@@ -89,12 +114,24 @@ groups:
           summary: "{{ $value | humanize }} linearizable reads per second fail on {{ $labels.instance }}."
           description: "No leader confirms them. Check the leader, and the network between it and this node."
       - alert: SynodKeysNearLimit
-        expr: synod_kv_keys / synod_kv_keys_limit > 0.8 or synod_kv_bytes / synod_kv_bytes_limit > 0.8
+        # "a > b or b" is the larger of the two ratios.
+        expr: |
+          (
+            synod_kv_keys / synod_kv_keys_limit > synod_kv_bytes / synod_kv_bytes_limit
+              or synod_kv_bytes / synod_kv_bytes_limit
+          ) > 0.8
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its key or byte limit."
           description: "At 100 % writes are rejected. Delete keys or raise the limit; see 'synod help storage'."
+      - alert: SynodInstancesNearLimit
+        expr: synod_paxos_instances / synod_paxos_instances_limit > 0.8
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit on Paxos instances."
+          description: "At 100 % proposals in new instances are rejected. Raise the limit; see 'synod help storage'."
       - alert: SynodMemoryIncomplete
         expr: synod_memory_whole == 0
         for: 10m

@@ -7,9 +7,8 @@ name: synod
 
 x-image: &image
   image: synod
-  build:
-    context: ..
-    dockerfile: packaging/Dockerfile
+  # The image is built locally, by the secrets service.
+  pull_policy: never
 
 x-node: &node
   <<: *image
@@ -21,7 +20,7 @@ x-node: &node
     - --data=/var/lib/synod
     - --credentials=/etc/synod/credentials.toml
     - --cluster-secret=/etc/synod/cluster.secret
-  restart: on-failure
+  restart: unless-stopped
   depends_on:
     secrets:
       condition: service_completed_successfully
@@ -33,13 +32,16 @@ services:
   # Creates the secrets on the first run.
   secrets:
     <<: *image
+    # Only one service builds: concurrent builds of the same tag conflict.
+    build:
+      context: ..
+      dockerfile: packaging/Dockerfile
+    working_dir: /etc/synod
     entrypoint: [/bin/sh, -ec]
     command:
       - |
-        cd /etc/synod
-        [ ! -e cluster.secret ] || exit 0
-        synod credentials add admin --role admin
-        synod credentials cluster
+        [ -e credentials.toml ] || synod credentials add admin --role admin
+        [ -e cluster.secret ] || synod credentials cluster
     healthcheck:
       disable: true
     volumes: ["secrets:/etc/synod"]

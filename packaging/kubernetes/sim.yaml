@@ -27,6 +27,8 @@ spec:
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
+      # Services named synod* would inject SYNOD_* variables, the prefix of the program's options.
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

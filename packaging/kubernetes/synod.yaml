@@ -3,7 +3,7 @@
 #   synod credentials add alice --file credentials.toml
 #   kubectl create secret generic synod --from-file=cluster.secret --from-file=credentials.toml
 #   kubectl apply -f packaging/kubernetes/synod.yaml
-# Clients in the same namespace then connect to http://alice:SECRET@synod:7001.
+# Clients in the same namespace then connect to http://alice:SECRET@synod:7001, others to synod.NAMESPACE:7001.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -69,6 +69,8 @@ spec:
       labels: {app: synod}
     spec:
       automountServiceAccountToken: false
+      # Services named synod* would inject SYNOD_* variables, the prefix of the program's options.
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -90,6 +92,9 @@ spec:
             - name: ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
           args:
             - serve
             - --id=$(ID)
@@ -98,8 +103,11 @@ spec:
             - --data=/var/lib/synod/node
             - --credentials=/etc/synod-secrets/credentials.toml
             - --cluster-secret=/etc/synod-secrets/cluster.secret
-            # The service's host name; add any qualified names that clients use.
+            # The service's DNS names. Change the last one if the cluster has another domain.
             - --host=synod
+            - --host=synod.$(NAMESPACE)
+            - --host=synod.$(NAMESPACE).svc
+            - --host=synod.$(NAMESPACE).svc.cluster.local
           ports:
             - {name: http, containerPort: 7001}
           # At startup the node reads and verifies all its persistent state.

@@ -5,6 +5,10 @@ tests:
   - name: a busy and healthy cluster
     interval: 1m
     input_series:
+      - {series: 'up{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_server_id{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_paxos_instances{job="s", instance="1"}', values: 70x60}
+      - {series: 'synod_paxos_instances_limit{job="s", instance="1"}', values: 100x60}
       - {series: 'synod_server_has_leader{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_server_leader_changes_seen_total{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_network_active_peers{job="s", instance="1", Local="1", Remote="2"}', values: 0x60}
@@ -33,6 +37,10 @@ tests:
   - name: everything goes wrong
     interval: 1m
     input_series:
+      - {series: 'up{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_server_id{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_paxos_instances{job="s", instance="1"}', values: 90x60}
+      - {series: 'synod_paxos_instances_limit{job="s", instance="1"}', values: 100x60}
       - {series: 'synod_server_has_leader{job="s", instance="1"}', values: 0x60}
       - {series: 'synod_server_leader_changes_seen_total{job="s", instance="1"}', values: 0+1x60}
       - {series: 'synod_network_active_peers{job="s", instance="1", Local="1", Remote="2"}', values: 0x60}
@@ -71,5 +79,6 @@ tests:
           - {labels: '{alertname="SynodWrongSecrets"}', value: 1}
           - {labels: '{alertname="SynodReadsFail"}', value: 1}
           - {labels: '{alertname="SynodKeysNearLimit"}', value: 1}
+          - {labels: '{alertname="SynodInstancesNearLimit"}', value: 1}
           - {labels: '{alertname="SynodMemoryIncomplete"}', value: 1}
           - {labels: '{alertname="SynodCommittedEntriesLost"}', value: 1}

@@ -48,6 +48,7 @@ def case(scrapes, alerts, queries=()):
     """A test for promtool, whose series have the labels that Prometheus adds."""
     series = []
     for instance, text in enumerate(scrapes):
+        series.append({"series": f'up{{job="s",instance="{instance}"}}', "values": "1x10"})
         for name, labels, value in re.findall(r"^(\w+)(?:{(.*)})? (\S+)$", text, re.MULTILINE):
             series.append({"series": f'{name}{{job="s",instance="{instance}",{labels}}}', "values": f"{value}x10"})
     expected = {f"count({query}) > bool 0": ["{}"] for query in queries}
