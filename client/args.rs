@@ -1,5 +1,6 @@
 //! The command line of `synod`: the list of subcommands. The arguments of each are defined beside its code.
 
+mod shell_command;
 #[cfg(test)]
 mod tests;
 pub(crate) mod variables;
@@ -9,7 +10,7 @@ use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::process;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
@@ -21,7 +22,8 @@ use crate::admin::check::{self, CheckArgs};
 use crate::admin::config::{self, ConfigArgs};
 use crate::admin::credentials::{self, CredentialsAction};
 use crate::admin::doctor::{self, DoctorArgs};
-use crate::admin::export::{ExportArgs, ImportArgs};
+use crate::admin::export::ExportArgs;
+use crate::admin::import::ImportArgs;
 use crate::admin::manual::{self, ManArgs};
 use crate::admin::recover::RecoverArgs;
 use crate::admin::report::{self, ReportArgs};
@@ -33,7 +35,6 @@ use crate::cluster::args::LocalArgs;
 use crate::grade::{GradeArgs, LabAction};
 use crate::repl::ShellArgs;
 use crate::repl::command::shell::help;
-use crate::repl::command::table::find;
 use crate::serve;
 use crate::serve::args::ServeArgs;
 use crate::simulate;
@@ -54,7 +55,8 @@ fn version() -> String {
 /// A Paxos cluster over XML-RPC: a replicated coordination store, a shell and teaching tools.
 ///
 /// Without a subcommand, synod opens the shell. The shell uses the nodes already listening on its ports. If there are
-/// none, it starts them and stops them on exit; their state stays on disk.
+/// none, it starts them and stops them on exit; their state stays on disk. Every shell command also works as a
+/// subcommand.
 #[derive(Debug, Parser)]
 #[command(name = "synod", version = version(), disable_help_subcommand = true)]
 #[command(mut_args(variables::of_program), mut_subcommands(variables::of_subcommand))]
@@ -125,15 +127,15 @@ pub(crate) enum Action {
         #[command(subcommand)]
         action: CertsAction,
     },
-    /// Back up a consistent snapshot of keys, files, board and locks, or verify a backup.
+    /// Back up a cluster or a stopped node, or verify a backup.
     #[command(after_help = backup::EXAMPLES)]
     Backup(BackupArgs),
     /// Create the data directories of a new cluster from a backup.
     #[command(after_help = backup::RESTORE_EXAMPLES)]
     Restore(RestoreArgs),
-    /// Export keys, files and posts to stdout as JSON lines.
+    /// Export keys, files, queues and posts to stdout as JSON lines.
     Export(ExportArgs),
-    /// Import the output of 'export' into a running cluster (idempotent; keeps existing data).
+    /// Import an export of Synod, etcd or Consul (idempotent; keeps existing data).
     Import(ImportArgs),
     /// Measure throughput, latency and failover time.
     #[command(after_help = bench::args::EXAMPLES)]
@@ -185,10 +187,17 @@ impl Args {
         {
             words.swap(1, 2);
         }
-        let matches = Self::command().try_get_matches_from(words).map_err(explain_shell_command)?;
+        let command = Self::command();
+        let shell_command = shell_command::extract(&command, &mut words).map_err(mistake)?;
+        let matches = command.try_get_matches_from(words)?;
         let mut args = Self::from_arg_matches(&matches)?;
         match &mut args.action {
             None => {
+                if !shell_command.is_empty() && (!args.shell.command.is_empty() || args.shell.file.is_some()) {
+                    let text = "--command and --file cannot be used with a command; --from FILE reads a value";
+                    return Err(mistake(text.to_owned()));
+                }
+                args.shell.words = shell_command;
                 args.shell.connection.unless_local(&matches).map_err(mistake)?;
                 args.shell.local.record_given(&matches);
             }
@@ -272,16 +281,6 @@ fn check_no_shell_arguments(matches: &ArgMatches) -> Result<(), clap::Error> {
     }
 }
 
-/// A shell command given as a subcommand is an easy mistake, so the error shows the correct form.
-fn explain_shell_command(error: clap::Error) -> clap::Error {
-    match error.get(ContextKind::InvalidSubcommand) {
-        Some(ContextValue::String(word)) if find(word).is_some() => {
-            mistake(format!("'{word}' is a shell command; run it with: synod -c '{word} ...'"))
-        }
-        _ => error,
-    }
-}
-
 fn check_ports(base_port: u32, nodes: u32) -> Result<(), clap::Error> {
     let last = base_port + nodes - 1;
     if last <= u32::from(u16::MAX) {
@@ -297,6 +296,7 @@ fn mistake(message: String) -> clap::Error {
 const EXAMPLES: &str = "\
 Examples:
   synod                                       open the shell on nodes 8000 to 8004
+  synod put color blue                        run one shell command and exit
   synod -c 'set value 5 on 8000' -c status    run two commands and exit
   synod -f demo.synod --keep-going            run a script, ignoring errors
   echo status | synod --output json           read commands from a pipe

@@ -199,8 +199,23 @@ impl Console {
         self.write(text);
     }
 
+    /// Writes user data unchanged, unless stdout is a terminal.
+    pub(crate) fn write_bytes(&mut self, bytes: &[u8]) {
+        let mut stdout = output::stdout();
+        self.check(stdout.write_all(bytes).and_then(|()| stdout.flush()));
+    }
+
+    /// Whether further output of this command would be lost.
+    pub(crate) const fn is_broken(&self) -> bool {
+        self.reader_gone || self.unwritten
+    }
+
     fn write(&mut self, text: &str) {
-        if let Err(error) = output::stdout().write_styled(text) {
+        self.check(output::stdout().write_styled(text));
+    }
+
+    fn check(&mut self, written: io::Result<()>) {
+        if let Err(error) = written {
             if error.kind() == io::ErrorKind::BrokenPipe {
                 self.reader_gone = true;
                 return;

@@ -2,9 +2,9 @@
 
 use std::env;
 use std::fmt::Display;
-use std::fs::{self, DirBuilder, Permissions};
+use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
@@ -103,7 +103,7 @@ pub(crate) fn keep_private() {
 /// Makes a directory for state, if it is not there, and sees that files can be made in it and that only its user can read
 /// them. `option` is the one that names another directory.
 pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    let made = synod::store::create_directory(dir);
     let made = made.and_then(|()| access(dir, Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from));
     made.map_err(|error| format!("cannot use directory {}: {error}; choose another with {option}", dir.display()))?;
     if dir.join("node.db").exists() {

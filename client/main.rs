@@ -19,7 +19,6 @@ mod cluster;
 mod connection;
 mod console;
 mod data_dir;
-mod encoding;
 mod grade;
 mod logging;
 mod output;
@@ -33,6 +32,7 @@ mod serve;
 mod simulate;
 mod status;
 mod tls;
+mod value;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -45,8 +45,10 @@ fn main() -> ExitCode {
     let args = Args::from_process();
     // Simulated nodes are there to be harmed: what they complain of is news to those who ask for it only.
     let quiet = match &args.action {
-        Some(Action::Sim(_)) => "off,synod::output=error,synod::simulate=error",
-        Some(Action::Explore(_) | Action::Museum(_)) => "off,synod::output=error,synod::simulate::explore=error",
+        Some(Action::Sim(_)) => "off,synod::args=warn,synod::output=error,synod::simulate=error",
+        Some(Action::Explore(_) | Action::Museum(_)) => {
+            "off,synod::args=warn,synod::output=error,synod::simulate::explore=error"
+        }
         _ => logging::QUIET,
     };
     if let Some(Action::Serve(serve)) = &args.action {
@@ -57,6 +59,7 @@ fn main() -> ExitCode {
     } else {
         logging::start(args.verbose, quiet, matches!(args.action, Some(Action::Up(_))));
     }
+    args::variables::warn_of_unknown(Args::command);
     let status = match &args.action {
         None => repl::run(&args.shell),
         Some(Action::Serve(args)) => serve::serve(args),
@@ -69,8 +72,8 @@ fn main() -> ExitCode {
         Some(Action::Backup(args)) => admin::backup::run(args),
         Some(Action::Restore(args)) => admin::backup::restore(args),
         Some(Action::Report(args)) => admin::report::run(args),
-        Some(Action::Export(args)) => admin::export::export(args),
-        Some(Action::Import(args)) => admin::export::import(args),
+        Some(Action::Export(args)) => admin::export::run(args),
+        Some(Action::Import(args)) => admin::import::run(args),
         Some(Action::Bench(args)) => bench::run(args),
         Some(Action::Grade(args)) => grade::run(args),
         Some(Action::Lab { action }) => grade::lab(action),

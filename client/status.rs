@@ -1,6 +1,8 @@
 //! Exit statuses of commands and subcommands.
 
-use std::process::ExitCode;
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{ExitCode, ExitStatus};
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,4 +52,15 @@ impl From<Status> for ExitCode {
     fn from(status: Status) -> Self {
         Self::from(status.code())
     }
+}
+
+/// As shells give it: a program that a signal has ended counts from 128.
+pub(crate) fn code_of(status: ExitStatus) -> u8 {
+    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
+    u8::try_from(code).unwrap_or(u8::MAX)
+}
+
+/// The status that shells give to a program that cannot be started.
+pub(crate) fn not_started(error: &io::Error) -> Status {
+    Status::Program(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
 }

@@ -4,8 +4,6 @@ use std::path::Path;
 
 use synod::rpc::client::Authorities;
 
-use crate::encoding::{Kind, check_file};
-
 pub(crate) const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 /// How many days before its certificate expires the node begins to warn, once a day.
@@ -22,7 +20,6 @@ pub(crate) fn expiry(seconds: i64) -> Option<String> {
 
 /// The authorities in a file.
 pub(crate) fn authorities(path: &Path) -> Result<Authorities, String> {
-    check_file(path, Kind::Pem)?;
     Authorities::read(path).map_err(|error| format!("{}: {error}", path.display()))
 }
 

@@ -149,7 +149,13 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
         options.extend([option.into(), desk.path(file).into_os_string()]);
     }
     let old = desk.calling(Some(basic("alice", &alice)));
+    // During a change of the CA, the nodes trust both.
+    let first = fs::read(desk.path("certs/ca.pem")).unwrap();
+    desk.run("certs init --replace").good();
+    let second = fs::read(desk.path("certs/ca.pem")).unwrap();
+    fs::write(desk.path("certs/ca.pem"), [&first[..], &second].concat()).unwrap();
     let mut nodes = Nodes::guarded(1, false, &options, old.clone());
+    fs::write(desk.path("certs/ca.pem"), second).unwrap();
     let address = address_of(nodes.ports.at(0));
     let is_served =
         |calling: &Calling| Client::calling(&address, calling).call::<_, Version>("synod.version", &()).is_ok();
@@ -173,7 +179,6 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
             until_so("further calls", || running.is_finished() || calls.load(Ordering::Relaxed) > before + 10);
             assert!(!running.is_finished());
         };
-        desk.run("certs init --replace").good();
         desk.run("certs node n --address 127.0.0.1 --days 100 --replace").good();
         let new = desk.calling(Some(basic("alice", &alice)));
         assert!(is_served(&old) && !is_served(&new), "not before it is told");
@@ -200,6 +205,15 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
         nodes.process(0).signal("HUP");
         log(&nodes, "credentials.toml: 2 users");
         assert!(is_served(&bob) && is_served(&new));
+
+        // Peers would reject a certificate for another host, and one of another CA.
+        for (host, why) in [("other.example", "not valid for name"), ("127.0.0.1", "BadSignature")] {
+            desk.run(&format!("certs node n --address {host} --replace")).good();
+            nodes.process(0).signal("HUP");
+            log(&nodes, why);
+            assert!(is_served(&new));
+            desk.run("certs init --replace").good();
+        }
         goes_on();
     });
 }

@@ -77,7 +77,7 @@ fn values_are_read_in_all_the_forms_that_clients_write() {
     for (written, named) in [
         ("<dateTime.iso8601>tomorrow</dateTime.iso8601>", "1998-07-17 14:08:55"),
         ("<boolean>yes</boolean>", "0, 1, false or true"),
-        ("<ex:bigdecimal>1.5</ex:bigdecimal>", "double"),
+        ("<ex:bigdecimal>1.5</ex:bigdecimal>", "found <ex:bigdecimal>"),
     ] {
         let fault = read::<Value>(&answer(&nodes, "propose", &[written])).unwrap_err();
         assert!(fault.string.contains(named), "{fault}");

@@ -139,6 +139,7 @@ fn each_method_answers_as_over_xml() {
     let maps = [
         "board.eventual.status.versions",
         "cluster.backup.rows",
+        "cluster.backup_leaderless.rows",
         "status.clock.vector",
         "status.counters",
         "status.formats",

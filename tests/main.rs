@@ -19,6 +19,7 @@
 //! - [`identity`]: does a client notice another cluster at the same address, and end its locks and watches?
 //! - [`recovery`]: bootstrap, contacts, readmission, repair, slow links and disks, and the replacement of every member.
 //! - [`host_names`]: by which host names may a node be called, before and after it joins?
+//! - [`operators`]: do commands, files, pipes, backups and clients behave as in other coordination stores?
 //! - [`output`]: output that cannot be written: who hears of it, and is a secret that was never shown in a file?
 //! - [`watch_cursors`]: is a position of another history refused, be it before a restart or of another cluster?
 //! - [`replicated_log`]: election, log and services while leaders are killed, sleep or are cut off, and disks are damaged.
@@ -135,6 +136,8 @@ mod links;
 mod locks;
 #[cfg(feature = "slow-tests")]
 mod members;
+#[cfg(feature = "slow-tests")]
+mod operators;
 #[cfg(feature = "slow-tests")]
 mod output;
 #[cfg(feature = "slow-tests")]

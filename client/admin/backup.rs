@@ -1,18 +1,26 @@
 //! `synod backup` and `synod restore`: save the replicated state to a file, and create a new cluster from that file.
 
+use std::io::{self, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use jiff::tz::TimeZone;
-use log::error;
-use synod::api::BackupChunk;
+use log::{error, warn};
+use synod::api::{BackupChunk, LeaderlessChunk};
+use synod::protocol::faults::{NOT_NOW, UNAVAILABLE};
+use synod::protocol::leaderless::Name;
 use synod::protocol::service::reply::Position;
 use synod::protocol::types::NodeId;
-use synod::rpc::client::{CallError, Calling, Client};
-use synod::store::backup::{self, BackupError, Head, Writer};
+use synod::rpc::client::{CallError, Client};
+use synod::store::backup::{self, BackupError, Contents, Head, Writer};
+use synod::xmlrpc::Bytes;
 
 use crate::cluster::ClusterError;
 use crate::cluster::diagnosis::why;
+use crate::cluster::failed::NO_METHOD;
+use crate::cluster::hedge::{self, First};
 use crate::connection::{ConnectArgs, Connection};
 use crate::data_dir;
 use crate::output::{self, quoted};
@@ -30,7 +38,20 @@ pub(crate) struct BackupArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
-    /// The backup file; an existing one is replaced only once the new one is complete.
+    /// Back up this stopped node instead of a running cluster. The backup is marked as possibly stale.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data: Option<PathBuf>,
+
+    /// The seal directory, if that node runs with --seal.
+    #[arg(long, value_name = "DIR", requires = "data")]
+    pub(crate) seal: Option<PathBuf>,
+
+    /// Leave out Paxos instances, quorum registers and the eventual board.
+    #[arg(long, conflicts_with = "data")]
+    pub(crate) replicated_only: bool,
+
+    /// The backup file; an existing one is replaced only once the new one is complete. `-` is stdout, and a name that
+    /// ends in .gz is compressed.
     #[arg(value_name = "FILE", required = true)]
     pub(crate) file: Option<PathBuf>,
 }
@@ -53,11 +74,11 @@ pub(crate) enum BackupAction {
 /// What to make of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct RestoreArgs {
-    /// The backup file.
+    /// The backup file, which may be compressed with gzip; `-` is stdin.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
 
-    /// The data directories to create, one per node, each named after its node ID.
+    /// The data directories to create, one per node, each named after its node ID or given as ID=DIR.
     #[arg(long, value_name = "DIR", required = true, num_args = 1..)]
     pub(crate) data: Vec<PathBuf>,
 }
@@ -71,6 +92,8 @@ enum Failure {
     Cluster(#[from] ClusterError),
     #[error("cannot fetch the state from {node}: {source}; no backup was written")]
     Call { node: String, source: CallError },
+    #[error("{0}")]
+    Usage(&'static str),
     #[error("cannot generate a random number: {0}")]
     Random(getrandom::Error),
 }
@@ -79,7 +102,7 @@ pub(crate) fn run(args: &BackupArgs) -> Status {
     conclude(match (&args.action, &args.file) {
         (Some(BackupAction::Info { file }), _) => backup::look(file).map(|head| about(file, &head)).map_err(Into::into),
         (Some(BackupAction::Verify { file }), _) => verify(file).map_err(Into::into),
-        (None, Some(file)) => take(&args.connection, file).map(|head| about(file, &head)),
+        (None, Some(file)) => save(args, file),
         // The arguments need one of them.
         (None, None) => Ok(String::new()),
     })
@@ -89,19 +112,30 @@ pub(crate) fn run(args: &BackupArgs) -> Status {
 pub(crate) fn restore(args: &RestoreArgs) -> Status {
     data_dir::keep_private();
     let restore = || {
-        let (generation, ids) = backup::restore(&args.file, &args.data, getrandom::u64().map_err(Failure::Random)?)?;
-        let command = |(id, dir): (&NodeId, &PathBuf)| {
+        let nodes = args.data.iter().map(|dir| target(dir)).collect::<Result<Vec<_>, _>>()?;
+        let (generation, head) = backup::restore_nodes(&args.file, &nodes, getrandom::u64().map_err(Failure::Random)?)?;
+        let command = |(id, dir): &(NodeId, PathBuf)| {
             let dir = quoted(dir);
             format!("  synod serve --id {id} --cluster cluster.toml --generation {generation} --data {dir}\n")
         };
         Ok(format!(
-            "Created the data directories of a new cluster; its generation is {generation}. Copy them to their \
+            "{}Created the data directories of a new cluster; its generation is {generation}. Copy them to their \
              machines, list the nodes' addresses in cluster.toml, and start all nodes:\n{}A node that joins later \
              also needs --generation {generation}. With the Debian package, see 'synod help machines'.\n",
-            ids.iter().zip(&args.data).map(command).collect::<String>()
+            caveats(&head),
+            nodes.iter().map(command).collect::<String>()
         ))
     };
     conclude(restore())
+}
+
+/// `ID=DIR`, or a directory that is named after its node.
+fn target(argument: &Path) -> Result<(NodeId, PathBuf), BackupError> {
+    let named = argument.to_str().and_then(|text| text.split_once('=')).filter(|(_, dir)| !dir.is_empty());
+    match named.and_then(|(id, dir)| Some((id.parse().ok()?, dir.into()))) {
+        Some(named) => Ok(named),
+        None => Ok((backup::node_of(argument)?, argument.to_owned())),
+    }
 }
 
 fn conclude(done: Result<String, Failure>) -> Status {
@@ -109,59 +143,132 @@ fn conclude(done: Result<String, Failure>) -> Status {
         Ok(text) => output::print(&text, ""),
         Err(failure) => {
             error!("{failure}");
-            if matches!(failure, Failure::Call { .. } | Failure::Cluster(_)) {
-                Status::Unavailable
-            } else {
-                Status::Refused
+            match failure {
+                Failure::Call { .. } | Failure::Cluster(_) => Status::Unavailable,
+                Failure::Usage(_) => Status::Usage,
+                Failure::File(_) | Failure::Random(_) => Status::Refused,
             }
         }
     }
 }
 
-/// Writes the chunks of a node's state to a file as they arrive.
-fn take(connection: &ConnectArgs, file: &Path) -> Result<Head, Failure> {
-    let connection = Connection::find_or_local(connection)?;
+/// Writes a backup, and returns its summary. If the backup goes to stdout, the summary goes to stderr instead.
+fn save(args: &BackupArgs, file: &Path) -> Result<String, Failure> {
+    let is_stdout = [backup::STDIO, "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"].map(Path::new).contains(&file);
+    if is_stdout && io::stdout().is_terminal() {
+        return Err(Failure::Usage("a backup is binary, and stdout is a terminal; redirect it, or name a file"));
+    }
+    let file = if is_stdout { Path::new(backup::STDIO) } else { file };
+    let head = match &args.data {
+        Some(_) if args.connection.is_named_by_option() => {
+            return Err(Failure::Usage("--data reads a stopped node, and cannot be used with --connect or --context"));
+        }
+        Some(dir) => backup::from_directory(dir, args.seal.as_deref(), file)?,
+        None => fetch(args, file)?,
+    };
+    if is_stdout {
+        _ = write!(output::stderr(), "{}", about(Path::new("stdout"), &head));
+        return Ok(String::new());
+    }
+    Ok(about(file, &head))
+}
+
+/// Writes the chunks of a cluster's state as they arrive. The node that returns the first one holds the others.
+fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
+    let connection = Connection::find_or_local(&args.connection)?;
     let mut writer = Writer::create(file)?;
-    let (node, client, mut piece) = begin(connection.addresses()?.unwrap_or_default(), &connection.calling()?)?;
+    let (addresses, calling) = (connection.addresses()?.unwrap_or_default(), connection.calling()?);
+    let explain = |node: &str, error: &CallError| match error {
+        CallError::Fault(fault) if fault.code == UNAVAILABLE.code => format!(
+            "cannot fetch the state from {node}: {fault}; if the majority is lost, stop the node and use --data DIR"
+        ),
+        CallError::Fault(fault) => format!("cannot fetch the state from {node}: {fault}"),
+        error => why(node, error, &calling),
+    };
+    let First { address, client, response: mut chunk, .. } =
+        hedge::first::<BackupChunk>(addresses, |node| Client::calling(node, &calling), "cluster.backup", explain)?;
+    let failed = |source| Failure::Call { node: address.clone(), source };
+    writer.add(&chunk.rows.0)?;
+    while let Some(next) = &chunk.next {
+        chunk = client.call("cluster.backup", &(next,)).map_err(failed)?;
+        writer.add(&chunk.rows.0)?;
+    }
+    if !args.replicated_only {
+        fetch_leaderless(&client, &mut writer, failed)?;
+    }
+    Ok(writer.finish(chunk.generation, Position { epoch: chunk.epoch, counter: chunk.counter })?)
+}
+
+fn fetch_leaderless(
+    client: &Client,
+    writer: &mut Writer,
+    failed: impl Fn(CallError) -> Failure,
+) -> Result<(), Failure> {
+    let mut chunk = match leaderless_chunk(client, &[]) {
+        Err(CallError::Fault(fault)) if [NO_METHOD, NOT_NOW.code].contains(&fault.code) => {
+            warn!("the cluster runs an earlier version, which can back up only its replicated state");
+            return Ok(());
+        }
+        first => first.map_err(&failed)?,
+    };
     loop {
-        let BackupChunk { epoch, counter, generation, rows, next } = piece;
-        writer.add(&rows.0)?;
-        let Some(next) = next else { return Ok(writer.finish(generation, Position { epoch, counter })?) };
-        piece =
-            client.call("cluster.backup", &(next,)).map_err(|source| Failure::Call { node: node.clone(), source })?;
+        writer.add_leaderless(&chunk.rows.0)?;
+        let Some(next) = chunk.next else { return Ok(()) };
+        chunk = leaderless_chunk(client, &[next]).map_err(&failed)?;
     }
 }
 
-/// The first chunk, from the first node that returns one. That node holds the remaining chunks.
-fn begin(addresses: &[String], calling: &Calling) -> Result<(String, Client, BackupChunk), Failure> {
-    let mut whys = Vec::new();
-    for node in addresses {
-        let client = Client::calling(node, calling);
-        match client.call("cluster.backup", &()) {
-            Ok(piece) => return Ok((node.clone(), client, piece)),
-            // A node that is cut off from the others refuses, and another one may not.
-            Err(CallError::Fault(fault)) => whys.push(format!("cannot fetch the state from {node}: {fault}")),
-            Err(error) => whys.push(why(node, &error, calling)),
+/// Retries for a while, because the acceptors may be changing or just have started.
+fn leaderless_chunk(client: &Client, params: &[Bytes]) -> Result<LeaderlessChunk, CallError> {
+    let deadline = Instant::now() + Duration::from_secs(5);
+    loop {
+        match client.call("cluster.backup_leaderless", params) {
+            Err(CallError::Fault(fault)) if fault.code == UNAVAILABLE.code && Instant::now() < deadline => {
+                thread::sleep(Duration::from_millis(100));
+            }
+            response => return response,
         }
     }
-    Err(ClusterError::NoNode(whys).into())
 }
 
 fn verify(file: &Path) -> Result<String, BackupError> {
-    let (head, state) = backup::read(file)?;
+    let Contents { head, state, leaderless } = backup::read_contents(file)?;
     let (keys, files, hash) = (state.keys(), state.files_list().len(), state.state_hash());
-    Ok(format!("{}Backup intact: {keys} keys and {files} files; state hash {hash:016x}\n", about(file, &head)))
+    let (mut instances, mut registers, mut posts) = (0, 0, 0);
+    for row in leaderless.iter().filter(|row| !row.is_tombstone()) {
+        match row.name {
+            Name::Instance(_) => instances += 1,
+            Name::Register(_) => registers += 1,
+            Name::Post(..) => posts += 1,
+        }
+    }
+    Ok(format!(
+        "{}Backup intact: {keys} keys and {files} files; state hash {hash:016x}; {instances} Paxos instances, \
+         {registers} registers and {posts} eventual posts\n",
+        about(file, &head)
+    ))
 }
 
 fn about(file: &Path, head: &Head) -> String {
     let Position { epoch, counter } = head.at;
     let time = head.time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S");
     format!(
-        "{}: state at revision {counter} (epoch {epoch}), taken {time}; cluster generation {}; {} bytes\n",
+        "{}: state at revision {counter} (epoch {epoch}), taken {time}; cluster generation {}; {} bytes\n{}",
         file.display(),
         head.generation,
-        head.bytes()
+        head.bytes(),
+        caveats(head)
     )
+}
+
+fn caveats(head: &Head) -> &'static str {
+    if head.may_be_stale {
+        "Possibly stale: this backup was read from one stopped node, and may lack acknowledged writes.\n"
+    } else if !head.has_leaderless {
+        "This backup has no Paxos instances, quorum registers or eventual board.\n"
+    } else {
+        ""
+    }
 }
 
 pub(crate) const EXAMPLES: &str = "\
@@ -169,6 +276,8 @@ Examples:
   synod backup monday.backup
   synod backup --connect 10.0.0.1:7001 --user root monday.backup
   synod backup verify monday.backup
+  synod backup - | ssh vault 'cat > monday.backup'
+  synod backup --data /var/lib/synod survivor.backup.gz
 
 Exit codes: 0 success, 1 not a backup or corrupt, 3 cannot fetch the state.";
 

@@ -250,7 +250,8 @@ impl Authority {
     fn read(dir: &Path) -> Result<Self, CertsError> {
         let [path, key_path] = ["pem", "key"].map(|ending| dir.join(format!("{AUTHORITY}.{ending}")));
         let read = |path: &Path| {
-            fs::read_to_string(path).map_err(|source| CertsError::NoAuthority { path: path.to_owned(), source })
+            synod_base::text::read_lossy(path)
+                .map_err(|source| CertsError::NoAuthority { path: path.to_owned(), source })
         };
         let (certificate, key) = (read(&path)?, read(&key_path)?);
         let unusable = |path: &Path, what: String| CertsError::Authority { path: path.to_owned(), what };

@@ -1,6 +1,6 @@
 //! `synod credentials`: manages users, their access rules, and the cluster secret.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
 use log::error;
@@ -8,7 +8,6 @@ use synod::protocol::acl::{Rule, Rules};
 use synod::protocol::method::Role;
 use synod::rpc::access::{self, AccessError};
 
-use crate::encoding::{self, Kind};
 use crate::output;
 use crate::status::Status;
 
@@ -90,12 +89,6 @@ pub(crate) fn run(action: &CredentialsAction) -> Status {
     }
 }
 
-/// Whether a credentials file, if it is there, is text as its reader knows it.
-fn check(file: &Path) -> Result<(), AccessError> {
-    let malformed = |what: &str| AccessError::Malformed { path: file.to_owned(), what: what.to_owned() };
-    encoding::fault_of(file, Kind::Toml).map_or(Ok(()), |what| Err(malformed(what)))
-}
-
 /// A caller as a line of the list. Names of callers may have capital letters, and so may those in rules.
 fn row((name, role, rules): (String, Role, Rules)) -> String {
     let role = format!("{role:?}").to_lowercase();
@@ -109,7 +102,6 @@ fn row((name, role, rules): (String, Role, Rules)) -> String {
 fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
     match action {
         CredentialsAction::Add { name, role, allow, replace, file } => {
-            check(file)?;
             let role = role.map(|role| match role {
                 RoleArg::Reader => Role::Reader,
                 RoleArg::Client => Role::Client,
@@ -128,7 +120,6 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             Ok(Status::Done)
         }
         CredentialsAction::Allow { name, rules, file } => {
-            check(file)?;
             let tell = || {
                 let file = file.display();
                 output::write(&format!(
@@ -139,7 +130,6 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             Ok(Status::Done)
         }
         CredentialsAction::Remove { name, file } => {
-            check(file)?;
             let tell = || output::write(&format!("Removed {name} from {}.\n", file.display()));
             if access::remove(file, name, tell)? {
                 return Ok(Status::Done);
@@ -148,7 +138,6 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             output::write(&text).map_err(AccessError::Untold).map(|()| Status::Refused)
         }
         CredentialsAction::List { file } => {
-            check(file)?;
             let text: String = access::list(file)?.into_iter().map(row).collect();
             output::write(&text).map_err(AccessError::Untold).map(|()| Status::Done)
         }

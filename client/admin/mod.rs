@@ -7,6 +7,7 @@ pub(crate) mod config;
 pub(crate) mod credentials;
 pub(crate) mod doctor;
 pub(crate) mod export;
+pub(crate) mod import;
 pub(crate) mod manual;
 pub(crate) mod recover;
 pub(crate) mod report;

@@ -4,6 +4,7 @@
 //! so that a variable meant for a node or a shell cannot change what a benchmark measures.
 
 use std::env;
+use std::ffi::OsString;
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, Command};
@@ -20,7 +21,7 @@ const SHARED: [&str; 6] = ["connect", "user", "tls-ca", "client-cert", "context"
 
 /// The options without a variable, by their subcommands. They are true of a single run, and a variable that is still
 /// set would have the next one do the same, unasked.
-const OF_ONE_RUN: [(&str, &[&str]); 9] = [
+const OF_ONE_RUN: [(&str, &[&str]); 10] = [
     // The run itself.
     ("", &["command", "file"]),
     // Only the first start of a node founds its cluster, and only one that a shell started ends with it.
@@ -35,6 +36,8 @@ const OF_ONE_RUN: [(&str, &[&str]); 9] = [
     ("report", &["trace", "log"]),
     ("restore", &["data"]),
     ("man", &["dir"]),
+    // A backup that may be incomplete.
+    ("backup", &["data", "seal", "replicated-only"]),
 ];
 
 /// Gives each option of the program a variable.
@@ -82,8 +85,53 @@ fn or_variable(arg: Arg, subcommand: &str) -> Arg {
     }
 }
 
+/// Variables that belong to no option: the secret, those of programs that `lock` and `watch` run, and the Debian package's.
+const OTHERS: [&str; 10] = [
+    "SECRET",
+    "SECRET_FILE",
+    "LOCK",
+    "LOCK_TOKEN",
+    "WATCH_KEY",
+    "WATCH_EVENT",
+    "WATCH_VERSION",
+    "WATCH_REVISION",
+    "ARGS",
+    "MUTANT",
+];
+
+/// Warns of variables that look like settings, but that no command reads.
+pub(crate) fn warn_of_unknown(command: impl FnOnce() -> Command) {
+    let suspect = |(name, value): (OsString, OsString)| {
+        let name = name.to_str()?.strip_prefix(PREFIX)?;
+        (!value.is_empty() && !is_foreign(name, &value.to_string_lossy())).then(|| name.to_owned())
+    };
+    let names: Vec<String> = env::vars_os().filter_map(suspect).collect();
+    if names.is_empty() {
+        return;
+    }
+    let mut known: Vec<String> = OTHERS.map(str::to_owned).into();
+    each_option(&command(), "", &mut |arg, _| {
+        known.extend(arg.get_env().and_then(|name| name.to_str()?.strip_prefix(PREFIX)).map(str::to_owned));
+    });
+    for name in names.iter().filter(|name| !known.contains(name)) {
+        let similarities = known.iter().map(|known| (strsim::jaro_winkler(known, &name.to_uppercase()), known));
+        let hint = match similarities.max_by(|one, other| one.0.total_cmp(&other.0)) {
+            Some((0.8.., nearest)) => format!("did you mean {PREFIX}{nearest}?"),
+            _ => "--help lists the variables".to_owned(),
+        };
+        log::warn!("ignoring the unknown environment variable {PREFIX}{}; {hint}", name.escape_debug());
+    }
+}
+
+/// Whether a variable is one of the test suite's, or one that Kubernetes sets for a service whose name starts with `synod`.
+fn is_foreign(name: &str, value: &str) -> bool {
+    name.starts_with("TEST_")
+        || name == "PORT"
+        || name.ends_with("PORT") && value.contains("://")
+        || ["SERVICE_HOST", "SERVICE_PORT", "_TCP", "_UDP"].iter().any(|part| name.contains(part))
+}
+
 /// Visits the options of a command and of all below it, with the words that call the command.
-#[cfg(test)]
 pub(crate) fn each_option(command: &Command, words: &str, visit: &mut impl FnMut(&Arg, &str)) {
     command.get_arguments().filter(|arg| arg.get_long().is_some()).for_each(|arg| visit(arg, words));
     for below in command.get_subcommands() {

@@ -2,7 +2,7 @@
 //!
 //! Any node accepts any call and forwards it to the leader, so a node that is down or has no leader is skipped. A write
 //! carries a request ID: if its response is lost, it is retried with the same ID, and the state machine applies it
-//! once.
+//! once. A [`Watchdog`] ends the wait for a node that is hung or cut off.
 //!
 //! A node of another cluster is skipped like one that is down. If only such nodes respond, the call fails immediately.
 
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use synod::api::{ReadOptions, WriteOptions};
 use synod::protocol::faults::{
     BAD_OPTION, COMPARE, EXISTS, FENCED, FULL, FaultKind, NOT_FOUND, NOT_HOLDER, OTHER_CLUSTER, RESTARTED,
@@ -25,6 +25,8 @@ use ureq::Error;
 
 use crate::cluster::diagnosis::is_absent;
 use crate::cluster::failed::Failed;
+use crate::cluster::hedge::{self, Watchdog};
+use crate::cluster::monitored::{self, Monitored};
 use crate::cluster::wait::Wait;
 use crate::cluster::{Cluster, ClusterError};
 use crate::console::one_line;
@@ -53,7 +55,7 @@ const SETTLED: [FaultKind; 9] = [COMPARE, EXISTS, FENCED, FULL, NOT_FOUND, NOT_H
 #[derive(Debug)]
 pub(crate) struct Caller {
     /// Shared with all forks, so that each goes by the present members.
-    nodes: Arc<RwLock<Vec<(Port, Client)>>>,
+    nodes: Arc<RwLock<Vec<Node>>>,
     /// Which of them answered last.
     at: usize,
     /// Whether each call begins with the first node, which is called through its socket: the others may not know the
@@ -68,6 +70,13 @@ pub(crate) struct Caller {
     fence: Option<Fence>,
     /// Set by Ctrl-C, if a user waits for the calls.
     interrupted: Option<Arc<AtomicBool>>,
+}
+
+#[derive(Clone, Debug)]
+struct Node {
+    port: Port,
+    client: Client,
+    monitor: Monitored,
 }
 
 /// A token, and perhaps the lock that it is of.
@@ -125,7 +134,10 @@ impl Caller {
 
     /// From now on these are the nodes.
     pub(crate) fn meet(&self, cluster: &Cluster) {
-        *self.nodes.write() = cluster.members().map(|(port, member)| (port, member.service.clone())).collect();
+        *self.nodes.write() = cluster
+            .members()
+            .map(|(port, member)| Node { port, client: member.service.clone(), monitor: member.quick.clone() })
+            .collect();
     }
 
     /// Continues with another cluster. Existing forks stay with the former one, so the new one refuses their calls.
@@ -158,7 +170,7 @@ impl Caller {
         params: impl FnOnce(ReadOptions) -> P,
     ) -> Result<Answered<T>, Failed> {
         let options = ReadOptions { deadline_ms: Some(millis(ATTEMPT)), ..ReadOptions::default() };
-        self.call(method, &params(options), None)
+        self.call(method, &params(options), None, ATTEMPT)
     }
 
     /// Asks what takes no options.
@@ -167,7 +179,7 @@ impl Caller {
         method: &str,
         params: &P,
     ) -> Result<Answered<T>, Failed> {
-        self.call(method, params, None)
+        self.call(method, params, None, ATTEMPT)
     }
 
     /// Writes, exactly once; a node is told to answer after so long.
@@ -181,7 +193,7 @@ impl Caller {
         let request = format!("{}/{}", self.name, self.sequence);
         let deadline_ms = Some(millis(deadline));
         let options = WriteOptions { request: Some(request.clone()), deadline_ms, ..WriteOptions::default() };
-        self.call(method, &params(options), Some(&request))
+        self.call(method, &params(options), Some(&request), deadline)
     }
 
     /// Writes, exactly once.
@@ -206,63 +218,75 @@ impl Caller {
         })
     }
 
-    /// Asks this node, or else the first that can be reached, once: nothing is known of a call whose answer is lost.
-    pub(crate) fn once<P: Serialize, T: DeserializeOwned>(
+    /// Moves to a node that has applied every acknowledged write. A watch needs this before each poll, because a node that
+    /// is cut off reports no changes.
+    pub(crate) fn find_current_node(&mut self) -> Result<(), Failed> {
+        self.read::<_, IgnoredAny>(hedge::PROBE, |options| (options,))?;
+        // The poll must go to that node, even if another one is behind the socket.
+        self.begins_with_first &= self.at.is_multiple_of(self.count());
+        Ok(())
+    }
+
+    /// Makes calls at this node alone, if one is given.
+    pub(crate) fn on<T>(
         &mut self,
-        on: Option<Port>,
-        method: &str,
-        params: &P,
-    ) -> Result<Answered<T>, Failed> {
-        answered(method, params, |attempt| self.try_once(on, attempt))
+        port: Option<Port>,
+        calls: impl FnOnce(&mut Self) -> Result<T, Failed>,
+    ) -> Result<T, Failed> {
+        let Some(port) = port else { return calls(self) };
+        let node = self.nodes.read().iter().find(|node| node.port == port).cloned();
+        let node = node.ok_or_else(|| Failed::unknown_node(port, &self.ports()))?;
+        let all = (std::mem::replace(&mut self.nodes, Arc::new(vec![node].into())), self.at);
+        let result = calls(self);
+        (self.nodes, self.at) = all;
+        result
     }
 
-    fn try_once(&mut self, on: Option<Port>, attempt: &mut Attempt<'_>) -> Result<Port, Failed> {
-        if let Some(port) = on {
-            let known = self.nodes.read().iter().position(|(known, _)| *known == port);
-            self.at = known.ok_or_else(|| Failed::refused(format!("node {port} is not in this cluster")))?;
-        }
-        if on.is_none() && self.begins_with_first {
-            self.at = 0;
-        }
-        let mut wait = self.interrupted.as_ref().map(Wait::until);
-        let mut foreign = None;
-        for _ in 0..self.count() {
-            let Some((port, client)) = self.node() else { break };
-            match attempt(wait.as_mut(), port, &client) {
-                Ok(()) => return Ok(port),
-                Err(error) if on.is_none() && is_absent(&error) => {
-                    foreign = error.is_other_cluster().then(|| Failed::of(port, &error)).or(foreign);
-                    self.at += 1;
-                }
-                Err(error) => return Err(Failed::of(port, &error)),
-            }
-        }
-        Err(foreign.unwrap_or_else(|| self.unanswered(false)))
-    }
-
+    /// `deadline` is the time that one node is given.
     fn call<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
         params: &P,
         request: Option<&str>,
+        deadline: Duration,
     ) -> Result<Answered<T>, Failed> {
-        answered(method, params, |attempt| self.retry(method, request, attempt))
+        let mut answer = None;
+        let node = self.retry(method, request, hedge::DELAY.min(deadline / 4), &mut |client, goes_on| {
+            answer = Some(client.call_while(method, params, goes_on)?);
+            Ok(())
+        })?;
+        Ok(Answered { node, answer: answer.expect("a retry loop succeeds only after a successful attempt") })
     }
 
     /// Tries one node after the other, and returns the one that answered.
-    fn retry(&mut self, method: &str, request: Option<&str>, attempt: &mut Attempt<'_>) -> Result<Port, Failed> {
+    fn retry(
+        &mut self,
+        method: &str,
+        request: Option<&str>,
+        hedge_delay: Duration,
+        attempt: &mut Attempt<'_>,
+    ) -> Result<Port, Failed> {
         let started = Instant::now();
         if self.begins_with_first {
             self.at = 0;
         }
+        self.at += self.in_turn().iter().position(|node| !node.monitor.is_hung()).unwrap_or(0);
         let (mut doubt, mut nothing): (Option<Failed>, Option<Failed>) = (None, None);
         // In this round: the refusal of a node of another cluster, and whether a node of this one may be up.
         let (mut foreign, mut is_up): (Option<Failed>, bool) = (None, false);
         let mut wait = self.interrupted.as_ref().map(Wait::until);
         for tried in 1.. {
-            let Some((port, client)) = self.node() else { break };
-            let error = match attempt(wait.as_mut(), port, &client) {
+            let nodes = self.in_turn();
+            let Some(Node { port, client, .. }) = nodes.first().cloned() else { break };
+            let mut watchdog = Watchdog::new(nodes.into_iter().map(|node| node.client).collect(), hedge_delay);
+            let mut better = None;
+            let result = attempt(&client, &mut || {
+                better = watchdog.better_node();
+                better.is_none() && wait.as_mut().is_none_or(|wait| wait.goes_on(port))
+            });
+            let error = match result {
                 Ok(()) => return Ok(port),
+                Err(_) if better.is_some() => monitored::timeout(),
                 Err(error) => error,
             };
             log::debug!("{method} at {port}: {error}");
@@ -283,14 +307,14 @@ impl Caller {
             if wait.as_mut().is_some_and(|wait| !wait.goes_on(port)) {
                 return Err(interrupted(request, doubt.is_some()));
             }
-            self.at += 1;
+            self.at += better.unwrap_or(1);
             let round_over = tried % self.count().max(1) == 0;
             let all_down =
                 doubt.is_none() && foreign.is_none() && nothing.as_ref().is_some_and(|failed| failed.code.is_none());
             if round_over && let (Some(foreign), false) = (foreign.take(), std::mem::take(&mut is_up)) {
                 return Err(replaced(foreign, doubt));
             }
-            if round_over && all_down || started.elapsed() >= PATIENCE {
+            if round_over && all_down && better.is_none() || started.elapsed() >= PATIENCE {
                 break;
             }
             if round_over {
@@ -308,15 +332,19 @@ impl Caller {
         self.nodes.read().len()
     }
 
-    /// The node that is asked next.
-    fn node(&self) -> Option<(Port, Client)> {
+    fn ports(&self) -> Vec<Port> {
+        self.nodes.read().iter().map(|node| node.port).collect()
+    }
+
+    /// The nodes, starting with the one that is asked next.
+    fn in_turn(&self) -> Vec<Node> {
         let nodes = self.nodes.read();
-        nodes.get(self.at % nodes.len().max(1)).cloned()
+        nodes.iter().cycle().skip(self.at % nodes.len().max(1)).take(nodes.len()).cloned().collect()
     }
 
     /// No node could be asked at all.
     fn unanswered(&self, write: bool) -> Failed {
-        let ports: Vec<Port> = self.nodes.read().iter().map(|(port, _)| *port).collect();
+        let ports = self.ports();
         let first = ports.first().map_or_else(|| "<port>".to_owned(), Port::to_string);
         let text = format!(
             "unavailable: none of the nodes {} is reachable; nothing was {}; start them ('start {first}') and retry",
@@ -340,25 +368,8 @@ fn fence_of_environment() -> Result<Option<Fence>, String> {
     Ok(Some(Fence { token, lock: of(LOCK)? }))
 }
 
-/// One call of one node, which keeps its result. It hides the call's types, so that the retry loops are compiled once.
-type Attempt<'a> = dyn FnMut(Option<&mut Wait>, Port, &Client) -> Result<(), CallError> + 'a;
-
-/// Runs a retry loop, and returns the result of the attempt that succeeded.
-fn answered<P: Serialize, T: DeserializeOwned>(
-    method: &str,
-    params: &P,
-    retry: impl FnOnce(&mut Attempt<'_>) -> Result<Port, Failed>,
-) -> Result<Answered<T>, Failed> {
-    let mut answer = None;
-    let node = retry(&mut |wait: Option<&mut Wait>, port, client: &Client| {
-        answer = Some(match wait {
-            Some(wait) => wait.call((port, client), method, params)?,
-            None => client.call(method, params)?,
-        });
-        Ok(())
-    })?;
-    Ok(Answered { node, answer: answer.expect("a retry loop succeeds only after a successful attempt") })
-}
+/// One call of one node, which keeps its result. It hides the call's types, so that the retry loop is compiled once.
+type Attempt<'a> = dyn FnMut(&Client, &mut dyn FnMut() -> bool) -> Result<(), CallError> + 'a;
 
 /// What is known of a call that the user gave up; `doubted` if an attempt may have had its effect.
 fn interrupted(request: Option<&str>, doubted: bool) -> Failed {

@@ -49,6 +49,11 @@ pub(crate) fn is_absent(error: &CallError) -> bool {
     matches!(error, CallError::Unreachable(_)) || error.is_other_cluster()
 }
 
+/// Whether the node neither responded nor refused the connection.
+pub(crate) const fn is_timeout(error: &CallError) -> bool {
+    matches!(error, CallError::Unreachable(Error::Timeout(_)) | CallError::NoAnswer(Error::Timeout(_)))
+}
+
 /// How a table calls the state of a node whose call failed so.
 pub(crate) fn state_of(error: &CallError) -> &'static str {
     match error {

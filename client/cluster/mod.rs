@@ -8,6 +8,8 @@ pub(crate) mod caller;
 pub(crate) mod diagnosis;
 mod error;
 pub(crate) mod failed;
+pub(crate) mod hedge;
+pub(crate) mod monitored;
 mod processes;
 pub(crate) mod wait;
 
@@ -21,9 +23,11 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use args::LocalArgs;
-use diagnosis::why;
+use diagnosis::{is_timeout, why};
 pub(crate) use error::ClusterError;
-use log::{debug, info};
+use hedge::First;
+use log::debug;
+use monitored::Monitored;
 use processes::Process;
 pub(crate) use processes::Processes;
 use rustix::process::Signal;
@@ -59,7 +63,7 @@ pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) client: Client,
     /// For what is answered at once, so that a node that hangs does not hold up the shell.
-    pub(crate) quick: Client,
+    pub(crate) quick: Monitored,
     /// For the services, where another node can be asked instead.
     pub(crate) service: Client,
     /// Its process, if this program has started it.
@@ -95,6 +99,8 @@ pub(crate) struct Cluster {
     known: (u64, u64),
     last_source: Option<Port>,
     calling: Calling,
+    /// How long the first call took, including the connection and authentication.
+    round_trip: Duration,
     /// The node that is called through its Unix socket, and the address of that.
     socket: Option<(Port, String)>,
     /// Where the nodes keep their state, if they are children of this process.
@@ -131,14 +137,10 @@ impl Cluster {
     pub(crate) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, ClusterError> {
         let quick = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
         let mut cluster = Self::local(&[], calling.clone(), Mode::Lab);
-        let mut whys = Vec::new();
-        let status = addresses.iter().find_map(|address| {
-            let answer = Client::expecting(address, &quick, &cluster.expected).call::<_, NodeStatus>("status", &());
-            let why = |error| why(address, &error, calling);
-            answer.map(|status| (address.clone(), status)).map_err(|error| whys.push(why(error))).ok()
-        });
-        let Some((address, status)) = status else { return Err(ClusterError::NoNode(whys)) };
-        whys.iter().for_each(|why| info!("{why}"));
+        let client = |address: &str| Client::expecting(address, &quick, &cluster.expected);
+        let First { address, response: status, round_trip, .. } =
+            hedge::first::<NodeStatus>(addresses, client, "status", |address, error| why(address, error, calling))?;
+        cluster.round_trip = round_trip;
         cluster.socket =
             Port::new(status.node.number()).filter(|_| address.starts_with(UNIX)).map(|port| (port, address));
         for member in status.members {
@@ -169,6 +171,7 @@ impl Cluster {
             known: (0, 0),
             last_source: None,
             calling,
+            round_trip: Duration::ZERO,
             socket: None,
             data: None,
             processes: Processes::default(),
@@ -257,6 +260,16 @@ impl Cluster {
         first.into_iter().chain(others).filter_map(|port| Some((port, self.nodes.get(&port)?)))
     }
 
+    /// The members that a call may go to if it must not be sent twice: this one, or else those that are not hung. The
+    /// last one is not checked, so that there always is one.
+    pub(crate) fn candidates(&self, on: Option<Port>) -> impl Iterator<Item = (Port, &Member)> {
+        let last = self.members().last().map(|(port, _)| port);
+        self.members().filter(move |(port, member)| match on {
+            Some(on) => on == *port,
+            None => Some(*port) == last || !(member.is_paused() || member.quick.hangs()),
+        })
+    }
+
     /// The address of the Unix socket through which the first of the members is called.
     pub(crate) fn socket(&self) -> Option<&str> {
         self.socket.as_ref().map(|(_, address)| address.as_str())
@@ -267,6 +280,7 @@ impl Cluster {
         let called = socket.map_or(address, |(_, socket)| socket.as_str());
         let within = |timeout| Client::expecting(called, &Calling { timeout, ..self.calling.clone() }, &self.expected);
         let (client, quick, service) = (within(TIMEOUT), within(QUICK_TIMEOUT), within(SERVICE_TIMEOUT));
+        let quick = Monitored::new(quick, self.round_trip);
         Member { address: address.to_owned(), client, quick, service, process: None }
     }
 
@@ -289,6 +303,7 @@ impl Cluster {
 
     /// Sends a signal to a node, to stop it without its noticing and to let it go on.
     pub(crate) fn signal(&mut self, port: Port, signal: Signal) -> Result<(), ClusterError> {
+        self.own(port)?.quick.reset();
         self.process(port)?.signal(signal)
     }
 
@@ -362,14 +377,23 @@ impl Cluster {
         let Some(&first) = listening.first() else {
             return Self::start(&ports, &local.data_dir().announce(), Mode::Lab, None);
         };
+        let addresses: Vec<String> = listening.iter().map(|&port| address_of(port)).collect();
+        let cluster = Self::connect(&addresses, &Calling::plain(TIMEOUT)).map_err(|error| {
+            debug!("{error}");
+            ClusterError::PortInUse { port: first }
+        })?;
         for &port in &listening {
-            let answer: Result<Version, _> = Client::new(&address_of(port), QUICK_TIMEOUT).call("synod.version", &());
-            if let Err(error) = answer {
+            let answer: Result<Version, _> = match cluster.member(port) {
+                Some(member) => member.quick.call("synod.version", &()),
+                None => Client::new(&address_of(port), QUICK_TIMEOUT).call("synod.version", &()),
+            };
+            let is_node =
+                |error: &CallError| error.is_other_cluster() || is_timeout(error) && cluster.member(port).is_some();
+            if let Some(error) = answer.err().filter(|error| !is_node(error)) {
                 debug!("{port}: {error}");
                 return Err(ClusterError::PortInUse { port });
             }
         }
-        let cluster = Self::connect(&[address_of(first)], &Calling::plain(TIMEOUT))?;
         let Some(option) = cluster.contradicted(local, first) else { return Ok(cluster) };
         Err(ClusterError::Settings(format!(
             "nodes {} are already running, and were not started with {option}; omit that option to use them, or \

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::env;
-use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
@@ -10,7 +9,6 @@ use serde::Deserialize;
 use synod::rpc::client::UNIX;
 
 use crate::address::to_called_address;
-use crate::encoding::{self, Kind};
 
 /// What the file says; nothing if there is none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,14 +45,10 @@ impl ContextFile {
     /// Reads the file of this user.
     pub(crate) fn read() -> Result<Self, String> {
         let Some(path) = path() else { return Ok(Self::default()) };
-        let text = match fs::read_to_string(&path) {
+        let text = match synod_base::text::read(&path) {
             // Many have none, and then nothing is said of contexts.
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => String::new(),
-            text => {
-                let fault = encoding::fault_of(&path, Kind::Toml).map(str::to_owned);
-                let text = text.map_err(|error| fault.unwrap_or_else(|| error.to_string()));
-                text.map_err(|error| format!("{}: {error}", path.display()))?
-            }
+            text => text.map_err(|error| format!("{}: {error}", path.display()))?,
         };
         Self::parse(path, &text)
     }

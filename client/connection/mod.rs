@@ -28,6 +28,9 @@ const LOCAL: &str = "127.0.0.1:8000";
 /// The variable with the secret of the user.
 pub(crate) const SECRET: &str = "SYNOD_SECRET";
 
+/// The variable that names a file with that secret.
+pub(crate) const SECRET_FILE: &str = "SYNOD_SECRET_FILE";
+
 /// A value, and who gave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Given<T> {
@@ -82,7 +85,8 @@ struct ConnectOptions {
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = to_called_address)]
     connect: Vec<String>,
 
-    /// The user name; its secret is read from the environment variable SYNOD_SECRET.
+    /// The user name; its secret is read from the environment variable SYNOD_SECRET, or from the file that
+    /// SYNOD_SECRET_FILE names.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
 
@@ -273,8 +277,14 @@ fn strongest<T: Clone>(given: &Option<Given<T>>, in_context: Option<T>, context_
 /// The secret of the user, if there is one.
 pub(crate) fn secret() -> Result<Option<String>, String> {
     match env::var(SECRET) {
-        Ok(secret) => Ok(Some(secret)),
-        Err(env::VarError::NotPresent) => Ok(None),
+        // A secret that was injected from a file keeps its line end.
+        Ok(secret) if !secret.is_empty() => Ok(Some(secret.trim_end_matches(['\r', '\n']).to_owned())),
+        Ok(_) | Err(env::VarError::NotPresent) => {
+            let Some(file) = env::var_os(SECRET_FILE).filter(|file| !file.is_empty()) else { return Ok(None) };
+            let text =
+                synod_base::text::read(&file).map_err(|error| format!("{SECRET_FILE}: {}: {error}", file.display()))?;
+            Ok(Some(text.trim_matches('\n').to_owned()))
+        }
         Err(env::VarError::NotUnicode(_)) => Err(format!("{SECRET} is not valid UTF-8")),
     }
 }

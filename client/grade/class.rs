@@ -5,8 +5,8 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
@@ -133,7 +133,7 @@ fn lab_file(path: &Path) -> PathBuf {
 }
 
 fn read(file: &Path) -> Result<(CommonKeys, String), String> {
-    let text = fs::read_to_string(file).map_err(|error| {
+    let text = synod_base::text::read(file).map_err(|error| {
         format!("cannot read {}: {error}; create a lab file with 'synod lab new' or 'synod grade init'", file.display())
     })?;
     Ok((toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?, text))

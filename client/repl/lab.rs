@@ -15,7 +15,7 @@ use serde_json::json;
 use synod::api::Status as NodeStatus;
 use synod::protocol::faults::OTHER_CLUSTER;
 use synod::protocol::types::Instance;
-use synod::rpc::client::CallError;
+use synod::rpc::client::{CallError, Client};
 
 use crate::cluster::caller::{Answered, Caller};
 use crate::cluster::diagnosis::is_absent;
@@ -188,9 +188,20 @@ impl Lab {
         method: &str,
         params: &P,
     ) -> Result<Answered<T>, Failed> {
+        self.ask_one_with(|member| &member.service, on, method, params)
+    }
+
+    /// The same with another of a member's clients, which has another timeout.
+    pub(crate) fn ask_one_with<P: Serialize, T: DeserializeOwned>(
+        &self,
+        client: fn(&Member) -> &Client,
+        on: Option<Port>,
+        method: &str,
+        params: &P,
+    ) -> Result<Answered<T>, Failed> {
         let mut last = None;
-        for (port, member) in self.cluster.members().filter(|(port, _)| on.is_none_or(|on| on == *port)) {
-            match self.wait().call((port, &member.service), method, params) {
+        for (port, member) in self.cluster.candidates(on) {
+            match self.wait().call((port, client(member)), method, params) {
                 Ok(answer) => return Ok(Answered { node: port, answer }),
                 Err(error) if is_absent(&error) => last = Some(Failed::of(port, &error)),
                 Err(error) => return Err(Failed::of(port, &error)),

@@ -25,6 +25,7 @@ use shell::{Executor, Source};
 
 use crate::cluster::Cluster;
 use crate::cluster::args::LocalArgs;
+use crate::cluster::failed::Failed;
 use crate::connection::{ConnectArgs, Connection};
 use crate::console::{Console, Printer, SourceLocation};
 use crate::data_dir;
@@ -42,6 +43,10 @@ pub(crate) struct ShellArgs {
     /// The running cluster that it uses.
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
+
+    /// A shell command that was given as a subcommand.
+    #[arg(skip)]
+    pub(crate) words: Vec<String>,
 
     /// Run this command and exit; may be repeated.
     #[arg(short, long, value_name = "CMD", conflicts_with = "file")]
@@ -64,7 +69,11 @@ pub(crate) struct ShellArgs {
 pub(crate) fn run(args: &ShellArgs) -> Status {
     let mut console = Console::new(args.output);
     // Read before any node is started: a script that is not there starts nothing.
-    let source = match Source::choose(&args.command, args.file.as_deref()) {
+    let source = table::parse_subcommand(&args.words).and_then(|command| match command {
+        Some(command) => Ok(Source::Command(command)),
+        None => Source::choose(&args.command, args.file.as_deref()),
+    });
+    let source = match source {
         Ok(source) => source,
         Err(error) => {
             console.error(&error.to_string());
@@ -79,7 +88,7 @@ pub(crate) fn run(args: &ShellArgs) -> Status {
     let context = connection.as_ref().ok().and_then(|connection| connection.context.clone());
     let cluster = connection.and_then(|connection| match connection.addresses()? {
         Some(addresses) => Cluster::connect(addresses, &connection.calling()?),
-        None if Source::needs_nodes(&args.command, args.file.as_deref()) => Cluster::open(&args.local),
+        None if source.needs_nodes(&args.command, args.file.as_deref()) => Cluster::open(&args.local),
         None => Ok(Cluster::unstarted(&args.local)),
     });
     let script_on_stdin = matches!(&source, Source::Lines(_, name) if name == Source::STDIN);
@@ -147,6 +156,14 @@ impl Executor for Lab {
         {
             let status = self.fail(&failed);
             return self.console.end(&command.to_string(), status);
+        }
+        if command.reads_stdin && self.script_on_stdin {
+            let status =
+                self.fail(&Failed::usage("cannot read a value from stdin, which holds the script; name a file"));
+            return self.console.end(&command.to_string(), status);
+        }
+        if let Some(port) = command.ends_with_node.filter(|port| self.cluster.member(*port).is_some()) {
+            log::warn!("'on {port}' is part of the value, because this command selects no node; quote it to confirm");
         }
         if command.begins_a_run {
             self.begin_run();

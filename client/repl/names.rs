@@ -4,9 +4,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use synod::api::{Consistency, FileRow, KeyOptions, ListedQueues, ListedSessions, LockRow, ReadOptions};
 use synod::protocol::text::is_control;
-use synod::rpc::client::Client;
 
-use crate::cluster::diagnosis::is_absent;
+use crate::cluster::diagnosis::{is_absent, is_timeout};
+use crate::cluster::monitored::Monitored;
 
 /// What a name is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +26,7 @@ const MOST: u32 = 100;
 
 /// Looks up names, at the first node that can be reached: what it has itself, so that no leader is needed.
 #[derive(Debug, Default)]
-pub(crate) struct Names(Vec<Client>);
+pub(crate) struct Names(Vec<Monitored>);
 
 /// A list without values.
 #[derive(Deserialize)]
@@ -36,7 +36,7 @@ struct Keys {
 
 impl Names {
     /// Asks these nodes, which should be given little time: a user waits.
-    pub(crate) fn at(nodes: impl Iterator<Item = Client>) -> Self {
+    pub(crate) fn at(nodes: impl Iterator<Item = Monitored>) -> Self {
         Self(nodes.collect())
     }
 
@@ -76,7 +76,7 @@ impl Names {
         for node in &self.0 {
             match node.call(method, params) {
                 Ok(answer) => return Some(answer),
-                Err(error) if is_absent(&error) => {}
+                Err(error) if is_absent(&error) || is_timeout(&error) => {}
                 Err(error) => {
                     log::debug!("{method} failed during tab completion: {error}");
                     return None;

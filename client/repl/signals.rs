@@ -1,13 +1,15 @@
 //! Defers the signals that would end the shell while it waits for a lock or runs a program under one.
 
-use std::io;
+use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use signal_hook::consts::{
-    SIGABRT, SIGALRM, SIGHUP, SIGPROF, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGVTALRM, SIGXCPU, SIGXFSZ,
+    SIGABRT, SIGALRM, SIGHUP, SIGINT, SIGPROF, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGVTALRM, SIGXCPU, SIGXFSZ,
 };
 use signal_hook::flag;
+use signal_hook::iterator::SignalsInfo;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
 use crate::process::Source;
 
@@ -42,11 +44,16 @@ pub(crate) struct SignalGuard {
     by_default: Arc<AtomicBool>,
     /// The last that came; 0 is none.
     seen: Arc<AtomicUsize>,
+    interrupts: SignalsInfo<WithRawSiginfo>,
 }
 
 impl SignalGuard {
     pub(crate) fn new() -> io::Result<Self> {
-        let guard = Self { by_default: Arc::new(AtomicBool::new(true)), seen: Arc::default() };
+        let guard = Self {
+            by_default: Arc::new(AtomicBool::new(true)),
+            seen: Arc::default(),
+            interrupts: SignalsInfo::new([SIGINT])?,
+        };
         let ignored = Source::NATIVE.ignored_signals();
         // One that is ignored stays ignored: so `nohup` wants it.
         let counts = |signal: &i32| ignored & (1 << (signal - 1)) == 0;
@@ -70,8 +77,16 @@ impl SignalGuard {
     }
 
     /// From now on these signals are only noted.
-    pub(super) fn defer(&self) {
+    pub(super) fn defer(&mut self) {
+        self.take_sent_interrupt();
         self.by_default.store(false, Ordering::SeqCst);
+    }
+
+    /// Whether a process has sent SIGINT since the last call. Ctrl-C does not count: the terminal signals the program too.
+    pub(super) fn take_sent_interrupt(&mut self) -> bool {
+        // On Linux, only the kernel's signals have a positive code. Other systems do not tell.
+        let is_sent = |code: i32| if cfg!(target_os = "linux") { code <= 0 } else { !io::stdin().is_terminal() };
+        self.interrupts.pending().filter(|info| is_sent(info.si_code)).count() > 0
     }
 
     /// From now on they end the process; which one came meanwhile.

@@ -1,7 +1,6 @@
 //! Fetches and merges the nodes' traces, and keeps the events of nodes that have crashed.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::time::Instant;
 
 use synod::api::{MAX_EVENTS, TracePage};
@@ -9,7 +8,7 @@ use synod::control::race;
 use synod::lab::trace::merge::{Part, merge};
 use synod::lab::trace::ring::Row;
 use synod::lab::trace::{Kind, Trace};
-use synod::rpc::client::{CallError, Client};
+use synod::rpc::client::CallError;
 
 use crate::cluster::failed::Failed;
 use crate::port::Port;
@@ -108,7 +107,7 @@ impl Lab {
     /// A file's trace, or the last run's.
     pub(super) fn trace_of(&self, file: Option<&str>) -> Result<Trace, Failed> {
         let Some(file) = file else { return self.last_trace() };
-        let read = fs::read_to_string(file).map_err(|error| error.to_string()).and_then(|text| Trace::read(&text));
+        let read = synod_base::text::read(file).map_err(|error| error.to_string()).and_then(|text| Trace::read(&text));
         read.map_err(|error| Failed::usage(format!("{file}: {error}")))
     }
 
@@ -146,7 +145,7 @@ impl Lab {
 
     /// The events of one node from this one on; `None` if it does not tell.
     fn fetch(&self, port: Port, since: u64) -> Option<Part> {
-        let client: &Client = &self.cluster.member(port).filter(|member| !member.is_paused())?.quick;
+        let client = &self.cluster.member(port).filter(|member| !member.is_paused())?.quick;
         let (mut rows, mut next, mut offset_us) = (Vec::new(), since, 0);
         // A busy node records events as fast as they are fetched, so the first answer fixes the end.
         let mut end = None;

@@ -51,7 +51,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) seal: Option<PathBuf>,
 
-    /// A file that lists the nodes to contact, instead of --listen and --member.
+    /// A file that lists the nodes to contact, instead of --listen and --member: TOML, or lines of NUMBER IP
+    /// SERVER_PORT LEADER_PORT CLIENT_PORT, of which the client port is used.
     #[arg(long, value_name = "FILE.toml")]
     pub(crate) cluster: Option<PathBuf>,
 
@@ -67,7 +68,8 @@ pub(crate) struct ServeArgs {
     #[arg(long)]
     pub(crate) lab: bool,
 
-    /// An additional host name that clients may use, such as a load balancer's; repeatable.
+    /// An additional host name that clients may use, such as a load balancer's; repeatable. Forms are also
+    /// accepted from https://NAME, for a proxy that terminates TLS.
     #[arg(long = "host", value_name = "NAME")]
     pub(crate) hosts: Vec<String>,
 

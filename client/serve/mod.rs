@@ -1,12 +1,12 @@
 //! `synod serve` runs one node in the foreground; `synod up` runs a local cluster without a shell.
 
 pub(crate) mod args;
+mod cluster_file;
 mod notify;
 mod running;
 
 use std::collections::BTreeMap;
 use std::env;
-use std::fs;
 use std::io::{self, IsTerminal, Read};
 use std::net::{TcpListener, ToSocketAddrs};
 use std::os::fd::AsFd;
@@ -18,8 +18,8 @@ use std::thread;
 use std::time::Duration;
 
 use args::ServeArgs;
+pub(crate) use cluster_file::members_in;
 use log::{debug, error};
-use serde::Deserialize;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1};
 use signal_hook::iterator::Signals;
 use synod::lab::parent::Parent;
@@ -34,7 +34,6 @@ use synod::server::{LocalSocket, Node, Settings};
 use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, Mode};
 use crate::data_dir::{self, DataDir};
-use crate::encoding::{Kind, check_file};
 use crate::output;
 use crate::process::this_program;
 use crate::status::Status;
@@ -87,7 +86,6 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     data_dir::keep_private();
     data_dir::make(&data, "--data").map_err(unavailable)?;
     args.seal.as_deref().map_or(Ok(()), |seal| data_dir::make(seal, "--seal")).map_err(unavailable)?;
-    check_files(args).map_err(usage)?;
     let cluster_secret = args.cluster_secret.as_deref().map(Secret::read).transpose();
     let cluster_secret = cluster_secret.map_err(|error| usage(error.to_string()))?;
     let authorization = cluster_secret.as_ref().map(Secret::header);
@@ -105,7 +103,10 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     if !args.lab {
         (paxos, strong) = (paxos.for_service(), strong.for_service());
     }
-    let (listen, certified) = (Some(listen), tls.clone());
+    let host = members.get(&id).and_then(|address| address.rsplit_once(':'));
+    let host = host.map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
+    let reloadable = tls.clone().zip(calling.authorities.clone());
+    let reloadable = reloadable.map(|(certificate, authorities)| running::Tls { certificate, authorities, host });
     let (lab, join, new, trace, generation) = (args.lab, args.join, args.new, !args.no_trace, args.generation);
     let (seal, hosts) = (args.seal.clone(), args.hosts.clone());
     let local = args.socket().map(|path| LocalSocket::bind(path, args.unix_mode.unwrap_or(0o600)));
@@ -129,7 +130,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         access,
         open_metrics: args.open_metrics,
         tls,
-        listen,
+        listen: Some(listen),
         hosts,
         local,
         calling,
@@ -137,7 +138,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         strong,
     };
     let node = Node::start(settings, listener).map_err(|error| failure(&error))?;
-    running::run(args, &node, certified, &requests).map_err(|error| failure(&error))
+    running::run(args, &node, reloadable.as_ref(), &requests).map_err(|error| failure(&error))
 }
 
 /// Wrong settings have an exit code of their own, at which a service manager does not start the node again.
@@ -167,38 +168,6 @@ pub(crate) fn data_of(args: &ServeArgs) -> PathBuf {
     args.data.clone().unwrap_or_else(|| DataDir::of_nodes(&[args.id]).announce().join(args.id.to_string()))
 }
 
-/// Looks at how the files of secrets and keys begin, for what their readers would not understand.
-fn check_files(args: &ServeArgs) -> Result<(), String> {
-    let files = [
-        (&args.cluster_secret, Kind::Secret),
-        (&args.credentials, Kind::Toml),
-        (&args.tls_cert, Kind::Pem),
-        (&args.tls_key, Kind::Pem),
-        (&args.tls_clients, Kind::Pem),
-    ];
-    files.into_iter().try_for_each(|(file, kind)| file.as_deref().map_or(Ok(()), |file| check_file(file, kind)))
-}
-
-/// A cluster file.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ClusterFile {
-    /// `[members]`, each `id = "HOST:PORT"`.
-    members: BTreeMap<String, String>,
-}
-
-/// The members that a cluster file lists, and where they listen.
-pub(crate) fn members_in(file: &Path) -> Result<BTreeMap<NodeId, String>, String> {
-    check_file(file, Kind::Toml)?;
-    let text = fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let listed: ClusterFile = toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?;
-    let member = |(id, address): (String, String)| match id.parse::<NodeId>() {
-        Ok(id) => Ok((id, address)),
-        Err(error) => Err(error.to_string()),
-    };
-    listed.members.into_iter().map(member).collect()
-}
-
 /// Where this node listens, and where all members do.
 fn who_is_where(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), String> {
     args.check_listen()?;
@@ -207,6 +176,7 @@ fn who_is_where(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), 
         let id = NodeId::new(member.id).ok_or_else(|| format!("{} is not a valid node ID", member.id))?;
         members.insert(id, member.address.clone());
     }
+    members.iter().try_for_each(|(id, address)| cluster_file::check_unique(&members, *id, address))?;
     let own = NodeId::new(args.id).and_then(|id| members.get(&id));
     let listen = args.address().or(own).cloned();
     let listen = listen

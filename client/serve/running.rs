@@ -1,23 +1,30 @@
 //! The main loop of `synod serve`: lifecycle logging, disk and certificate warnings, and reloading on SIGHUP.
 
 use std::fs;
-use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use log::{error, info, warn};
 use synod::node::rate_limiter::RateLimiter;
 use synod::node::{FreeSpace, NodeError};
+use synod::rpc::client::Authorities;
 use synod::rpc::http::{ServerCertificate, TlsError};
 use synod::server::Node;
 
 use super::args::ServeArgs;
 use super::{POLL_INTERVAL, Request, notify};
-use crate::encoding::{Kind, check_file};
 use crate::logging;
 use crate::tls::{DAY_SECONDS, expiry};
 
 const DAY: Duration = Duration::from_secs(DAY_SECONDS.unsigned_abs());
+
+/// A node's certificate, and what its peers check it against.
+pub(super) struct Tls {
+    pub(super) certificate: ServerCertificate,
+    pub(super) authorities: Authorities,
+    /// The host of this node's member address.
+    pub(super) host: Option<String>,
+}
 
 /// Says that the disk is nearly full: when it becomes so, and then once a day.
 struct DiskWatch {
@@ -51,20 +58,20 @@ impl DiskWatch {
 pub(super) fn run(
     args: &ServeArgs,
     node: &Node,
-    certified: Option<ServerCertificate>,
+    tls: Option<&Tls>,
     requests: &Receiver<Request>,
 ) -> Result<(), NodeError> {
-    let id = args.id;
+    let (id, certified) = (args.id, tls.map(|tls| &tls.certificate));
     info!("{}", greeting(args, node));
     // Of one that has expired, the loop below speaks.
-    if let Some(Err(early @ TlsError::TooEarly { .. })) = certified.as_ref().map(ServerCertificate::check) {
+    if let Some(Err(early @ TlsError::TooEarly { .. })) = certified.map(ServerCertificate::check) {
         error!("{early}");
     }
     // It does not wait for a leader: for that the other nodes must start, too.
     notify::tell("READY=1");
     let (data, mut disk, mut expiries) = (super::data_of(args), DiskWatch::new(), RateLimiter::new(DAY));
     while !node.has_ended() {
-        if let Some(seconds) = certified.as_ref().map(ServerCertificate::expires_in)
+        if let Some(seconds) = certified.map(ServerCertificate::expires_in)
             && let Some(when) = expiry(seconds)
             && expiries.allows(Instant::now())
         {
@@ -75,7 +82,7 @@ pub(super) fn run(
         }
         match requests.recv_timeout(POLL_INTERVAL) {
             Err(RecvTimeoutError::Timeout) => {}
-            Ok(Request::Reload) => reload(args, node, certified.as_ref()),
+            Ok(Request::Reload) => reload(args, node, tls),
             Ok(Request::ReopenLog) => logging::reopen(),
             Ok(Request::Terminate) => {
                 info!("node {id} is stopping: SIGTERM");
@@ -121,28 +128,24 @@ fn warn_of_expiry(when: &str, has_expired: bool) {
 }
 
 /// Reads the credentials and the certificate again. What cannot be used changes nothing.
-fn reload(args: &ServeArgs, node: &Node, certified: Option<&ServerCertificate>) {
+fn reload(args: &ServeArgs, node: &Node, tls: Option<&Tls>) {
     if let Some(file) = &args.credentials {
-        let read =
-            check_file(file, Kind::Toml).and_then(|()| node.access().reload().map_err(|error| error.to_string()));
-        match read {
+        match node.access().reload() {
             Ok(callers) => info!("reloaded {}: {} users", file.display(), callers.unwrap_or_default()),
             Err(why) => error!("{why}; the old credentials stay in use"),
         }
     }
-    if let (Some(certified), Some(file), Some(key)) = (certified, args.tls_cert.as_deref(), args.tls_key.as_deref()) {
-        let check = |file: &Path| check_file(file, Kind::Pem);
-        let read = [file, key].into_iter().chain(args.tls_clients.as_deref()).try_for_each(check);
-        match read.and_then(|()| certified.reload().map_err(|error| error.to_string())) {
+    if let (Some(Tls { certificate, authorities, host }), Some(file)) = (tls, &args.tls_cert) {
+        match certificate.reload_for_peers(&authorities.certificates(), host.as_deref()) {
             Ok(()) => info!(
                 "reloaded {}: new connections use this certificate, which expires in {} days",
                 file.display(),
-                certified.expires_in() / DAY_SECONDS
+                certificate.expires_in() / DAY_SECONDS
             ),
             Err(why) => error!("{why}; the old certificate stays in use"),
         }
     }
-    if args.credentials.is_none() && certified.is_none() {
+    if args.credentials.is_none() && tls.is_none() {
         info!("nothing to reload: this node has neither credentials nor a certificate");
     }
 }

@@ -4,3 +4,4 @@ pub mod clock;
 pub mod logging;
 pub mod shrink;
 pub mod sync;
+pub mod text;

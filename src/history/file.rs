@@ -73,10 +73,11 @@ impl History {
     ///
     /// # Errors
     /// The first invalid line, and what is wrong with it.
-    pub fn read(mut lines: impl BufRead) -> Result<Self, ReadError> {
+    pub fn read(lines: impl BufRead) -> Result<Self, ReadError> {
+        let mut lines = synod_base::text::stream(lines);
         let mut builder = Builder::default();
         let mut bytes = Vec::new();
-        let mut line = 0;
+        let (mut line, mut has_header) = (0, false);
         loop {
             line += 1;
             bytes.clear();
@@ -85,16 +86,19 @@ impl History {
             if length as u64 == MAX_LINE_BYTES {
                 return Err(ReadError::TooLong { line });
             }
-            if line == 1 {
+            if length > 0 && bytes.trim_ascii().is_empty() {
+                continue;
+            }
+            if !has_header {
                 let first: FirstLine = serde_json::from_slice(&bytes).map_err(|_| ReadError::NotAHistory)?;
                 match first.version {
                     _ if first.kind != "history" => return Err(ReadError::NotAHistory),
-                    VERSION => {}
+                    VERSION => has_header = true,
                     other => return Err(ReadError::Version(other)),
                 }
             } else if length == 0 {
                 return Ok(builder.finish());
-            } else if !bytes.trim_ascii().is_empty() {
+            } else {
                 let event: Event =
                     serde_json::from_slice(&bytes).map_err(|error| ReadError::Malformed { line, error })?;
                 builder.take(event).map_err(|error| ReadError::Event { line, error })?;

@@ -134,18 +134,23 @@ fn guard_against_browsers(
         return Err(Refusal::new(403, "host name not allowed"));
     }
     let own = || own.iter().flatten().flatten();
-    let (own_scheme, usual_port) = if options.tls.is_some() { ("https", 443) } else { ("http", 80) };
+    let own_scheme = if options.tls.is_some() { "https" } else { "http" };
     let is_ours = |origin: &[u8]| {
         let origin = std::str::from_utf8(origin).ok().and_then(|origin| origin.split_once("://"));
         let Some((scheme, authority)) = origin else { return false };
         let Some(theirs) = Authority::parse(authority) else { return false };
+        let is_https = scheme.eq_ignore_ascii_case("https");
+        let usual_port = if is_https { 443 } else { 80 };
+        let is_proxied = is_https && is_listed(theirs.name, &options.proxy_hosts);
         // A page from another port of the same host belongs to another program.
         let is_same = |own: &Authority<'_>| {
             theirs.name.eq_ignore_ascii_case(own.name)
                 && theirs.port.unwrap_or(usual_port) == own.port.unwrap_or(usual_port)
         };
         // Without a name there is nothing to compare with.
-        scheme.eq_ignore_ascii_case(own_scheme) && own().next().is_some() && own().all(is_same)
+        let matches_host = own().next().is_some() && own().all(is_same);
+        // A proxy may have replaced the `Host`. Then only the default port is known to be its own.
+        is_proxied && (matches_host || theirs.port.is_none()) || scheme.eq_ignore_ascii_case(own_scheme) && matches_host
     };
     if *method == Method::Post && !headers.all("origin").all(is_ours) {
         return Err(Refusal::new(403, "cross-origin requests are not allowed"));
@@ -161,10 +166,22 @@ fn is_own_name(name: &str, options: &Options) -> bool {
         None => name.parse::<Ipv4Addr>().ok().map(IpAddr::from),
     };
     address.is_some_and(|address| !options.loopback_only || address.is_loopback())
-        || name.eq_ignore_ascii_case("localhost")
-        || options.allowed_hosts.iter().any(|allowed| without_dot(allowed).eq_ignore_ascii_case(name))
+        || is_localhost(name)
+        || is_listed(name, &options.allowed_hosts)
+        || is_listed(name, &options.proxy_hosts)
         // The operator may have given the name with the dot.
         || options.names.as_ref().is_some_and(|names| names.has(name) || names.has(&format!("{name}.")))
+}
+
+/// `localhost` and its subdomains always resolve to loopback (RFC 6761, 6.3).
+fn is_localhost(name: &str) -> bool {
+    let is_label = |label: &str| !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
+    let mut labels = name.rsplit('.');
+    labels.next().is_some_and(|last| last.eq_ignore_ascii_case("localhost")) && labels.all(is_label)
+}
+
+fn is_listed(name: &str, names: &[String]) -> bool {
+    names.iter().any(|listed| without_dot(listed).eq_ignore_ascii_case(name))
 }
 
 /// A name that ends with a dot is the same name, written in full (RFC 1034, 3.1): `vm.` is `vm`.
@@ -307,6 +324,10 @@ mod tests {
             ("vm.", true),
             ("VM.:8000", true),
             ("localhost.", true),
+            ("synod.localhost:8000", true),
+            ("a.b.LOCALHOST.", true),
+            (".localhost", false),
+            ("notlocalhost", false),
             ("LocalHost.:8000", true),
             ("127.0.0.1.:8000", true),
             ("node1.example", true),

@@ -190,6 +190,8 @@ pub struct Options {
     /// Names by which clients may call, besides `localhost` and every IP literal. The server answers any other `Host`
     /// with 403. Otherwise a page whose name was rebound to the server's address could call it from a browser.
     pub allowed_hosts: Vec<String>,
+    /// Further such names, at which a reverse proxy may terminate TLS: their pages may post with an `https` origin.
+    pub proxy_hosts: Vec<String>,
     /// Further names, which may change while the server runs.
     pub names: Option<Names>,
     /// Serve only loopback addresses among the IP literals: for a server that listens on loopback.
@@ -211,6 +213,7 @@ impl Default for Options {
             max_headers: 100,
             max_body_bytes: 4 << 20,
             allowed_hosts: Vec::new(),
+            proxy_hosts: Vec::new(),
             names: None,
             loopback_only: false,
             tls: None,

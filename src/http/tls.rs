@@ -2,16 +2,15 @@
 //! key files.
 
 use std::fmt;
-use std::fs;
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::RwLock;
-use rustls::client::verify_server_name;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{RootCertStore, ServerConfig, ServerConnection};
@@ -102,6 +101,18 @@ pub enum TlsError {
         /// The error of the TLS library.
         source: rustls::Error,
     },
+    /// The node's peers would reject the certificate.
+    #[error(
+        "{}: the other nodes would reject this certificate ({source}); it must name this node's host, and be signed by \
+         a CA that was in --tls-ca when this node started",
+        path.display()
+    )]
+    Untrusted {
+        /// The file.
+        path: PathBuf,
+        /// The error of the TLS library.
+        source: rustls::Error,
+    },
     /// A certificate of the clients' authority cannot be used.
     #[error("{}: not a usable CA certificate: {source}", path.display())]
     Authority {
@@ -135,6 +146,7 @@ struct Files {
 struct Loaded {
     config: Arc<ServerConfig>,
     certificate: CertificateDer<'static>,
+    intermediates: Vec<CertificateDer<'static>>,
     /// When the certificate becomes valid, and when it expires.
     validity: [ASN1Time; 2],
 }
@@ -173,8 +185,31 @@ impl ServerCertificate {
     ///
     /// The same as for [`ServerCertificate::read`], or the new certificate is not valid now; then the old one stays in use.
     pub fn reload(&self) -> Result<(), TlsError> {
-        let new = Loaded::read(&self.0.files)?;
-        new.check(&self.0.files.certificates)?;
+        self.reload_if(|_| Ok(()))
+    }
+
+    /// Like [`ServerCertificate::reload`], for peers that trust these CA certificates (DER) and connect to this host.
+    ///
+    /// # Errors
+    ///
+    /// Also if they would reject the new certificate.
+    pub fn reload_for_peers(&self, authorities: &[&[u8]], host: Option<&str>) -> Result<(), TlsError> {
+        // If the current certificate lacks the name too, the peers use another one.
+        let name = host.filter(|host| self.names(host)).and_then(|host| ServerName::try_from(host).ok());
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(authorities.iter().map(|der| CertificateDer::from(*der)));
+        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+        self.reload_if(|new| {
+            let own = ParsedCertificate::try_from(&new.certificate)?;
+            verify_server_cert_signed_by_trust_anchor(&own, &roots, &new.intermediates, UnixTime::now(), algorithms)?;
+            name.map_or(Ok(()), |name| verify_server_name(&own, &name))
+        })
+    }
+
+    fn reload_if(&self, verify: impl FnOnce(&Loaded) -> Result<(), rustls::Error>) -> Result<(), TlsError> {
+        let (new, path) = (Loaded::read(&self.0.files)?, &self.0.files.certificates);
+        new.check(path)?;
+        verify(&new).map_err(|source| TlsError::Untrusted { path: path.clone(), source })?;
         *self.0.loaded.write() = new;
         Ok(())
     }
@@ -228,7 +263,7 @@ impl Loaded {
     fn read(files: &Files) -> Result<Self, TlsError> {
         let chain = certificates(&files.certificates)?;
         let key = private_key(&files.key)?;
-        let certificate = chain[0].clone();
+        let (certificate, intermediates) = (chain[0].clone(), chain[1..].to_vec());
         let damaged = |_| TlsError::Form { path: files.certificates.clone(), what: "malformed first certificate" };
         let (_, parsed) = parse_x509_certificate(&certificate).map_err(damaged)?;
         if let Some(what) = too_old(&parsed) {
@@ -236,7 +271,7 @@ impl Loaded {
         }
         let validity = [parsed.validity().not_before, parsed.validity().not_after];
         let config = configure(files, chain, key)?;
-        Ok(Self { config, certificate, validity })
+        Ok(Self { config, certificate, intermediates, validity })
     }
 
     fn check(&self, path: &Path) -> Result<(), TlsError> {
@@ -292,7 +327,7 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     })?;
     if rustls::crypto::ring::sign::any_supported_type(&key).is_err() {
         return Err(form(
-            "unsupported private key type or size: use RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384, or \
+            "unsupported private key type or size: use RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or \
              Ed25519 ('openssl genpkey -algorithm ed25519')",
         ));
     }
@@ -421,7 +456,9 @@ pub fn not_a_certificate(bytes: &[u8]) -> Option<&'static str> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    fs::read(path).map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })
+    synod_base::text::read_lossy(path)
+        .map(String::into_bytes)
+        .map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })
 }
 
 /// The server's side of one TLS session. It owns no socket: each operation borrows one. Each can be repeated after a

@@ -4,8 +4,8 @@
 //! permission. Each method declares in its definition which names a call accesses (see [`Object`]), and the server
 //! checks them against the rules before it starts the call.
 //!
-//! Write access implies read access, because the result of a write reveals the previous state. A list or a watch
-//! accesses every name with the given prefix, so it needs a rule that covers the whole prefix.
+//! Write access implies read access, because the result of a write reveals the previous state. A list, a watch or
+//! a delete by prefix accesses every name with the given prefix, so it needs a rule that covers the whole prefix.
 
 use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
@@ -74,6 +74,18 @@ pub enum Use {
     List,
     /// It changes what has this name.
     Write,
+    /// It deletes all names with this prefix.
+    Clear,
+}
+
+impl Use {
+    const fn is_prefix(self) -> bool {
+        matches!(self, Self::List | Self::Clear)
+    }
+
+    const fn writes(self) -> bool {
+        matches!(self, Self::Write | Self::Clear)
+    }
 }
 
 /// A name that a call concerns.
@@ -105,7 +117,7 @@ impl Object<'_> {
         if self.name.chars().nth(SHOWN).is_some() || self.name.contains(is_control) {
             return None;
         }
-        let (is_prefix, writes) = (self.usage == Use::List, self.usage == Use::Write);
+        let (is_prefix, writes) = (self.usage.is_prefix(), self.usage.writes());
         let rule = Rule { space: self.space, name: self.name.to_string(), is_prefix, writes };
         rule.to_string().parse().ok().filter(|parsed| *parsed == rule)
     }
@@ -114,7 +126,7 @@ impl Object<'_> {
 /// The object as the name in a rule: `kv:app/x`, or `kv:app/*`.
 impl Display for Object<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}{}", self.space.names().0, shown(&self.name), if self.usage == Use::List { "*" } else { "" })
+        write!(f, "{}:{}{}", self.space.names().0, shown(&self.name), if self.usage.is_prefix() { "*" } else { "" })
     }
 }
 
@@ -179,10 +191,10 @@ impl Rule {
     pub fn allows(&self, object: &Object<'_>) -> bool {
         let has_name = match object.usage {
             _ if self.is_prefix => object.name.starts_with(&self.name),
-            Use::List => false,
+            Use::List | Use::Clear => false,
             Use::Read | Use::Write => object.name == self.name,
         };
-        self.space == object.space && has_name && (self.writes || object.usage != Use::Write)
+        self.space == object.space && has_name && (self.writes || !object.usage.writes())
     }
 }
 
@@ -264,6 +276,7 @@ pub fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<&[Objec
     let what = match missing.usage {
         Use::Read => format!("read the {thing} '{name}'"),
         Use::Write => format!("write the {thing} '{name}'"),
+        Use::Clear => format!("delete all {thing}s with prefix '{name}'"),
         Use::List if missing.name.is_empty() => format!("read all {thing}s"),
         Use::List => format!("read all {thing}s with prefix '{name}'"),
     };

@@ -46,6 +46,8 @@ pub mod durable;
 pub mod eventual;
 pub mod faults;
 pub mod host;
+#[doc(hidden)]
+pub mod leaderless;
 pub mod log;
 pub mod method;
 pub mod overlay;

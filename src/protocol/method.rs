@@ -25,6 +25,8 @@
 //! - `reads(SPACE PARAMETER)`, `writes(SPACE PARAMETER)` or `lists(SPACE PARAMETER)`: the names that a call accesses,
 //!   for the access rules of [`acl`](super::acl). A string literal may replace the parameter; several parameters may be
 //!   listed if their types declare how each name is used; `A + B` is one name built from two parameters;
+//! - `clears(SPACE PARAMETER)`: writes all names with a prefix;
+//! - `peer`: for other nodes;
 //! - `writes(own)`: only the caller's own objects, which the services enforce;
 //! - `reads` or `writes` alone: access that rules cannot express, so users with access rules may not call it.
 //!
@@ -536,6 +538,8 @@ macro_rules! __method {
     (@role public) => { $crate::method::Role::Reader };
     (@role reads $($of:tt)?) => { $crate::method::Role::Reader };
     (@role lists $of:tt) => { $crate::method::Role::Reader };
+    (@role clears $of:tt) => { $crate::method::Role::Client };
+    (@role peer) => { $crate::method::Role::Peer };
     (@role writes $($of:tt)?) => { $crate::method::Role::Client };
     (@role $($flag:tt)*) => { compile_error!("declare what the method accesses: see protocol::method") };
     (@lab lab $($flag:tt)*) => { true };
@@ -563,6 +567,7 @@ macro_rules! __method {
     (@objects $self:ident $($flag:tt)*) => { None };
     (@reads $space:ident $of:expr) => { $crate::method::method!(@of $space Read $of) };
     (@lists $space:ident $of:expr) => { $crate::method::method!(@of $space List $of) };
+    (@clears $space:ident $of:expr) => { $crate::method::method!(@of $space Clear $of) };
     (@admin $space:ident $of:expr) => { $crate::method::method!(@of $space Write $of) };
     (@writes $space:ident $of:expr) => { $crate::method::method!(@of $space Write $of) };
     (@of $space:ident $usage:ident $of:expr) => {{

@@ -30,6 +30,7 @@ pub use synod_protocol::strong::methods::{AddOptions, ChangeOptions, Member, Mem
 pub use synod_protocol::strong::status::StrongStatus;
 
 pub use crate::compat::in_api::*;
+pub use crate::rpc::backup::LeaderlessChunk;
 pub use crate::rpc::lab::{
     Cleared, GateRow, Healed, Held, LinkGroup, LinkRow, MAX_EVENTS, NextRow, Released, Switched, TracePage,
 };

@@ -24,7 +24,7 @@ pub fn all() -> BTreeMap<String, Versions> {
         ("commands", 1, command::VERSION.into()),
         ("database", store::OLDEST_FORMAT as u32, store::FORMAT as u32),
         ("explorer_run", 1, 1),
-        ("export", 1, 1),
+        ("export", 1, 2),
         ("history", 1, history::VERSION as u32),
         // 1 is a single blob in the database, 2 a file of rows.
         ("snapshot", 1, 2),

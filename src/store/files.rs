@@ -3,8 +3,9 @@
 //! On macOS `fsync` leaves the data in the drive's cache, and only `F_FULLFSYNC` flushes it. `File::sync_all` and
 //! `File::sync_data` use that; `rustix::fs::fsync` does not, and SQLite only after [`open_database`].
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -39,6 +40,31 @@ pub(super) fn lock(dir: &Path, patience: Duration) -> Result<File, StoreError> {
 /// Syncs a directory, so that new and renamed files in it are durable.
 pub(super) fn sync_directory(dir: &Path) -> Result<(), StoreError> {
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error(dir))
+}
+
+/// Creates a private directory and its missing ancestors, and syncs the parent of each. Otherwise a power loss could
+/// remove the directory with everything that was synced in it.
+///
+/// # Errors
+/// A directory cannot be created or synced.
+pub fn create_directory(dir: &Path) -> io::Result<()> {
+    let missing = missing_ancestors(dir);
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    missing.into_iter().try_for_each(|new| match File::open(parent_dir(new)) {
+        // A parent may be writable, but not readable.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
+        parent => parent?.sync_all(),
+    })
+}
+
+/// A path and its ancestors, as far as they do not exist; the innermost first.
+pub(super) fn missing_ancestors(path: &Path) -> Vec<&Path> {
+    path.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect()
+}
+
+/// The directory that a path is in.
+pub(super) fn parent_dir(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 
 /// Opens a connection whose commits and checkpoints flush the drive's cache. Only macOS needs the pragmas.

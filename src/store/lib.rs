@@ -63,6 +63,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use archive::ArchiveReader;
+#[doc(hidden)]
+pub use files::create_directory;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 #[doc(hidden)]

@@ -48,8 +48,7 @@ pub struct Preview {
 /// The directory belongs to no node, is in use, or cannot be read or copied.
 pub fn look(dir: &Path, seal_dir: Option<&Path>) -> Result<Preview, RecoverError> {
     let id = owner(dir, seal_dir)?;
-    let copy = copy_of(dir, id, seal_dir)?;
-    let seals = seal_dir.map(|_| copy.path().join(SEALS));
+    let (copy, seals) = copy_of(dir, id, seal_dir)?;
     let plan = Plan::open(copy.path(), id, seals.as_deref())?;
     Ok(Preview { id, losses: plan.losses().to_vec() })
 }
@@ -57,8 +56,12 @@ pub fn look(dir: &Path, seal_dir: Option<&Path>) -> Result<Preview, RecoverError
 /// The folder in the copy for a seal that is kept outside the node's directory.
 const SEALS: &str = "seals";
 
-/// Copies all files that hold the node's memory.
-fn copy_of(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<TempDir, StoreError> {
+/// Copies all files that hold the node's persistent state. Returns the copy, and its seal directory.
+pub(super) fn copy_of(
+    dir: &Path,
+    id: NodeId,
+    seal_dir: Option<&Path>,
+) -> Result<(TempDir, Option<PathBuf>), StoreError> {
     // A directory without a lock file was never in use.
     let _lock = if dir.join("lock").exists() { Some(lock(dir, Duration::ZERO)?) } else { None };
     let copy = tempfile::tempdir().map_err(io_error(&std::env::temp_dir()))?;
@@ -75,7 +78,8 @@ fn copy_of(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<TempDir, S
     for (from, to) in files.iter().filter(|(from, _)| from.exists()) {
         fs::copy(from, to).map_err(io_error(from))?;
     }
-    Ok(copy)
+    let seals = seal_dir.map(|_| copy.path().join(SEALS));
+    Ok((copy, seals))
 }
 
 fn owner(dir: &Path, seal_dir: Option<&Path>) -> Result<NodeId, RecoverError> {

@@ -127,7 +127,7 @@ impl Seal {
         let mut found = read(&path, dir, id)?;
         if let Some(elsewhere) = elsewhere {
             let io = |source| StoreError::Io { path: elsewhere.to_owned(), source };
-            fs::create_dir_all(elsewhere).map_err(io)?;
+            super::create_directory(elsewhere).map_err(io)?;
             if found == SealContent::Missing {
                 // Before this directory was configured, the seal was in the node's own directory.
                 found = read(&dir.join("seal"), dir, id)?;

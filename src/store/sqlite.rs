@@ -136,7 +136,7 @@ impl Sqlite {
         seal_dir: Option<&Path>,
         if_corrupt: IfCorrupt,
     ) -> Result<Self, StoreError> {
-        fs::create_dir_all(dir).map_err(io_error(dir))?;
+        super::create_directory(dir).map_err(io_error(dir))?;
         let lock = lock(dir, LOCK_PATIENCE)?;
         // First of all: on a full disk this frees the reserve, and SQLite needs space for its own files.
         let reserve = Reserve::open(dir);

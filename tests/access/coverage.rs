@@ -50,6 +50,10 @@ kv:app/* r | kv.list ["app/", {"from": "a", "count": true}] | "count":2
 kv:app/* r | kv.list ["app/", {"at": "now", "after": "a", "until": "z"}] | app/y
 kv:app/* r, kv:more/* r | kv.watch ["app/", 0, 0, {"prev": true, "also": ["more/"]}] | previous
 kv:app/y w | kv.delete ["app/y"] | "version":1
+kv:app/* r | kv.list ["app/", {"delimiter": "x", "after": "a"}] | "prefixes":["app/x"]
+kv:app/old/1 w | kv.put ["app/old/1", 1] | version
+kv:app/old/* w | kv.delete_prefix ["app/old/"] | "deleted":1
+kv:app/old/* w | kv.txn [[], [{"delete_prefix": "app/old/"}]] | "deleted":0
 
 files:app w | files.create ["app"] | counter
 files:app w | files.append ["app", "first"] | counter

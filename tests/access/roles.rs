@@ -54,7 +54,7 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
         "register.write" => vec!["x".into(), "y".into()],
         "kv.put" | "files.append" => vec!["x".into(), "y".into()],
         "kv.cas" => vec!["x".into(), number(0), "y".into()],
-        "kv.incr" | "decisions" => vec!["x".into()],
+        "kv.incr" | "kv.delete_prefix" | "decisions" => vec!["x".into()],
         "kv.watch" => vec!["x".into(), number(0), number(0)],
         "kv.txn" => {
             vec![Value::Array(vec![]), Value::Array(vec![record(&[("put", "x".into()), ("value", "y".into())])])]

@@ -119,6 +119,7 @@ const METHODS_FOR: &[(For, &[&str])] = &[
             "index.set",
             "kv.cas",
             "kv.delete",
+            "kv.delete_prefix",
             "kv.incr",
             "kv.put",
             "kv.txn",

@@ -391,6 +391,7 @@ has "$result" "<name>succeeded</name><value>$(b 1)</value>" 'a transaction'
 has "$result" '<name>value</name><value><int>42</int>' 'a sum in a transaction'
 call kv.get "$key" "$(struct read "$(s local)")"
 has "$result" '<name>behind</name><value><int>' 'a local read'
+writes kv.delete_prefix "$(s 'curl none/')"
 writes kv.delete "$key"
 gives "$(struct found "$(b 0)")" kv.get "$key"
 writes kv.set_limits "$(struct keys "$(i 9000000)")"
@@ -564,8 +565,10 @@ fault 125 '7 is not a learner' cluster.promote "$(i 7)"
 fault 125 '7 is not a member' cluster.transfer "$(i 7)"
 call lock.steal "$(s 'curl stolen')" "$(s eve)" "$(i 1)"
 has "$result" "<name>granted</name><value>$(b 1)</value>" lock.steal
-call cluster.backup
-has "$result" '<name>rows</name><value><base64>' cluster.backup
+for part in cluster.backup cluster.backup_leaderless cluster.backup_local; do
+  call "$part"
+  has "$result" '<name>rows</name><value><base64>' "$part"
+done
 echo 'members'
 
 # --- the eventual board ---

@@ -332,6 +332,7 @@ async function keys() {
   same([typeof applied, typeof behind], ["number", "number"]);
   wrote(await call("kv.delete", "node Ü"), { version: version + 1 });
   wrote(await call("kv.delete", "node Ü"));
+  wrote(await call("kv.delete_prefix", "node none/"), { deleted: 0 });
   same(await call("kv.get", "node Ü"), { found: false });
   wrote(await call("kv.set_limits", { keys: 9_000_000 }));
   same((await call("kv.limits")).limits.keys, 9_000_000);
@@ -485,6 +486,8 @@ async function members() {
   await fault(125, "7 is not a member", "cluster.transfer", 7);
   same((await call("lock.steal", "node stolen", "eve", 1)).granted, true);
   same((await call("cluster.backup")).rows.length > 0, true);
+  same((await call("cluster.backup_leaderless")).rows.length > 0, true);
+  same((await call("cluster.backup_local")).rows.length > 0, true);
   return "members";
 }
 

@@ -400,6 +400,7 @@ sub keys_ {
     die shown($near) . "\n" unless $near->{applied}->type =~ /^i/ && $near->{behind}->type =~ /^i/;
     wrote(call('kv.delete', $key), version => int_($version + 1));
     wrote(call('kv.delete', $key));
+    wrote(call('kv.delete_prefix', 'perl none/'), deleted => int_(0));
     same(call('kv.get', $key), record(found => boolean(0)));
     wrote(call('kv.set_limits', record(keys => int_(9000000))));
     same(call('kv.limits')->{limits}{keys}, int_(9000000));
@@ -558,6 +559,8 @@ sub members {
     fault(125, '7 is not a member', 'cluster.transfer', int_(7));
     same(call('lock.steal', text('perl stolen'), text('eve'), int_(1))->{granted}, boolean(1));
     die "an empty backup\n" unless length call('cluster.backup')->{rows}->value;
+    die "an empty backup\n" unless length call('cluster.backup_leaderless')->{rows}->value;
+    die "an empty backup\n" unless length call('cluster.backup_local')->{rows}->value;
     return 'members';
 }
 

@@ -398,6 +398,7 @@ $parts[] = function (): string {
     same([get_debug_type($near['applied']), get_debug_type($near['behind'])], ['int', 'int']);
     wrote(call('kv.delete', 'php Ü'), ['version' => $version + 1]);
     wrote(call('kv.delete', 'php Ü'));
+    wrote(call('kv.delete_prefix', 'php none/'), ['deleted' => 0]);
     same(call('kv.get', 'php Ü'), ['found' => false]);
     wrote(call('kv.set_limits', ['keys' => 9000000]));
     same(call('kv.limits')['limits']['keys'], 9000000);
@@ -547,6 +548,8 @@ $parts[] = function () use ($ports): string {
     fault(125, '7 is not a member', 'cluster.transfer', 7);
     same(call('lock.steal', 'php stolen', 'eve', 1)['granted'], true);
     same(call('cluster.backup')['rows']->scalar !== '', true);
+    same(call('cluster.backup_leaderless')['rows']->scalar !== '', true);
+    same(call('cluster.backup_local')['rows']->scalar !== '', true);
     return 'members';
 };
 

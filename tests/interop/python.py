@@ -417,6 +417,7 @@ def versions():
     fault(117, "DOESN'T EXIST", "kv.txn", [], [{"delete": key}, {"append": "python never", "line": "x"}])
     wrote(call("kv.delete", key), version=first + 3)
     wrote(call("kv.delete", key))
+    wrote(call("kv.delete_prefix", "python none/"), deleted=0)
     same(call("kv.get", key), {"found": False})
     assert put(key, "anew")["version"] > first + 3
     return "versions and compare-and-set"
@@ -693,7 +694,7 @@ def sessions():
     same(call("kv.get", "python session")["session"], id)
     same(call("session.renew", id), {"ttl_ms": 60000})
     same(call("session.renew_all", [id, 0]), {"ended": [0]})
-    fault(114, "the options session and ttl_ms apply to kv.put", "kv.delete", "python session", held)
+    fault(114, "session and ttl_ms apply to kv.put", "kv.delete", "python session", held)
     fault(114, "mutually exclusive", "kv.put", "python session", 2, held | {"ttl_ms": 5})
     wrote(call("session.close", id), released=True)
     same(call("kv.get", "python session"), {"found": False})
@@ -802,6 +803,9 @@ def members():
     piece = call("cluster.backup")
     assert piece["counter"] > 0 and len(piece["rows"]) > 0, piece
     fault(117, "start the backup again", "cluster.backup", Binary(b"x" * 20))
+    for method in ("cluster.backup_leaderless", "cluster.backup_local"):
+        assert call(method)["rows"]
+        fault(114, "invalid cursor", method, Binary(b"x"))
     return "members"
 
 

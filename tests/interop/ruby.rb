@@ -344,6 +344,7 @@ def keys
   same([near["applied"], near["behind"]].map(&:class), [Integer, Integer])
   wrote(call("kv.delete", "ruby Ü"), { "version" => version + 1 })
   wrote(call("kv.delete", "ruby Ü"))
+  wrote(call("kv.delete_prefix", "ruby none/"), { "deleted" => 0 })
   same(call("kv.get", "ruby Ü"), { "found" => false })
   wrote(call("kv.set_limits", { "keys" => 9_000_000 }))
   same(call("kv.limits")["limits"]["keys"], 9_000_000)
@@ -492,6 +493,8 @@ def members
   fault(125, "7 is not a member", "cluster.transfer", 7)
   same(call("lock.steal", "ruby stolen", "eve", 1)["granted"], true)
   same(call("cluster.backup")["rows"].empty?, false)
+  same(call("cluster.backup_leaderless")["rows"].empty?, false)
+  same(call("cluster.backup_local")["rows"].empty?, false)
   "members"
 end
 

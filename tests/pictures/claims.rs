@@ -1,7 +1,7 @@
 //! Every sentence about a random run is true. The test reads the text as a reader does: each sentence must match one
 //! of the forms below, and the form's check looks its claim up in the trace. An unknown sentence fails the test.
 //!
-//! `SYNOD_EXPLAINED_RUNS=10000 cargo test --features slow-tests --test main pictures::claims -- --nocapture` checks more runs.
+//! `SYNOD_TEST_EXPLAINED_RUNS=10000 cargo test --features slow-tests --test main pictures::claims -- --nocapture` checks more runs.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -251,7 +251,7 @@ pub(super) fn pattern(form: &str) -> String {
 
 #[test]
 fn every_sentence_about_a_random_run_is_true() {
-    let runs: u64 = std::env::var("SYNOD_EXPLAINED_RUNS").map_or(400, |runs| runs.parse().unwrap());
+    let runs: u64 = std::env::var("SYNOD_TEST_EXPLAINED_RUNS").map_or(400, |runs| runs.parse().unwrap());
     let check = |name: String, trace: &Trace| {
         let forms = check_explanation(trace).and_then(|forms| Ok([forms, check_steps(trace)?].concat()));
         forms.map_err(|wrong| format!("{name}: {wrong}"))

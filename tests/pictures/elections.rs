@@ -1,7 +1,7 @@
 //! What `explain` says of elections and writes is true, in random runs of the log that end at many moments.
 //!
 //! As in [`super::claims`], each clause must match a form, whose check looks its claim up in the raw events.
-//! `SYNOD_EXPLAINED_RUNS` sets the number of endings here too.
+//! `SYNOD_TEST_EXPLAINED_RUNS` sets the number of endings here too.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -100,7 +100,7 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
 
 #[test]
 fn every_sentence_about_a_random_election_or_write_is_true() {
-    let runs: u64 = std::env::var("SYNOD_EXPLAINED_RUNS").map_or(400, |runs| runs.parse().unwrap());
+    let runs: u64 = std::env::var("SYNOD_TEST_EXPLAINED_RUNS").map_or(400, |runs| runs.parse().unwrap());
     let check_seed = |seed| {
         let mut trace = random_run(seed);
         let (part, mut forms) = (trace.events.len() / ENDINGS, Vec::new());

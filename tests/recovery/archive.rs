@@ -212,10 +212,10 @@ fn values_are_kept_when_members_are_added_and_removed() {
     wait_until_learned(&cluster, &[3, 4], &chosen);
 }
 
-/// `SYNOD_EARLIER` names the binary of an earlier release. Without it the nodes are only restarted.
+/// `SYNOD_TEST_EARLIER` names the binary of an earlier release. Without it the nodes are only restarted.
 #[test]
 fn contending_proposers_agree_throughout_a_rolling_upgrade() {
-    let earlier = env::var_os("SYNOD_EARLIER").map_or_else(|| PathBuf::from(SYNOD), PathBuf::from);
+    let earlier = env::var_os("SYNOD_TEST_EARLIER").map_or_else(|| PathBuf::from(SYNOD), PathBuf::from);
     let (mut nodes, mut chosen) = (Nodes::of_version(&earlier, 3), Chosen::new());
     let propose = |nodes: &Nodes, node: usize, instance: &str| {
         let call = || nodes.client(node).call::<_, Proposed>("propose", &(format!("of {node}"), instance));

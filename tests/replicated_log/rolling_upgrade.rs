@@ -9,11 +9,11 @@ use crate::support::nodes::{Nodes, SYNOD};
 
 const CLIENTS: usize = 3;
 
-/// The environment variable `SYNOD_EARLIER` names a program of an earlier version. Without it the nodes are only restarted, one
+/// The environment variable `SYNOD_TEST_EARLIER` names a program of an earlier version. Without it the nodes are only restarted, one
 /// after the other.
 #[test]
 fn a_cluster_changes_over_one_node_at_a_time_and_nothing_is_lost_or_doubled() {
-    let earlier = env::var_os("SYNOD_EARLIER").map_or_else(|| PathBuf::from(SYNOD), PathBuf::from);
+    let earlier = env::var_os("SYNOD_TEST_EARLIER").map_or_else(|| PathBuf::from(SYNOD), PathBuf::from);
     let mut nodes = Nodes::of_version(&earlier, 3);
     Load::default().during(&mut nodes, CLIENTS, |nodes, load| {
         for node in nodes.all() {

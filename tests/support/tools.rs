@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 /// Whether strace is installed and may trace.
 pub(crate) fn has_strace() -> bool {
     let works = runs("strace", &["-f", "-qq", "-o", "/dev/null", "true"]);
-    assert!(works || env::var_os("SYNOD_NEEDS_STRACE").is_none(), "strace is missing, or may not trace");
+    assert!(works || env::var_os("SYNOD_TEST_NEEDS_STRACE").is_none(), "strace is missing, or may not trace");
     works
 }
 

@@ -156,6 +156,10 @@ pub(crate) struct Command {
     pub(crate) begins_a_run: bool,
     /// Whether nodes must run for it.
     pub(crate) needs_nodes: bool,
+    /// Whether it reads a value from stdin.
+    pub(crate) reads_stdin: bool,
+    /// The port of an `on <port>` that became part of an unquoted value.
+    pub(crate) ends_with_node: Option<Port>,
 }
 
 /// What a command comes down to.
@@ -212,7 +216,14 @@ impl Command {
     pub(crate) fn of_shell(spelling: impl Into<String>, work: Work) -> Self {
         // A script sleeps to let its nodes run.
         let needs_nodes = matches!(work, Work::Lab(_) | Work::Sleep(_));
-        Self { spelling: spelling.into(), work, begins_a_run: false, needs_nodes }
+        Self {
+            spelling: spelling.into(),
+            work,
+            begins_a_run: false,
+            needs_nodes,
+            reads_stdin: false,
+            ends_with_node: None,
+        }
     }
 
     /// The same for work that may do without nodes, as with a trace from a file.

@@ -2,7 +2,8 @@
 
 use strsim::osa_distance;
 
-use super::words::Words;
+use super::values::is_bare;
+use super::words::{Words, is_option, quote};
 use super::{
     Arguments, Command, Definition, UsageError, failures, lab, overlays, races, services, shell, shown, traces,
 };
@@ -87,15 +88,32 @@ pub(crate) const COMMANDS: &[&Definition] = &[
 
 /// Reads one line. `None` is a line that asks for nothing: blank, or a comment that starts with `#`.
 pub(crate) fn parse(line: &str) -> Result<Option<Command>, UsageError> {
+    parse_line(line, false)
+}
+
+/// Reads a command whose words the user's own shell has already split and unquoted.
+pub(crate) fn parse_subcommand(arguments: &[String]) -> Result<Option<Command>, UsageError> {
+    let word = |text: &str| if is_bare(text) { text.to_owned() } else { quote(text) };
+    let options_end = arguments.iter().position(|argument| argument == "--").unwrap_or(usize::MAX);
+    let words = arguments.iter().enumerate().map(|(at, argument)| match argument.split_once('=') {
+        Some((name, value)) if at < options_end && is_option(name) && is_bare(name) => {
+            format!("{name}={}", word(value))
+        }
+        _ => word(argument),
+    });
+    parse_line(&words.collect::<Vec<_>>().join(" "), true)
+}
+
+fn parse_line(line: &str, is_subcommand: bool) -> Result<Option<Command>, UsageError> {
     let mut words = Words::new(line);
     let Some(first) = words.next().filter(|first| !first.raw.starts_with('#')) else {
         return Ok(None);
     };
     let definition = find(first.raw).ok_or_else(|| unknown_command(first.raw))?;
-    let mut words = Arguments { words, definition };
+    let mut words = Arguments::new(words, definition, is_subcommand);
     let command = (definition.parse)(&mut words)?;
     words.end(&format!("for '{}'", definition.name()))?;
-    Ok(Some(command))
+    Ok(Some(Command { reads_stdin: words.reads_stdin, ends_with_node: words.ends_with_node, ..command }))
 }
 
 /// The command whose name or alias is `word`, in any case.

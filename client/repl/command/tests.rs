@@ -3,6 +3,7 @@
 mod guide;
 mod lines;
 mod mistakes;
+mod options;
 
 use proptest::prelude::*;
 

@@ -6,8 +6,10 @@ use std::time::Duration;
 use synod::protocol::types::Value;
 use synod::xmlrpc::{self, to_fragment};
 
-use super::words::quote;
+use super::words::{is_option, is_short_option, quote};
 use crate::cluster::failed::Failed;
+use crate::console::one_line;
+use crate::value;
 
 /// A value as the shell understands it. Its `Display` is how it is typed, not what it says: text gets quotes if it needs
 /// them.
@@ -17,6 +19,8 @@ pub(crate) enum Literal {
     Int(i64),
     /// Everything else, also `007`, `+5`, `-0` and whatever stands in quotes.
     Text(String),
+    /// The bytes of this file, or of stdin for `-`. They are read when the command runs.
+    File(String),
 }
 
 impl Literal {
@@ -33,7 +37,15 @@ impl Literal {
     pub(super) fn into_text(self) -> String {
         match self {
             Self::Int(number) => number.to_string(),
-            Self::Text(text) => text,
+            Self::Text(text) | Self::File(text) => text,
+        }
+    }
+
+    /// How a confirmation refers to it. The content of a file may be large or secret, so it is not repeated.
+    pub(super) fn summary(&self) -> String {
+        match self {
+            Self::File(path) => format!("set from {}", if path == "-" { "stdin".to_owned() } else { one_line(path) }),
+            typed => format!("'{}'", one_line(&typed.clone().into_text())),
         }
     }
 
@@ -42,6 +54,9 @@ impl Literal {
         let value = match self {
             Self::Int(number) => xmlrpc::Value::Int(*number),
             Self::Text(text) => xmlrpc::Value::String(text.clone()),
+            Self::File(path) => value::read(path).map_err(|error| {
+                Failed::usage(format!("cannot read the value from {path}: {error}; nothing was done"))
+            })?,
         };
         let fragment = to_fragment(&value)
             .map_err(|error| Failed::usage(format!("the value cannot be sent: {error}; nothing was done")))?;
@@ -53,20 +68,36 @@ impl fmt::Display for Literal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Int(number) => number.fmt(f),
-            Self::Text(text) if is_bare(text) && matches!(Self::bare(text), Self::Text(_)) => f.write_str(text),
+            Self::Text(text)
+                if is_bare(text) && !is_option(text) && text != "--" && matches!(Self::bare(text), Self::Text(_)) =>
+            {
+                f.write_str(text)
+            }
             Self::Text(text) => f.write_str(&quote(text)),
+            Self::File(path) => write!(f, "--from {}", word_of(path)),
         }
     }
 }
 
 /// Whether `text`, typed without quotes, is one word.
-fn is_bare(text: &str) -> bool {
+pub(super) fn is_bare(text: &str) -> bool {
     !text.is_empty() && !text.starts_with(['"', '\'']) && !text.contains(|c: char| c.is_whitespace() || c.is_control())
 }
 
 /// `text` as one word that means it, where a word is a text and never a number.
 pub(crate) fn word_of(text: &str) -> String {
+    if is_option(text) || is_short_option(text) { quote(text) } else { argument_of(text) }
+}
+
+/// The same after `--`, where nothing is an option.
+fn argument_of(text: &str) -> String {
     if is_bare(text) && text != "--" { text.to_owned() } else { quote(text) }
+}
+
+/// ` -- program argument…`, or nothing.
+pub(super) fn and_program(program: &[String]) -> String {
+    let words: Vec<String> = program.iter().map(|word| argument_of(word)).collect();
+    and((!words.is_empty()).then(|| format!("-- {}", words.join(" "))))
 }
 
 /// `word` behind a space, or nothing.

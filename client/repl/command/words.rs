@@ -36,6 +36,16 @@ impl Word<'_> {
     }
 }
 
+/// Whether a bare word looks like a long option.
+pub(crate) fn is_option(word: &str) -> bool {
+    word.strip_prefix('-').is_some_and(is_short_option)
+}
+
+/// Whether it looks like an option with one dash, as Consul writes them.
+pub(crate) fn is_short_option(word: &str) -> bool {
+    word.strip_prefix('-').is_some_and(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()))
+}
+
 /// The words of a line, from the left, each found only when asked for.
 #[derive(Clone, Debug)]
 pub(crate) struct Words<'a> {
@@ -58,6 +68,17 @@ impl<'a> Words<'a> {
     /// Leaves nothing to be cut: the rest was taken as it stands.
     pub(crate) fn finish(&mut self) {
         self.at = self.line.len();
+    }
+
+    /// Skips the `name=` that the next word starts with, so that its value is the next word.
+    pub(crate) fn skip_name(&mut self, name: &str) -> bool {
+        let Some(word) = self.clone().next() else { return false };
+        let is_named =
+            word.raw.split_once('=').is_some_and(|(own, value)| own.eq_ignore_ascii_case(name) && !value.is_empty());
+        if is_named {
+            self.at = word.start + name.len() + 1;
+        }
+        is_named
     }
 
     /// Whether the next word starts with a quote.

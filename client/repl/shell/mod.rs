@@ -11,7 +11,7 @@ mod tests;
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -76,6 +76,8 @@ pub(crate) enum Source {
     Terminal,
     /// A script, and what to call it in messages.
     Lines(Box<dyn BufRead>, String),
+    /// One command, given as a subcommand.
+    Command(Command),
 }
 
 impl Source {
@@ -85,13 +87,16 @@ impl Source {
     const OPTION: &'static str = "-c";
 
     /// Whether any of these commands needs nodes. Of a prompt and a pipe that cannot be known, so they do.
-    pub(crate) fn needs_nodes(commands: &[String], file: Option<&Path>) -> bool {
+    pub(crate) fn needs_nodes(&self, commands: &[String], file: Option<&Path>) -> bool {
+        if let Self::Command(command) = self {
+            return command.needs_nodes;
+        }
         let script = match file {
-            Some(file) if file != Path::new("-") && file.is_file() => fs::read_to_string(file).ok(),
+            Some(file) if file != Path::new("-") && file.is_file() => synod_base::text::read(file).ok(),
             _ => (!commands.is_empty()).then(|| commands.join("\n")),
         };
         let needs = |line| matches!(table::parse(line), Ok(Some(command)) if command.needs_nodes);
-        script.as_deref().is_none_or(|script| script.trim_start_matches('\u{feff}').lines().any(needs))
+        script.as_deref().is_none_or(|script| script.split(['\r', '\n']).any(needs))
     }
 
     /// What the arguments ask for: the commands of `-c`, else the file of `-f` (`-` is stdin), else stdin, which is the
@@ -124,10 +129,14 @@ pub(crate) fn run(
     history: Option<PathBuf>,
     interrupted: &AtomicBool,
 ) -> Status {
-    let session = Session { executor, interrupted, past: VecDeque::new() };
+    let mut session = Session { executor, interrupted, past: VecDeque::new() };
     match source {
         Source::Terminal => terminal::run(session, history.as_deref()),
         Source::Lines(mut reader, name) => script::run(session, &mut *reader, &name, keep_going),
+        Source::Command(command) => match session.command(&command) {
+            Step::Ran(Some(failure)) if failure != Status::Done => failure,
+            _ => session.executor.ended_by().map_or(Status::Done, |signal| Status::Program(128 | signal)),
+        },
     }
 }
 

@@ -3,19 +3,18 @@
 use std::io::{self, BufRead};
 
 use super::{MAX_LINE, Session, Step, not_utf8, too_long};
-use crate::encoding::{UTF16, is_utf16};
 use crate::repl::command::UsageError;
 use crate::status::Status;
 
 /// Runs the lines of `reader`, called `name` in messages, as [`super::run`] describes.
 pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str, keep_going: bool) -> Status {
-    let mut first_failure = None;
+    let (mut reader, mut first_failure) = (synod_base::text::stream(reader), None);
     for number in 1.. {
         if session.is_interrupted() {
             let ended = session.executor.ended_by().map(|signal| Status::Program(128 | signal));
             return first_failure.or(ended).unwrap_or(Status::Refused);
         }
-        let step = match next_line(reader, number) {
+        let step = match next_line(&mut reader) {
             Ok(Some(Ok(line))) => session.line(&line, Some((name, number))),
             Ok(Some(Err(error))) => session.usage(error, Some((name, number))),
             Ok(None) => break,
@@ -40,24 +39,12 @@ pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str
 }
 
 /// The next line without its line feed, or what is wrong with it; `None` at the end.
-fn next_line(reader: &mut dyn BufRead, number: usize) -> io::Result<Option<Result<String, UsageError>>> {
-    let bytes = match read_line(reader)? {
-        Raw::End => return Ok(None),
-        Raw::TooLong => return Ok(Some(Err(too_long()))),
-        Raw::Line(bytes) => bytes,
-    };
-    // No line of it would be understood.
-    if number == 1 && is_utf16(&bytes) {
-        return Err(io::Error::other(UTF16));
-    }
-    let Ok(line) = String::from_utf8(bytes) else {
-        return Ok(Some(Err(not_utf8())));
-    };
-    // Some editors put a byte order mark in front of a file; it is no part of the first command.
-    match line.strip_prefix('\u{feff}') {
-        Some(rest) if number == 1 => Ok(Some(Ok(rest.to_owned()))),
-        _ => Ok(Some(Ok(line))),
-    }
+fn next_line(reader: &mut dyn BufRead) -> io::Result<Option<Result<String, UsageError>>> {
+    Ok(match read_line(reader)? {
+        Raw::End => None,
+        Raw::TooLong => Some(Err(too_long())),
+        Raw::Line(bytes) => Some(String::from_utf8(bytes).map_err(|_| not_utf8())),
+    })
 }
 
 enum Raw {

@@ -115,13 +115,12 @@ fn broken_lines_are_usage_errors() {
 }
 
 #[test]
-fn a_script_in_utf16_is_told_once() {
+fn a_script_in_utf16_runs() {
     let text = "\u{feff}status\r\nstatus\r\n";
     let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    let told = format!("script:1: cannot read the script: {}", crate::encoding::UTF16);
     for script in [&little[..], &little[2..], &big, &big[2..]] {
-        check_keep_going(script, Status::Usage, &[&told]);
+        check_keep_going(script, Status::Done, &["status", "status"]);
     }
 }
 

@@ -3,7 +3,6 @@
 //! The process owns the [`Session`]. The page posts an [`Action`] to `/act` and renders the response. Like a node's
 //! HTTP server, this one rejects cross-origin posts and foreign host names.
 
-use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -106,7 +105,7 @@ fn fail(status: Status, why: &str) -> Status {
 fn begin(args: &ExploreArgs) -> Result<Explorer, String> {
     match (&args.file, args.museum) {
         (Some(file), _) => {
-            let text = fs::read_to_string(file).map_err(|why| why.to_string());
+            let text = synod_base::text::read(file).map_err(|why| why.to_string());
             text.and_then(|text| Explorer::of_file(&text)).map_err(|why| format!("{}: {why}", file.display()))
         }
         (None, Some(exhibit)) => Explorer::of_exhibit(exhibit),

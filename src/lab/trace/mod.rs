@@ -295,14 +295,14 @@ impl Trace {
         struct Version {
             synod_trace: u32,
         }
-        let mut lines = text.lines().enumerate();
+        let mut lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
         let wrong = |at: usize, error: &dyn fmt::Display| format!("line {} of the trace: {error}", at + 1);
-        let (_, first) = lines.next().ok_or("the trace is empty")?;
-        let version: Version = serde_json::from_str(first).map_err(|error| wrong(0, &error))?;
+        let (start, first) = lines.next().ok_or("the trace is empty")?;
+        let version: Version = serde_json::from_str(first).map_err(|error| wrong(start, &error))?;
         if version.synod_trace != VERSION {
             return Err(format!("unsupported trace version {}; expected {VERSION}", version.synod_trace));
         }
-        let header: Header = serde_json::from_str(first).map_err(|error| wrong(0, &error))?;
+        let header: Header = serde_json::from_str(first).map_err(|error| wrong(start, &error))?;
         let nodes = header.nodes.len();
         let event = |(at, line): (usize, &str)| {
             let event: Event = serde_json::from_str(line).map_err(|error| wrong(at, &error))?;

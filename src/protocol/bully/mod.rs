@@ -460,6 +460,11 @@ impl Bully {
 
     // Reachable nodes.
 
+    /// Whether a peer has sent a message recently.
+    pub(crate) fn is_heard(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.is_heard(self.now, self.options.silence_ticks))
+    }
+
     /// The peers that hear this node and that it hears.
     fn linked(&self) -> impl Iterator<Item = NodeId> + '_ {
         let silence = self.options.silence_ticks;

@@ -65,7 +65,7 @@ const ANY_ARRAY: Limit = elements(&[], &[], "an array", 100_000);
 
 /// All limits. The first row that matches applies.
 pub const LIMITS: &[Limit] = &[
-    bytes(&["kv."], &["key", "get", "put", "delete", "incr"], "a key", KEY_BYTES),
+    bytes(&["kv."], &["key", "get", "put", "delete", "delete_prefix", "incr"], "a key", KEY_BYTES),
     bytes(&["service."], &["name", "id"], "a key component", KEY_BYTES),
     bytes(&["dht.", "flood.", "index."], &["key"], "a key", overlay::Key::MAX_BYTES).with_fault(KEY_TOO_LONG),
     bytes(&["register."], &["name"], "a register name", register::MAX_NAME_BYTES),

@@ -349,6 +349,11 @@ impl Paxos {
 
     // Recovery: see [`super::recovery`].
 
+    /// Whether this node may have lost promises or acceptances.
+    pub(super) const fn is_recovering(&self) -> bool {
+        self.recovering
+    }
+
     /// Sets whether this node may have forgotten promises and acceptances.
     pub(super) fn set_recovering(&mut self, recovering: bool) {
         if recovering && !self.recovering {

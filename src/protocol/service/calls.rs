@@ -45,6 +45,9 @@ pub struct WriteOptions {
     /// Of a key: how long it lives.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
+    /// Whether an existing key keeps its TTL or session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_ttl: Option<bool>,
     /// How long to try.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
@@ -132,18 +135,25 @@ impl WriteOptions {
         action: impl FnOnce(Option<Fence<'a>>) -> Action<'a>,
     ) -> Result<Plan<Wrote>, Fault> {
         self.lasting()?;
-        self.guarded_for(node_info, caller, |fence, _| action(fence))
+        self.command(node_info, caller, action(self.fence()?), Reply::wrote)
     }
 
-    /// The same for a write that says how long its key lives.
-    pub(super) fn guarded_for<'a>(
-        &'a self,
-        node_info: &NodeInfo,
+    /// The action of a put with these options, if the key has this version or any.
+    pub(super) fn put<'a>(
+        &self,
+        key: &'a str,
+        value: &'a str,
+        version: Option<u64>,
+        fence: Option<Fence<'a>>,
         caller: &Caller<'a>,
-        action: impl FnOnce(Option<Fence<'a>>, Option<Lease<'a>>) -> Action<'a>,
-    ) -> Result<Plan<Wrote>, Fault> {
-        let (fence, lease) = (self.fence()?, lease(self.session, self.ttl_ms, caller)?);
-        self.command(node_info, caller, action(fence, lease), Reply::wrote)
+    ) -> Result<Action<'a>, Fault> {
+        match (lease(self.session, self.ttl_ms, caller)?, self.keep_ttl == Some(true), version) {
+            (Some(_), true, _) => Err(BAD_OPTION.fault("keep_ttl excludes session and ttl_ms; nothing was written")),
+            (Some(lease), false, _) => Ok(Action::KvPutFor { key, value, version, lease, fence }),
+            (None, true, _) => Ok(Action::KvUpdate { key, value, version, fence }),
+            (None, false, Some(version)) => Ok(Action::KvCas { key, version, value, fence }),
+            (None, false, None) => Ok(Action::KvPut { key, value, fence }),
+        }
     }
 
     /// The token that must still hold its lock.
@@ -154,10 +164,10 @@ impl WriteOptions {
 
     /// Ignored, these options would leave what its caller believes to end.
     pub(super) fn lasting(&self) -> Result<(), Fault> {
-        if self.session.is_some() || self.ttl_ms.is_some() {
+        if self.session.is_some() || self.ttl_ms.is_some() || self.keep_ttl.is_some() {
             return Err(BAD_OPTION.fault(
-                "the options session and ttl_ms apply to kv.put and kv.cas, and session also to lock.acquire; in \
-                 kv.txn, set them on a put; nothing was done",
+                "the options keep_ttl, session and ttl_ms apply to kv.put and kv.cas, and session also to \
+                 lock.acquire; in kv.txn, set them on a put; nothing was done",
             ));
         }
         Ok(())

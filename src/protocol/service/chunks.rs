@@ -88,7 +88,9 @@ pub fn read(
     if now == end { Ok(()) } else { Err(damaged("the last chunk does not match the expected length and hash")) }
 }
 
-fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -> io::Result<FilePosition> {
+/// Reads the chunk at a position into `rows`, and returns the position after it.
+#[doc(hidden)]
+pub fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -> io::Result<FilePosition> {
     let (mut length, mut hash) = ([0; 4], [0; 8]);
     from.read_exact(&mut length)?;
     from.read_exact(&mut hash)?;

@@ -33,7 +33,9 @@ use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 7;
+pub const VERSION: u8 = 8;
+/// The version that adds deletes by prefix, and puts that keep a key's lifetime.
+pub(super) const V8: u8 = 8;
 /// The version in which clusters have an ID, acceptors follow the members, and the limit on instances can be set.
 #[doc(hidden)]
 pub const V7: u8 = 7;
@@ -371,6 +373,34 @@ pub enum Action<'a> {
         /// Those of the key history, if they change.
         history: Option<HistoryChange>,
     },
+    /// Deletes all keys with a prefix, or none if there are more than [`Limits::PAGE`].
+    KvDeletePrefix {
+        /// The prefix; not empty.
+        prefix: &'a str,
+        /// The token that must still hold its lock.
+        fence: Option<Fence<'a>>,
+    },
+    /// Sets an existing key, and keeps its TTL or session.
+    KvUpdate {
+        /// The key.
+        key: &'a str,
+        /// The value, as in a put.
+        value: &'a str,
+        /// The expected version, as in a compare-and-set; `None` for any.
+        version: Option<u64>,
+        /// The token that must still hold its lock.
+        fence: Option<Fence<'a>>,
+    },
+    /// Like [`Action::TxnFor`], with the operations of version 8.
+    TxnV8 {
+        /// The encoded [`Txn`](super::txn::Txn).
+        #[serde(borrow, with = "serde_bytes")]
+        body: &'a [u8],
+        /// The session that its puts name, if any.
+        session: Option<SessionKey<'a>>,
+        /// The token that must still hold its lock.
+        fence: Option<Fence<'a>>,
+    },
 }
 
 /// Why bytes are not a command of this version.
@@ -487,7 +517,7 @@ struct Parts<'a> {
 
 impl<'a> Action<'a> {
     /// The first version of the format that knows this action.
-    const fn version(&self) -> u8 {
+    pub(super) const fn version(&self) -> u8 {
         match self {
             Self::KvPut { .. }
             | Self::KvDelete { .. }
@@ -520,6 +550,7 @@ impl<'a> Action<'a> {
             Self::LockShare { .. } | Self::QueuePut { .. } | Self::QueueAck { .. } => 4,
             Self::TxnFor { .. } => 5,
             Self::Acceptors { .. } | Self::InstanceLimit { .. } => V7,
+            Self::KvDeletePrefix { .. } | Self::KvUpdate { .. } | Self::TxnV8 { .. } => V8,
         }
     }
 
@@ -527,12 +558,13 @@ impl<'a> Action<'a> {
         let (name, text, fence) = match *self {
             Self::KvPut { key, value, fence }
             | Self::KvCas { key, value, fence, .. }
+            | Self::KvUpdate { key, value, fence, .. }
             | Self::KvPutFor { key, value, fence, .. } => {
                 (Some((Resource::Key, key)), Some((Resource::Value, value)), fence)
             }
-            Self::KvDelete { key, fence } | Self::KvIncr { key, fence, .. } => {
-                (Some((Resource::Key, key)), None, fence)
-            }
+            Self::KvDelete { key, fence }
+            | Self::KvDeletePrefix { prefix: key, fence }
+            | Self::KvIncr { key, fence, .. } => (Some((Resource::Key, key)), None, fence),
             Self::BoardPost { text } | Self::BoardModify { text, .. } => (None, Some((Resource::Post, text)), None),
             Self::SessionOpen { name, .. } => (name.map(|name| (Resource::Session, name)), None, None),
             Self::BoardDelete { .. }
@@ -546,7 +578,7 @@ impl<'a> Action<'a> {
             | Self::Acceptors { .. }
             | Self::InstanceLimit { .. }
             | Self::SessionExpire { .. } => (None, None, None),
-            Self::Txn { fence, .. } | Self::TxnFor { fence, .. } => (None, None, fence),
+            Self::Txn { fence, .. } | Self::TxnFor { fence, .. } | Self::TxnV8 { fence, .. } => (None, None, fence),
             Self::FileCreate { name, fence } | Self::FileDelete { name, fence } => {
                 (Some((Resource::File, name)), None, fence)
             }
@@ -601,7 +633,9 @@ impl<'a> Action<'a> {
                 limits.check()?;
                 history.map_or(Ok(()), |history| history.check())
             }
-            Self::Txn { body, .. } | Self::TxnFor { body, .. } if body.len() > MAX_TXN_BYTES => {
+            Self::Txn { body, .. } | Self::TxnFor { body, .. } | Self::TxnV8 { body, .. }
+                if body.len() > MAX_TXN_BYTES =>
+            {
                 Err(Refusal::TooLarge { what: Resource::Txn, bytes: body.len() as u64, most: MAX_TXN_BYTES as u64 })
             }
             _ => Ok(()),
@@ -615,7 +649,7 @@ impl<'a> Action<'a> {
             Self::KvPutFor { lease: Lease::Session(session), .. }
             | Self::LockShare { lease: Lease::Session(session), .. }
             | Self::LockTakeFor { session, .. } => Some(session),
-            Self::TxnFor { session, .. } => session,
+            Self::TxnFor { session, .. } | Self::TxnV8 { session, .. } => session,
             _ => None,
         }
     }
@@ -628,7 +662,11 @@ impl<'a> Action<'a> {
     /// The approximate length of the texts, so that encoding allocates once.
     fn text_bytes(&self) -> usize {
         let Parts { name, owner, text, .. } = self.parts();
-        let body = if let Self::Txn { body, .. } | Self::TxnFor { body, .. } = self { body.len() } else { 0 };
+        let body = if let Self::Txn { body, .. } | Self::TxnFor { body, .. } | Self::TxnV8 { body, .. } = self {
+            body.len()
+        } else {
+            0
+        };
         body + [name, text].into_iter().flatten().map(|(_, text)| text.len()).sum::<usize>() + owner.map_or(0, str::len)
     }
 }

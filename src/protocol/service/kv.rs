@@ -214,6 +214,24 @@ impl Kv {
         Ok(Reply::Put { at, version })
     }
 
+    /// Like [`Kv::put`], but the key keeps its lifetime.
+    pub(super) fn update(
+        &mut self,
+        at: Position,
+        key: &str,
+        value: &str,
+        wanted: Option<u64>,
+        limits: &Limits,
+        notices: &mut Vec<Notice>,
+    ) -> Result<Reply, Refusal> {
+        let life = self.lifetimes.get(key);
+        let reply = self.put(at, key, value, wanted, limits, notices)?;
+        if life.is_some() {
+            self.lifetimes.set(&Arc::from(key), life);
+        }
+        Ok(reply)
+    }
+
     /// Adds to an integer.
     pub(super) fn incr(
         &mut self,
@@ -229,12 +247,7 @@ impl Kv {
         });
         let sum =
             held.and_then(|held| held.checked_add(by)).ok_or_else(|| Refusal::NoSum { key: Arc::from(key), by })?;
-        let (text, life) = (integer(sum), self.lifetimes.get(key));
-        let reply = self.put(at, key, text.as_str(), None, limits, notices)?;
-        if life.is_some() {
-            self.lifetimes.set(&Arc::from(key), life);
-        }
-        Ok(match reply {
+        Ok(match self.update(at, key, integer(sum).as_str(), None, limits, notices)? {
             Reply::Put { at, version } => Reply::Counted { at, version, value: sum },
             other => other,
         })
@@ -253,6 +266,23 @@ impl Kv {
         }
         notices.push(Notice::Kv { key });
         Reply::Deleted { at, version: Some(version) }
+    }
+
+    /// Deletes the keys with a prefix. Their number is limited, because a watcher gets all in one response.
+    pub(super) fn delete_prefix(
+        &mut self,
+        at: Position,
+        prefix: &str,
+        limits: &Limits,
+        notices: &mut Vec<Notice>,
+    ) -> Result<Reply, Refusal> {
+        let keys = self.entries.rows_from(Bound::Included(prefix)).map(|row| row.key());
+        let keys: Vec<_> = keys.take_while(|key| key.starts_with(prefix)).take(Limits::PAGE + 1).collect();
+        if keys.len() > Limits::PAGE {
+            return Err(Refusal::TooManyDeletes);
+        }
+        keys.iter().for_each(|key| _ = self.delete(at, key, limits, notices));
+        Ok(Reply::DeletedPrefix { at, count: keys.len() as u64 })
     }
 
     /// Like [`Kv::put`], for a key that lives only so long.

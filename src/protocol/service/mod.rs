@@ -289,6 +289,9 @@ impl Services {
             Action::KvCas { key, version, value, .. } => kv.put(at, key, value, Some(version), limits, notices),
             Action::KvIncr { key, by, .. } => kv.incr(at, key, by, limits, notices),
             Action::KvDelete { key, .. } => Ok(kv.delete(at, key, limits, notices)),
+            Action::KvDeletePrefix { prefix, .. } => kv.delete_prefix(at, prefix, limits, notices),
+            Action::KvUpdate { key, .. } if kv.version(key).is_none() => Err(Refusal::NoKeyToUpdate),
+            Action::KvUpdate { key, value, version, .. } => kv.update(at, key, value, version, limits, notices),
             Action::KvLimit { change } => Ok(kv.limit(at, &change)),
             Action::KvHistory { limits, history } => kv.keep(at, &limits, &history),
             Action::BoardPost { text } => board.post(at, author, text, limits, notices),
@@ -343,7 +346,9 @@ impl Services {
                 ids.as_chunks().0.iter().for_each(|id| later.sessions.renewed(u64::from_le_bytes(*id), at));
                 Ok(Reply::Ticked)
             }
-            Action::Txn { body, .. } | Action::TxnFor { body, .. } => self.transact(command, body, settled, notices),
+            Action::Txn { body, .. } | Action::TxnFor { body, .. } | Action::TxnV8 { body, .. } => {
+                self.transact(command, body, settled, notices)
+            }
             Action::Expire => Ok(Reply::Ticked),
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
             Action::Learner { node, address } => later.learners.set(at, node, address),

@@ -107,6 +107,13 @@ pub enum Reply {
         /// Its state; `None` if it does not exist.
         entry: Option<KvEntry>,
     },
+    /// The keys with a prefix were deleted.
+    DeletedPrefix {
+        /// By this entry.
+        at: Position,
+        /// The number of keys.
+        count: u64,
+    },
 }
 
 /// The result of a write: only what applies is there.
@@ -122,6 +129,8 @@ pub struct Wrote {
     pub value: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub released: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted: Option<u64>,
     #[serde(deserialize_with = "any_u64")]
     pub epoch: u64,
     #[serde(deserialize_with = "any_u64")]
@@ -248,6 +257,7 @@ impl Reply {
                 Wrote { version: Some(version), value: Some(integer(value)), ..wrote(at) }
             }
             Self::Deleted { at, version } => Wrote { version, ..wrote(at) },
+            Self::DeletedPrefix { at, count } => Wrote { deleted: Some(count), ..wrote(at) },
             Self::Board { at, id } => Wrote { id: Some(id), ..wrote(at) },
             Self::Opened { at } => Wrote { id: Some(at.counter), ..wrote(at) },
             Self::File { at, change } => Wrote { message: Some(change.to_string()), ..wrote(at) },

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Services;
 use super::chunks::encode;
-use super::command::{Action, Command, Fence, Lease, SessionKey};
+use super::command::{Action, Command, Fence, SessionKey, V8};
 use super::limits::Limits;
 use super::locks::Settled;
 use super::reply::{Notice, Refusal, Reply, Resource};
@@ -100,26 +100,30 @@ impl<'a> Txn<'a> {
         body
     }
 
-    /// The action for the encoded transaction. Earlier programs know it unless a put says how long its key lives.
+    /// The oldest action that can carry the encoded transaction, so that it waits for no upgrade that it does not need.
     #[must_use]
     pub fn action(&self, body: &'a [u8], fence: Option<Fence<'a>>) -> Action<'a> {
-        match self.leases().next() {
-            Some(_) => Action::TxnFor { body, session: self.sessions().next(), fence },
-            None => Action::Txn { body, fence },
+        let session = self.sessions().next();
+        if self.writes().any(|write| write.version() == V8) {
+            Action::TxnV8 { body, session, fence }
+        } else if self.writes().any(|write| matches!(write, Action::KvPutFor { .. })) {
+            Action::TxnFor { body, session, fence }
+        } else {
+            Action::Txn { body, fence }
         }
     }
 
-    /// The leases of the puts in both lists.
-    fn leases(&self) -> impl Iterator<Item = Lease<'a>> {
+    /// The writes in both lists.
+    fn writes(&self) -> impl Iterator<Item = &Action<'a>> {
         self.then.iter().chain(&self.otherwise).filter_map(|operation| match operation {
-            Operation::Write(Action::KvPutFor { lease, .. }) => Some(*lease),
-            _ => None,
+            Operation::Write(action) => Some(action),
+            Operation::Get { .. } => None,
         })
     }
 
-    /// The sessions among the leases.
+    /// The sessions that they name.
     fn sessions(&self) -> impl Iterator<Item = SessionKey<'a>> {
-        self.leases().filter_map(|lease| if let Lease::Session(session) = lease { Some(session) } else { None })
+        self.writes().filter_map(Action::session)
     }
 
     #[doc(hidden)]
@@ -185,13 +189,17 @@ impl<'a> Operation<'a> {
                 | Action::FileAppend { fence: None, .. }
                 | Action::BoardPost { .. }),
             ) => action.check(limits),
-            // Only in `TxnFor`: earlier programs apply a `Txn`, too, and refuse this put in it.
+            // Not in `Txn`: earlier programs apply a `Txn`, too, and refuse this put in it.
             Self::Write(action @ Action::KvPutFor { version: None, fence: None, .. })
-                if matches!(whole, Action::TxnFor { .. })
+                if matches!(whole, Action::TxnFor { .. } | Action::TxnV8 { .. })
                     && action.session().is_none_or(|named| Some(named) == whole.session()) =>
             {
                 action.check(limits)
             }
+            Self::Write(
+                action @ (Action::KvDeletePrefix { fence: None, .. }
+                | Action::KvUpdate { version: None, fence: None, .. }),
+            ) if matches!(whole, Action::TxnV8 { .. }) => action.check(limits),
             Self::Write(_) => Err(Refusal::Malformed),
         }
     }
@@ -219,12 +227,18 @@ impl Services {
             let state = &self.state;
             (state.kv.clone(), state.board.clone(), state.files.clone(), notices.len())
         });
-        let (mut results, mut read) = (Vec::with_capacity(operations.len()), 0);
+        let (mut results, mut read, mut deleted) = (Vec::with_capacity(operations.len()), 0, 0);
         for operation in operations {
-            let result = match operation {
+            let mut result = match operation {
                 Operation::Get { key } => self.read_within(key, &mut read),
                 Operation::Write(action) => self.act_checked(&Command { action, ..*command }, settled, notices),
             };
+            if let Ok(Reply::DeletedPrefix { count, .. }) = result {
+                deleted += count;
+                if deleted > Limits::PAGE as u64 {
+                    result = Err(Refusal::TooManyDeletes);
+                }
+            }
             match result {
                 Ok(reply) => results.push(reply),
                 Err(refusal) => {

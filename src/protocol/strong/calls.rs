@@ -38,6 +38,8 @@ pub(super) struct Call {
     exposed_before: bool,
     /// The epoch of the leader that last returned it.
     refused: Option<Ballot>,
+    /// When this node noticed that the leader that has the call was replaced.
+    orphaned_ticks: Option<u64>,
     stage: CallStage,
 }
 
@@ -57,7 +59,7 @@ impl Call {
 
     fn hand_to(&mut self, epoch: Ballot) {
         self.exposed_before |= self.exposed && !mutant!(ExposureForgotten);
-        (self.exposed, self.stage) = (true, CallStage::With(epoch));
+        (self.exposed, self.orphaned_ticks, self.stage) = (true, None, CallStage::With(epoch));
     }
 
     /// The last leader has no entry for the call, and will not have one. Earlier leaders still may.
@@ -99,6 +101,10 @@ pub(super) enum Origin {
 /// After how many ticks without an answer a read is repeated.
 const ASK_AGAIN_TICKS: u64 = 40;
 
+/// How long a call without a request ID waits for a former leader that is still running. That leader responds or returns
+/// the call, but its message may arrive after the news of its successor.
+const FORMER_LEADER_TICKS: u64 = 200;
+
 impl Strong {
     /// Handles a client's command; `keyed` if it has a request id. The answer is [`Done::Applied`].
     pub fn command(&mut self, request: RequestId, command: Vec<u8>, keyed: bool, deadline_ticks: u64, out: &mut Out) {
@@ -116,7 +122,7 @@ impl Strong {
         let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
         let (exposed, exposed_before) = (false, false);
         let (refused, stage) = (None, CallStage::Waiting);
-        let call = Call { order, deadline_ticks, keyed, exposed, exposed_before, refused, stage };
+        let call = Call { order, deadline_ticks, keyed, exposed, exposed_before, refused, orphaned_ticks: None, stage };
         self.calls.insert(request, call);
         self.submit(request, out);
     }
@@ -409,6 +415,15 @@ impl Strong {
         }
     }
 
+    /// An entry of this round is committed. Epochs never decrease along the log, so the pending entries of earlier rounds
+    /// will never be chosen.
+    pub(super) fn drop_slots_before_round(&mut self, round: u64, out: &mut Out) {
+        let gone: Vec<_> = self.slots.extract_if(.., |_, (epoch, _)| epoch.round < round).collect();
+        for (_, (epoch, origin)) in gone {
+            self.give_back(origin, Some(epoch), out);
+        }
+    }
+
     /// These slots were applied as part of a snapshot, which does not contain their answers.
     pub(super) fn drop_slots_through(&mut self, applied: u64, out: &mut Out) {
         let later = self.slots.split_off(&(applied + 1));
@@ -427,12 +442,17 @@ impl Strong {
         let Some(leader) = leader else { return };
         let mut unknown = Vec::new();
         let mut again = Vec::new();
-        for (&request, call) in &self.calls {
+        for (&request, call) in &mut self.calls {
             match call.stage {
                 CallStage::Waiting => again.push(request),
                 CallStage::With(epoch) if epoch == leader || epoch.node == self.id => {}
                 CallStage::With(_) if call.keyed || mutant!(ForwardsTwice) => again.push(request),
-                CallStage::With(_) => unknown.push(request),
+                CallStage::With(epoch) => {
+                    let waited = self.now_ticks - *call.orphaned_ticks.get_or_insert(self.now_ticks);
+                    if waited >= FORMER_LEADER_TICKS || !self.bully.is_heard(epoch.node) {
+                        unknown.push(request);
+                    }
+                }
             }
         }
         for request in unknown {

@@ -39,10 +39,12 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::Effect;
+    use crate::ask::Done;
     use crate::log::state::DurableState;
     use crate::quorum::Members;
+    use crate::service::command::{Action, Command};
     use crate::strong::{Options, Strong};
-    use crate::types::Ballot;
+    use crate::types::{Ballot, RequestId};
 
     /// Three nodes on a network that loses nothing and takes no time.
     #[derive(Clone)]
@@ -53,6 +55,9 @@ pub(crate) mod tests {
         /// The node that stalls when it begins to lead, as on a slow disk: it gets no ticks, and what it sends waits here.
         slow: Option<usize>,
         waiting: Sent,
+        /// Whether forwarded calls wait there too.
+        delays_calls: bool,
+        results: Vec<Done>,
     }
 
     /// Messages, each with its sender and its receiver.
@@ -69,8 +74,14 @@ pub(crate) mod tests {
                 let durable = DurableState { proven: true, ..DurableState::default() };
                 Strong::new(id(at), members.clone(), Options::default(), durable, Pcg64Mcg::seed_from_u64(seed))
             };
-            let mut three =
-                Self { nodes: (0..3).map(start).collect(), named: [None; 3], slow: None, waiting: Sent::new() };
+            let mut three = Self {
+                nodes: (0..3).map(start).collect(),
+                named: [None; 3],
+                slow: None,
+                waiting: Sent::new(),
+                delays_calls: false,
+                results: Vec::new(),
+            };
             three.pass(3 * ASK_TICKS);
             three
         }
@@ -84,6 +95,10 @@ pub(crate) mod tests {
 
         fn deliver(&mut self, mut sent: Sent) {
             while let Some((from, to, message)) = sent.pop_front() {
+                if self.delays_calls && matches!(message, crate::Message::Strong(Message::Forward { .. })) {
+                    self.waiting.push_back((from, to, message));
+                    continue;
+                }
                 let at = (0..3).find(|at| id(*at) == to).unwrap();
                 self.batch(at, |strong, out| strong.on_message(from, message, out), &mut sent);
             }
@@ -95,8 +110,10 @@ pub(crate) mod tests {
             strong.flush(&mut out);
             let sent = if self.slow == Some(at) && strong.log.leads().is_some() { &mut self.waiting } else { sent };
             for effect in out.drain() {
-                if let Effect::Send { to, message } = effect {
-                    sent.push_back((id(at), to, message));
+                match effect {
+                    Effect::Send { to, message } => sent.push_back((id(at), to, message)),
+                    Effect::Notify(crate::Event::Done { done, .. }) => self.results.push(done),
+                    _ => {}
                 }
             }
             if let Some((_, epoch)) = strong.leader() {
@@ -111,7 +128,7 @@ pub(crate) mod tests {
 
         /// The slow node goes on.
         fn release(&mut self) {
-            self.slow = None;
+            (self.slow, self.delays_calls) = (None, false);
             let waiting = std::mem::take(&mut self.waiting);
             self.deliver(waiting);
         }
@@ -158,6 +175,21 @@ pub(crate) mod tests {
             three.pass(2 * ASK_TICKS);
             assert_eq!(three.epoch(), Ballot { round: before.round + 1, node: id(0) }, "seed {seed}");
         }
+    }
+
+    #[test]
+    fn a_write_that_is_on_its_way_to_the_former_leader_succeeds() {
+        let mut three = Three { delays_calls: true, ..Three::led(1) };
+        let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
+        let command = Command { request: None, time_ms: 0, author: 2, action }.encode();
+        three.step(1, |strong, out| strong.command(RequestId(1), command, false, 500, out));
+        three.step(0, |strong, out| strong.transfer(id(0), 500, out));
+        three.pass(5);
+        assert_eq!((three.epoch().node, three.waiting.len()), (id(0), 1));
+        three.release();
+        three.pass(5);
+        assert!(matches!(three.results[..], [Done::Applied { result: Ok(_), .. }]), "{:?}", three.results);
+        assert_eq!(three.nodes[0].services.kv_get("k").unwrap().version, 1);
     }
 
     #[test]

@@ -497,6 +497,9 @@ impl Strong {
             } else {
                 bytes
             };
+            if epoch.round > self.services.applied().epoch && !mutant!(AnswersByAnyEntry) {
+                self.drop_slots_before_round(epoch.round, out);
+            }
             let before = self.changes.len();
             let reply = self.services.apply(at, bytes, &mut self.changes);
             if let made @ BULK.. = self.changes.len() - before {

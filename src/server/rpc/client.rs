@@ -1,7 +1,6 @@
 //! An XML-RPC client for a node, used by the shell, the tests, the benchmarks, and peer connections over TLS.
 
 use std::fmt;
-use std::fs;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -14,6 +13,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use synod_base::text;
 use synod_protocol::faults::OTHER_CLUSTER;
 use synod_xmlrpc::{EncodeError, Fault, Limits, from_response, to_call};
 use ureq::config::Config;
@@ -39,7 +39,7 @@ const MAX_IDLE: Duration = Duration::from_secs(30);
 const RPC2: &str = "/RPC2";
 /// How the address of a Unix socket begins; its path follows.
 pub const UNIX: &str = "unix:";
-/// How long the address of a host name is cached.
+/// How long the address of a host name is cached, unless a call fails.
 const RESOLVE_AGAIN: Duration = Duration::from_secs(30);
 
 /// A client of one node. Threads may share it; each uses its own connection.
@@ -47,6 +47,7 @@ const RESOLVE_AGAIN: Duration = Duration::from_secs(30);
 pub struct Client {
     agent: Agent,
     url: String,
+    resolver: KnownAddress,
     authorization: Option<String>,
     traffic: Arc<Traffic>,
     /// The node's address and the cluster that it must belong to; `None` for a client that calls any cluster.
@@ -100,11 +101,18 @@ impl Authorities {
         let (certificates, _) = read_certificates(path)?;
         Ok(Self(RootCerts::new_with_certs(&certificates)))
     }
+
+    /// The certificates, in DER.
+    #[must_use]
+    pub fn certificates(&self) -> Vec<&[u8]> {
+        let RootCerts::Specific(certificates) = &self.0 else { return Vec::new() };
+        certificates.iter().map(Certificate::der).collect()
+    }
 }
 
 /// The certificates in a PEM file, at least one, and its text.
 fn read_certificates(path: &Path) -> io::Result<(Vec<Certificate<'static>>, Vec<u8>)> {
-    let pem = fs::read(path)?;
+    let pem = text::read_lossy(path)?.into_bytes();
     let mut certificates = Vec::new();
     for item in parse_pem(&pem) {
         if let PemItem::Certificate(certificate) = item.map_err(io::Error::other)? {
@@ -141,7 +149,7 @@ impl Identity {
             Err(_) => {
                 let beside = path.with_extension("key");
                 let wrong = |error: String| io::Error::other(format!("its key {}: {error}", beside.display()));
-                let pem = fs::read(&beside).map_err(|error| wrong(error.to_string()))?;
+                let pem = text::read_lossy(&beside).map_err(|error| wrong(error.to_string()))?.into_bytes();
                 (PrivateKey::from_pem(&pem).map_err(|error| wrong(error.to_string()))?, pem)
             }
         };
@@ -218,7 +226,7 @@ impl Client {
             .max_idle_connections(64)
             .max_idle_connections_per_host(64)
             .max_idle_age(MAX_IDLE);
-        let address_known = KnownAddress::new(address);
+        let resolver = KnownAddress::new(address);
         let (agent, origin) = match (address.strip_prefix(UNIX), authorities) {
             (Some(path), _) => {
                 let connector = SocketConnector(PathBuf::from(path));
@@ -227,14 +235,14 @@ impl Client {
             (None, Some(Authorities(roots))) => {
                 let tls = TlsConfig::builder().root_certs(roots).client_cert(identity.map(|Identity(own)| own)).build();
                 let agent =
-                    Agent::with_parts(config.tls_config(tls).build(), DefaultConnector::default(), address_known);
+                    Agent::with_parts(config.tls_config(tls).build(), DefaultConnector::default(), resolver.clone());
                 (agent, format!("https://{address}"))
             }
             (None, None) => {
-                (Agent::with_parts(config.build(), PlainConnector, address_known), format!("http://{address}"))
+                (Agent::with_parts(config.build(), PlainConnector, resolver.clone()), format!("http://{address}"))
             }
         };
-        Self { agent, url: format!("{origin}{RPC2}"), authorization, traffic: Arc::default(), expected: None }
+        Self { agent, url: format!("{origin}{RPC2}"), resolver, authorization, traffic: Arc::default(), expected: None }
     }
 
     /// Like [`Client::calling`], but a node executes the calls only if it belongs to this cluster.
@@ -335,7 +343,11 @@ impl Client {
                 self.traffic.received.fetch_add(answer.as_ref().map_or(0, Vec::len) as u64, Ordering::Relaxed);
                 self.traffic.round_trips.lock().observe(began.elapsed());
             }
-            Err(_) => _ = self.traffic.failures.fetch_add(1, Ordering::Relaxed),
+            Err(_) => {
+                self.traffic.failures.fetch_add(1, Ordering::Relaxed);
+                // The node may have moved to another address.
+                *self.resolver.found.lock() = None;
+            }
         }
         answer
     }
@@ -416,15 +428,18 @@ impl Resolver for NoAddress {
 }
 
 /// A resolver for the single host name of a client. ureq's own resolver would start a thread for every call.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct KnownAddress {
-    name: String,
-    found: Mutex<Option<(Vec<SocketAddr>, Instant)>>,
+    name: Arc<str>,
+    found: Arc<Mutex<Option<Resolved>>>,
 }
+
+/// The addresses of a name, and when they were looked up.
+type Resolved = (Vec<SocketAddr>, Instant);
 
 impl KnownAddress {
     fn new(name: &str) -> Self {
-        Self { name: name.to_owned(), found: Mutex::new(None) }
+        Self { name: name.into(), found: Arc::default() }
     }
 }
 
@@ -457,7 +472,7 @@ impl Resolver for KnownAddress {
 mod tests {
     use std::fs;
 
-    use super::Identity;
+    use super::{Client, Duration, Identity, Instant};
 
     /// A client with such an identity would panic at its first call.
     #[test]
@@ -474,5 +489,17 @@ mod tests {
         assert!(error.contains("-extfile") && error.contains("subjectAltName"), "{error}");
         let error = read("ecdsa.pem", "rsa.key").unwrap_err();
         assert!(error.contains("does not match the certificate"), "{error}");
+    }
+
+    #[test]
+    fn a_failed_call_resolves_the_name_again() {
+        let [old, new] = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let client = Client::new(&new.local_addr().unwrap().to_string(), Duration::from_millis(20));
+        *client.resolver.found.lock() = Some((vec![old.local_addr().unwrap()], Instant::now()));
+        for listener in [old, new] {
+            client.call::<_, bool>("status", &()).unwrap_err();
+            listener.set_nonblocking(true).unwrap();
+            listener.accept().expect("the call connects to this address");
+        }
     }
 }

@@ -29,6 +29,7 @@ use synod_protocol::service::txn::methods::TxnMethods;
 use synod_protocol::strong::methods::ClusterMethods;
 use synod_xmlrpc::{self as xmlrpc, DecodeError, Fault, I8, Limits};
 
+use super::backup::BackupMethods;
 use super::lab::LabMethods;
 use super::node::NodeMethods;
 use super::system::SystemMethods;
@@ -116,6 +117,7 @@ registry! {
     ProtocolMethods: true;
     // The node's own methods.
     NodeMethods: true;
+    BackupMethods: false;
     LabMethods: true;
     SystemMethods: false;
     IntrospectionMethods: false;

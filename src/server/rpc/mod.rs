@@ -3,6 +3,7 @@
 
 pub mod access;
 pub(crate) mod audit;
+pub(crate) mod backup;
 mod budget;
 pub mod client;
 pub mod cluster_id;

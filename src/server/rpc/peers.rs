@@ -135,6 +135,11 @@ impl Peers {
         self.own.read().clone()
     }
 
+    /// The credentials and TLS settings for calls to peers.
+    pub(crate) const fn calling(&self) -> &Calling {
+        &self.shared.calling
+    }
+
     /// The counters of the connections to each peer.
     pub(crate) fn traffic(&self) -> BTreeMap<NodeId, Arc<Traffic>> {
         self.connections.read().iter().map(|(&peer, connection)| (peer, connection.peer.traffic().clone())).collect()

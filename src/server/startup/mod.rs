@@ -141,7 +141,7 @@ impl Node {
         let (calling, local) = (settings.calling.clone(), settings.local.take());
         // Clients and members call a joining node by its listen name before it is a member.
         let known_hosts = settings.members.values().chain(&settings.listen).filter_map(|address| host_of(address));
-        let known_hosts = known_hosts.chain(settings.hosts.iter().cloned()).collect();
+        let (known_hosts, proxy_hosts) = (known_hosts.collect(), settings.hosts.clone());
         let platform = Platform {
             random: &mut || getrandom::u64().map_err(|error| io::Error::other(error.to_string())),
             store: &|store| Box::new(store),
@@ -166,6 +166,7 @@ impl Node {
         });
         let options = http::Options {
             allowed_hosts: known_hosts,
+            proxy_hosts,
             names: Some(names),
             // A page of another site whose name was rebound to loopback sends that name as its `Host`, and is refused.
             loopback_only: address.ip().is_loopback(),

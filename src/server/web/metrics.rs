@@ -45,7 +45,7 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
         keys(&mut out, log.kv);
     }
     disk(&mut out, handle, &snapshot);
-    network(&mut out, handle, snapshot.strong.as_ref());
+    network(&mut out, handle, &snapshot);
     access(&mut out, handle.access.counts());
     if let Some(certified) = &handle.tls {
         let help = "Seconds until the certificate of this node expires.";
@@ -98,10 +98,11 @@ fn disk(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     out.histogram("synod_disk_wal_fsync_duration_seconds", &[], &snapshot.counters.syncs);
 }
 
-fn network(out: &mut Exposition, handle: &Handle, log: Option<&StrongStatus>) {
-    let traffic = handle.peers.traffic();
+fn network(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
+    let (traffic, log) = (handle.peers.traffic(), snapshot.strong.as_ref());
     out.family("synod_network_active_peers", GAUGE, "Whether a peer is reachable in both directions.");
-    for peer in traffic.keys() {
+    // A connection may outlast the membership, and must not keep an alert firing.
+    for peer in traffic.keys().filter(|peer| snapshot.members.contains_key(peer)) {
         let hears = log.is_some_and(|log| log.hears.contains(peer));
         out.sample(
             "synod_network_active_peers",

@@ -316,7 +316,8 @@ impl Web {
             return json(200, &self.live_view.updates(caller, after, with_trace));
         }
         match self.live_view.stream(caller.clone(), after, with_trace) {
-            Some(events) => Reply::stream("text/event-stream", Box::new(events)),
+            // nginx would otherwise hold the events back until its buffer is full.
+            Some(events) => Reply::stream("text/event-stream", Box::new(events)).with_header("X-Accel-Buffering", "no"),
             None => Reply::text(503_u16, "Too many event streams are open on this node; poll instead.\n")
                 .with_header("Retry-After", "5"),
         }

@@ -2,12 +2,12 @@
 
 use serde_json::json;
 use synod::api::{DecisionOptions, DecisionRow, ListedDecisions};
-use synod::protocol::values::shown;
 
 use crate::repl::command::services::value_line;
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Lab, Port, Status, Typed, UsageError, and, one_line, word_of,
 };
+use crate::value::with_value;
 
 const KEYWORDS: [&str; 3] = ["after", "limit", "on"];
 
@@ -84,7 +84,9 @@ fn list(lab: &mut Lab, query: &Query) -> Ended {
             break (node, more);
         }
     };
-    let as_json = |row: &DecisionRow| json!({ "instance": row.instance.as_str(), "value": shown(&row.value), "ballot": row.ballot.to_string() });
+    let as_json = |row: &DecisionRow| {
+        with_value(json!({ "instance": row.instance.as_str(), "ballot": row.ballot.to_string() }), &row.value)
+    };
     lab.console.put_all(json!({ "node": node.number(), "more": more }));
     lab.console.put("entries", entries.iter().map(as_json).collect());
     let rows =

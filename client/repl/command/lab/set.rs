@@ -7,6 +7,7 @@ use synod::protocol::values::shown;
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, Typed, UsageError, Word,
 };
+use crate::value::with_value;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "set value <v> on <port>",
@@ -45,6 +46,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     if !words.takes("value") {
         return Err(words.error("expected 'value' or 'diagram' after 'set'"));
     }
+    words.skip_separator();
     let (value, on) = if words.words.at_quote() {
         let value = words.value("value")?;
         if !words.takes("on") {
@@ -63,7 +65,7 @@ fn bare_value(words: &mut Arguments<'_>) -> Result<(Literal, Port), UsageError> 
     let (before, port) = split_last_word(words.rest());
     let (value, on) = split_last_word(before);
     if on.eq_ignore_ascii_case("on") {
-        return Ok((words.unless_empty(value, "value")?, words.to_port(port, "port")?));
+        return Ok((words.bare_value(value, "value")?, words.to_port(port, "port")?));
     }
     Err(words.error(if port.eq_ignore_ascii_case("on") {
         "expected a port after 'on'"
@@ -123,10 +125,13 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
     let answer = lab.wait().call((*on, &lab.member(*on)?.client), "propose", &(&value,));
     let proposed: Proposed = answer.map_err(|error| Failed::of(*on, &error))?;
     let is_yours = proposed.outcome == Whose::Yours;
-    lab.console.put_all(json!({
-        "node": on.number(), "value": shown(&proposed.value), "outcome": if is_yours { "yours" } else { "another's" },
-        "ballot": proposed.ballot.to_string(), "attempts": proposed.attempts, "message": proposed.message,
-    }));
+    lab.console.put_all(with_value(
+        json!({
+            "node": on.number(), "outcome": if is_yours { "yours" } else { "another's" },
+            "ballot": proposed.ballot.to_string(), "attempts": proposed.attempts, "message": proposed.message,
+        }),
+        &proposed.value,
+    ));
     lab.console.say_good(format!("Node {on} responded: {}", proposed.message));
     if is_yours {
         return Ok(Status::Done);

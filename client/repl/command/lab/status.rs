@@ -11,6 +11,7 @@ use crate::console::Console;
 use crate::repl::command::services::leader::leadership_of;
 use crate::repl::command::{Command, Definition, Ended, Lab, Port, Status};
 use crate::tls::expiry;
+use crate::value::typed;
 
 /// What a node says of itself.
 type Answer = (Port, Result<NodeStatus, CallError>);
@@ -148,9 +149,11 @@ fn as_json(port: Port, row: Option<&InstanceRow>, status: &NodeStatus) -> Json {
         "promised_ballot": row.and_then(|row| row.promised_ballot).map(|ballot| ballot.to_string()),
         "accepted_ballot": row.and_then(|row| row.accepted_ballot).map(|ballot| ballot.to_string()),
         "accepted_value": row.and_then(|row| row.accepted_value.as_ref()).map(shown),
+        "typed_accepted_value": row.and_then(|row| row.accepted_value.as_ref()).map(typed),
         "decided": row.is_some_and(|row| row.decided),
         "ballot": row.and_then(|row| row.ballot).map(|ballot| ballot.to_string()),
         "value": row.and_then(|row| row.value.as_ref()).map(shown),
+        "typed_value": row.and_then(|row| row.value.as_ref()).map(typed),
         "log": status.log.as_ref().map(log_as_json),
     })
 }

@@ -71,7 +71,7 @@ fn leave(lab: &mut Lab, &on: &Option<Port>) -> Ended {
 }
 
 fn ring(lab: &mut Lab, &on: &Option<Port>) -> Ended {
-    let Answered { node, answer: ring } = lab.caller.once::<_, RingAnswer>(on, "dht.ring", &())?;
+    let Answered { node, answer: ring } = lab.ask_one::<_, RingAnswer>(on, "dht.ring", &())?;
     lab.console.put_all(json!({
         "node": node.number(), "state": ring.state, "keys": ring.keys, "points": ring.points,
     }));
@@ -93,7 +93,7 @@ fn listed(nodes: &[NodeId]) -> String {
 }
 
 fn fingers(lab: &mut Lab, &on: &Option<Port>) -> Ended {
-    let Answered { node, answer: rows } = lab.caller.once::<_, Vec<FingerRow>>(on, "dht.fingers", &())?;
+    let Answered { node, answer: rows } = lab.ask_one::<_, Vec<FingerRow>>(on, "dht.fingers", &())?;
     lab.console.put_all(json!({ "node": node.number(), "fingers": rows }));
     let cells = rows.iter().map(|row| {
         let plus = format!("2^{}", row.exponent);

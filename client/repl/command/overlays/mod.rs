@@ -14,6 +14,7 @@ use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, Typed, UsageError, Word, and,
     one_line, word_of,
 };
+use crate::value::with_value;
 
 /// What can be done with the keys of every overlay.
 const OF_KEYS: [&str; 3] = ["set", "get", "remove"];
@@ -85,9 +86,8 @@ fn get(lab: &mut Lab, key: &Key) -> Ended {
         let (key, overlay, route) = (one_line(&key.name), key.overlay, route(&got.hops));
         return Err(Failed::refused(format!("key '{key}' not found by {overlay}. {route}")));
     };
-    let value = shown(&value);
-    lab.console.put("value", json!(value));
-    lab.console.say(value);
+    lab.console.put_all(with_value(json!({}), &value));
+    lab.console.say(shown(&value));
     lab.console.say(route(&got.hops));
     Ok(Status::Done)
 }
@@ -107,7 +107,7 @@ fn call<P: Serialize>(
     params: &P,
     on: Option<Port>,
 ) -> Result<Answered<KeyAnswer>, Failed> {
-    let done: Answered<KeyAnswer> = lab.caller.once(on, &format!("{overlay}.{verb}"), params)?;
+    let done: Answered<KeyAnswer> = lab.ask_one(on, &format!("{overlay}.{verb}"), params)?;
     lab.console.put_all(json!({ "node": done.node.number(), "hops": done.answer.hops, "copies": done.answer.copies }));
     Ok(done)
 }

@@ -21,6 +21,7 @@ use crate::console::Console;
 use crate::repl::command::{
     Arguments, Command, Ended, Failed, Lab, Literal, Port, Status, Typed, UsageError, and, shown,
 };
+use crate::value::typed;
 
 /// The longest time between two steps.
 const MAX_PACE: Duration = Duration::from_secs(10);
@@ -55,9 +56,9 @@ fn parse(words: &mut Arguments<'_>, case: Case) -> Result<Command, UsageError> {
             playback.step = true;
         } else if words.takes("--quiz") {
             playback.quiz = true;
-        } else if words.takes("--pace") {
+        } else if words.option("--pace") {
             playback.pace = Some(Duration::from_millis(words.milliseconds("pace", MAX_PACE)?.into()));
-        } else if lacks_rounds && (words.takes("--rounds") || !word.raw.starts_with("--")) {
+        } else if lacks_rounds && (words.option("--rounds") || !word.raw.starts_with("--")) {
             length = Some(rounds(words)?);
         } else {
             break;
@@ -175,7 +176,7 @@ fn say_answers(console: &mut Console, played: &Played) {
         console.say_good(format!("Final response from Node {}: {message}", answer.node));
         responses.push(json!({
             "node": answer.node, "value": answer.value, "outcome": if answer.yours { "yours" } else { "another's" },
-            "ballot": answer.ballot, "message": message,
+            "typed_value": typed(&played.chosen), "ballot": answer.ballot, "message": message,
         }));
     }
     let undecided = played.trace.events.iter().take_while(|event| event.name.as_deref() != Some("Decided"));
@@ -183,6 +184,7 @@ fn say_answers(console: &mut Console, played: &Played) {
     let mut rounds: Vec<_> = refusals.map(|about| json!({ "refused": about.ballot, "by": about.promised })).collect();
     rounds.dedup();
     console.put_all(json!({ "rounds": rounds, "responses": responses, "value": played.value, "down": played.down }));
+    console.put("typed_value", typed(&played.chosen));
 }
 
 /// Reads the decided files of the nodes, if they are in a directory that this shell knows. Returns what was checked.

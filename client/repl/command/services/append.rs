@@ -13,7 +13,7 @@ Examples:
   append file.txt Lorem ipsum dolor sit amet
   append file.txt \"  with spaces around it  \"",
     parse: |words| {
-        let (name, line) = (words.text("file name")?, words.rest_of_line("line")?.into_text());
+        let (name, line) = (words.text("file name")?, words.rest_as_text("line")?);
         let spelling = format!("append {} {}", word_of(&name), word_of(&line));
         let append = Command::new(spelling, (name, line), |lab, (name, line)| {
             change_file(lab, "files.append", |options| (name, line, options))

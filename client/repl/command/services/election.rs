@@ -105,6 +105,7 @@ fn observe(lab: &mut Lab, (name, time): &(String, Duration)) -> Ended {
         // The first call says at once who leads.
         let (token, wait) = seen.last().map_or((None, Duration::ZERO), |last| (last.token, left.min(WAIT)));
         let params = (name, token.unwrap_or(0), wait.as_millis() as u64);
+        lab.caller.find_current_node()?;
         let answer: LeaderAnswer = lab.caller.ask("election.observe", &params)?.answer;
         if seen.is_empty() || answer.token != token {
             say_leader(lab, name, &answer);

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 use synod::api::{Consistency, Got, KeyOptions, ReadOptions, Revision};
-use synod::protocol::values::shown;
 
+use super::print_value;
 use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, one_line, word_of,
+    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, and, one_line, word_of,
 };
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -16,6 +16,7 @@ pub(crate) const COMMAND: Definition = Definition {
         ("get <key>", "show a key's value"),
         ("get <key> at <revision>", "show its value at a past revision"),
         ("get <key> within <s>", "allow a read up to s seconds stale"),
+        ("get --raw <key>", "write its exact bytes, without a newline"),
     ],
     help: "\
 Prints only the value, for use in scripts. Fails if the key does not exist.
@@ -33,8 +34,8 @@ Examples:
 };
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let (key, mut options) = (words.text("key")?, KeyOptions::default());
-    let mut spelling = format!("get {}", word_of(&key));
+    let (is_raw, key) = (words.takes("--raw"), words.text("key")?);
+    let (mut options, mut spelling) = (KeyOptions::default(), word_of(&key));
     if words.takes("at") {
         let counter = words.number("revision")?;
         options.at = Some(Revision::At(counter));
@@ -44,10 +45,11 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         (options.read, options.max_behind_ms) = (Some(Consistency::Local), u32::try_from(time.as_millis()).ok());
         spelling.push_str(&format!(" within {}", decimal_seconds(time)));
     }
-    Ok(Command::new(spelling, (key, options), get))
+    let is_raw = is_raw || words.takes("--raw");
+    Ok(Command::new(format!("get{} {spelling}", and(is_raw.then_some("--raw"))), (key, options, is_raw), get))
 }
 
-fn get(lab: &mut Lab, (key, wanted): &(String, KeyOptions)) -> Ended {
+fn get(lab: &mut Lab, (key, wanted, is_raw): &(String, KeyOptions, bool)) -> Ended {
     let params = |ReadOptions { deadline_ms, .. }| (key, KeyOptions { deadline_ms, ..wanted.clone() });
     let Answered { node, answer: got } = lab.caller.read::<_, Got>("kv.get", params)?;
     lab.console.put_all(json!({ "node": node.number(), "found": got.found }));
@@ -57,8 +59,7 @@ fn get(lab: &mut Lab, (key, wanted): &(String, KeyOptions)) -> Ended {
     let Some(value) = got.value else {
         return Err(Failed::refused(format!("key '{}' not found; 'list' shows all keys", one_line(key))));
     };
-    let value = shown(&value);
-    lab.console.put_all(json!({ "value": value, "version": got.version }));
-    lab.console.say(value);
+    lab.console.put("version", json!(got.version));
+    print_value(&mut lab.console, &value, *is_raw);
     Ok(Status::Done)
 }

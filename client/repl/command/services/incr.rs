@@ -8,6 +8,7 @@ use super::put_wrote;
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Kind, Lab, Status, UsageError, and, word_of,
 };
+use crate::value::with_value;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "incr <key> [by]",
@@ -35,7 +36,7 @@ fn incr(lab: &mut Lab, (key, by): &(String, i64)) -> Ended {
     let done: Answered<Wrote> = lab.caller.guarded("kv.incr", |options| (key, by, options))?;
     let sum = done.answer.value.as_ref().map(shown).unwrap_or_default();
     put_wrote(&mut lab.console, &done);
-    lab.console.put_all(json!({ "value": sum, "version": done.answer.version }));
+    lab.console.put_all(with_value(json!({ "version": done.answer.version }), &done.answer.value));
     lab.console.say(sum);
     Ok(Status::Done)
 }

@@ -2,12 +2,12 @@
 
 use serde_json::json;
 use synod::api::{KeyOptions, KeyRow, Listed, Revision};
-use synod::protocol::values::shown;
 
 use super::value_line;
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Kind, Lab, Status, UsageError, and, one_line, word_of,
 };
+use crate::value::with_value;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "list [prefix] [at <revision>] ...",
@@ -22,10 +22,12 @@ Lists all keys, or those with the prefix. These options can follow the prefix
   newest         sort by last write, newest first
   keys           omit the values
   count          print only the number of keys
+  --delimiter /  list one level: show a/b/c and a/b/d under a/ as a/b/
 
 Examples:
   list
   list limits/
+  list --delimiter /
   list \"\" at 17
   list \"\" from m until n newest",
     parse,
@@ -37,9 +39,17 @@ Examples:
 type Wanted = (String, KeyOptions);
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let prefix = words.optional_text("prefix")?.unwrap_or_default();
-    let (mut options, mut spelling) = (KeyOptions::default(), String::new());
+    let (mut prefix, mut options, mut spelling) = (None, KeyOptions::default(), String::new());
     while !words.is_at_end() {
+        if words.option("--delimiter") {
+            let delimiter = options.delimiter.insert(words.text("delimiter")?);
+            spelling.push_str(&format!(" --delimiter {}", word_of(delimiter)));
+            continue;
+        }
+        if prefix.is_none() {
+            prefix = Some(words.text("prefix")?);
+            continue;
+        }
         let keyword = words.keyword(&["at", "from", "until", "newest", "keys", "count"])?;
         let value = match keyword {
             "at" => {
@@ -64,6 +74,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         };
         spelling.push_str(&format!(" {keyword}{}", and(value)));
     }
+    let prefix = prefix.unwrap_or_default();
     let typed = Some(&prefix).filter(|prefix| !prefix.is_empty() || !spelling.is_empty()).map(|prefix| word_of(prefix));
     Ok(Command::new(format!("list{}{spelling}", and(typed)), (prefix, options), list))
 }
@@ -73,8 +84,9 @@ fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
     let first = wanted.at.or_else(|| wanted.newest.map(|_| Revision::Now));
     // A page has entries or keys.
     let (mut entries, mut keys, mut at): (Vec<KeyRow>, Vec<String>, _) = (Vec::new(), Vec::new(), first);
+    let mut prefixes: Vec<String> = Vec::new();
     loop {
-        let after = entries.last().map(|entry| &entry.key).or_else(|| keys.last()).cloned();
+        let after = entries.last().map(|entry| &entry.key).or_else(|| keys.last()).max(prefixes.last()).cloned();
         let page: Answered<Listed> = lab.caller.read("kv.list", |options| {
             (prefix, KeyOptions { deadline_ms: options.deadline_ms, after, at, ..wanted.clone() })
         })?;
@@ -86,6 +98,7 @@ fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
         at = page.answer.revision.map(Revision::At);
         entries.extend(page.answer.entries);
         keys.extend(page.answer.keys.into_iter().flatten());
+        prefixes.extend(page.answer.prefixes.into_iter().flatten());
         if !page.answer.more {
             break;
         }
@@ -94,14 +107,18 @@ fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
         "" => "There are no keys.".to_owned(),
         prefix => format!("There are no keys with the prefix '{}'.", one_line(prefix)),
     };
+    if wanted.delimiter.is_some() {
+        lab.console.put("prefixes", json!(prefixes));
+    }
     if wanted.keys.is_some() {
         lab.console.put("keys", json!(keys));
-        lab.console.table(["key"], &[], keys.iter().map(|key| [one_line(key)]), &none);
+        lab.console.table(["key"], &[], prefixes.iter().chain(&keys).map(|key| [one_line(key)]), &none);
         return Ok(Status::Done);
     }
-    let as_json = |entry: &KeyRow| json!({ "key": entry.key, "value": shown(&entry.value), "version": entry.version });
+    let as_json = |entry: &KeyRow| with_value(json!({ "key": entry.key, "version": entry.version }), &entry.value);
     lab.console.put("entries", entries.iter().map(as_json).collect());
     let rows = entries.iter().map(|entry| [one_line(&entry.key), value_line(&entry.value), entry.version.to_string()]);
-    lab.console.table(["key", "value", "version"], &[2], rows, &none);
+    let levels = prefixes.iter().map(|prefix| [one_line(prefix), String::new(), String::new()]);
+    lab.console.table(["key", "value", "version"], &[2], levels.chain(rows), &none);
     Ok(Status::Done)
 }

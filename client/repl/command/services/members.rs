@@ -7,7 +7,6 @@ use serde::Serialize;
 use serde_json::json;
 use synod::api::{AddOptions, MembersAnswer, Wrote};
 
-use crate::cluster::diagnosis::is_absent;
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and, word_of,
 };
@@ -136,27 +135,16 @@ fn remove(lab: &mut Lab, node: &Port) -> Ended {
 
 /// Asks the first node that can be reached. Never a second one after that: the change might have been made.
 fn change(lab: &mut Lab, method: &str, params: &impl Serialize) -> Ended {
-    let mut unreachable = None;
-    for port in lab.cluster.ports() {
-        let Some(member) = lab.cluster.member(port).filter(|member| !member.is_paused()) else { continue };
-        match lab.wait().call::<_, Wrote>((port, &member.client), method, params) {
-            Ok(wrote) => {
-                lab.console.put_all(json!({ "epoch": wrote.epoch, "counter": wrote.counter }));
-                if let Some(warning) = &wrote.warning {
-                    lab.console.put("warning", json!(warning));
-                }
-                // The message ends with the warning.
-                lab.console.say_good(wrote.message.unwrap_or_default());
-                lab.cluster.expect(wrote.counter);
-                wait_for_handoff(lab)?;
-                return Ok(Status::Done);
-            }
-            Err(error) if is_absent(&error) => _ = unreachable.get_or_insert((port, error)),
-            Err(error) => return Err(Failed::of(port, &error)),
-        }
+    let wrote: Wrote = lab.ask_one_with(|member| &member.client, None, method, params)?.answer;
+    lab.console.put_all(json!({ "epoch": wrote.epoch, "counter": wrote.counter }));
+    if let Some(warning) = &wrote.warning {
+        lab.console.put("warning", json!(warning));
     }
-    // If all stand still, there is no node to name.
-    unreachable.map_or(Ok(Status::Unavailable), |(port, error)| Err(Failed::of(port, &error)))
+    // The message ends with the warning.
+    lab.console.say_good(wrote.message.unwrap_or_default());
+    lab.cluster.expect(wrote.counter);
+    wait_for_handoff(lab)?;
+    Ok(Status::Done)
 }
 
 /// Follows the members until the acceptors have caught up with them: only then may a removed node be stopped.

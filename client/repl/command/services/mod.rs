@@ -42,36 +42,12 @@ use synod::protocol::types::Value;
 use synod::protocol::values::shown;
 
 use crate::console::Console;
-use crate::repl::command::{Answered, Arguments, Ended, Lab, Literal, Port, Status, UsageError, and, one_line};
+use crate::repl::command::{Answered, Ended, Lab, Literal, Port, Status, and, one_line};
+use crate::value::{to_bytes, with_value};
 
-/// `on <port>`, or nothing.
-fn on_node(words: &mut Arguments<'_>) -> Result<Option<Port>, UsageError> {
-    if words.is_at_end() {
-        return Ok(None);
-    }
-    words.keyword(&["on"])?;
-    words.port("port").map(Some)
-}
-
-/// The same, as it is written.
+/// ` on <port>`, or nothing.
 fn on(port: Option<Port>) -> String {
     and(port.map(|port| format!("on {port}")))
-}
-
-/// Everything up to the end of the line as typed, but for `on <port>` there, or one quoted text before that.
-fn rest_and_node(words: &mut Arguments<'_>, what: &str) -> Result<(Literal, Option<Port>), UsageError> {
-    if words.words.at_quote() {
-        return Ok((words.value(what)?, on_node(words)?));
-    }
-    let rest = words.rest();
-    let node = || {
-        let (before, port) = rest.rsplit_once(char::is_whitespace)?;
-        let (text, on) = before.trim_end().rsplit_once(char::is_whitespace)?;
-        let port = Port::new(port.parse().ok().filter(|_| port.bytes().all(|byte| byte.is_ascii_digit()))?)?;
-        on.eq_ignore_ascii_case("on").then_some((text.trim(), port))
-    };
-    let (text, on) = node().map_or((rest, None), |(text, port)| (text, Some(port)));
-    Ok((words.unless_empty(text, what)?, on))
 }
 
 /// All that a method lists page by page: each page begins behind the last row of the one before.
@@ -110,22 +86,17 @@ fn change_file<P: Serialize>(lab: &mut Lab, method: &str, params: impl FnOnce(Wr
     Ok(Status::Done)
 }
 
-/// Sets a key, if it has this version or whatever it has.
-fn put_key(lab: &mut Lab, key: &str, version: Option<u64>, value: &Literal) -> Ended {
-    let value = value.encoded()?;
-    let done: Answered<Wrote> = match version {
-        None => lab.caller.guarded("kv.put", |options| (key, &value, options))?,
-        Some(version) => lab.caller.guarded("kv.cas", |options| (key, version, &value, options))?,
-    };
-    wrote_key(lab, key, &value, &done);
-    Ok(Status::Done)
+/// Prints a value as a line, or as its exact bytes.
+fn print_value(console: &mut Console, value: &Value, is_raw: bool) {
+    console.put_all(with_value(json!({}), value));
+    if is_raw && !console.is_json() { console.write_bytes(&to_bytes(value)) } else { console.say(shown(value)) }
 }
 
 /// Says that a key has a value.
-fn wrote_key(lab: &mut Lab, key: &str, value: &Value, done: &Answered<Wrote>) {
+fn wrote_key(lab: &mut Lab, key: &str, value: &Literal, done: &Answered<Wrote>) {
     let version = done.answer.version.unwrap_or(0);
     put_wrote(&mut lab.console, done);
     lab.console.put("version", json!(version));
-    let (key, value, position) = (one_line(key), value_line(value), log_position(&done.answer));
-    lab.console.say_good(format!("Key '{key}' is '{value}' (version {version}; {position})."));
+    let (key, value, position) = (one_line(key), value.summary(), log_position(&done.answer));
+    lab.console.say_good(format!("Key '{key}' is {value} (version {version}; {position})."));
 }

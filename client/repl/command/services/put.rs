@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use synod::api::{WriteOptions, Wrote};
+use synod::protocol::service::limits::Limits;
 
-use super::{put_key, wrote_key};
+use super::wrote_key;
 use crate::repl::command::values::decimal_seconds;
-use crate::repl::command::words::quote;
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Literal, Status, UsageError, Word, word_of,
+    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Literal, Status, UsageError, Word, and, word_of,
 };
 
 const TTL: &str = "--ttl";
@@ -19,17 +19,20 @@ pub(crate) const COMMAND: Definition = Definition {
     forms: &[
         ("put <key> <v>", "set a key to a value"),
         ("put --ttl <s> <key> <v>", "set a key that expires after s seconds"),
+        ("put --keep-ttl <key> <v>", "update a key, keeping its TTL or session"),
+        ("put <key> --from <file>", "store the bytes of a file; - is stdin"),
     ],
     help: "\
 The value is the rest of the line as typed, or one quoted string. As with 'set
 value', an integer is stored as an integer. Each write gives the key a new
-version.
+version. A TTL is from 0.001 seconds to ten years. Options go before the value.
 
 Examples:
   put color blue
   put limits/users 40
-  put --ttl 60 otp/ann 1234",
-    parse: |words| parse(words).map(Command::beginning_a_run),
+  put --ttl 60 otp/ann 1234
+  put --keep-ttl otp/ann 5678",
+    parse: |words| parse(words, false),
     complete: |typed| typed.known_and_more(if has_ttl(typed.words) { 3 } else { 1 }, Kind::Key),
     missing: |definition, words| match has_ttl(words) {
         true => definition.missing_after_verb(words, &[(TTL, "<s> <key> <v>")]),
@@ -42,24 +45,53 @@ fn has_ttl(words: &[Word<'_>]) -> bool {
     words.get(1).is_some_and(|word| word.is(TTL))
 }
 
-fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let ttl = if words.takes(TTL) { Some(words.seconds()?) } else { None };
-    let (key, value) = (words.text("key")?, words.rest_of_line("value")?);
-    let typed = if key.eq_ignore_ascii_case(TTL) { quote(&key) } else { word_of(&key) };
-    Ok(match ttl {
-        None => Command::new(format!("put {typed} {value}"), (key, value), |lab, (key, value)| {
-            put_key(lab, key, None, value)
-        }),
-        Some(ttl) => {
-            Command::new(format!("put {TTL} {} {typed} {value}", decimal_seconds(ttl)), (key, value, ttl), put_for)
-        }
-    })
+/// The arguments of `put` and `cas`.
+#[derive(Debug)]
+struct Put {
+    key: String,
+    /// The version that `cas` expects.
+    version: Option<u64>,
+    value: Literal,
+    lifetime: Option<Lifetime>,
 }
 
-fn put_for(lab: &mut Lab, (key, value, ttl): &(String, Literal, Duration)) -> Ended {
-    let value = value.encoded()?;
-    let timed = |options| WriteOptions { ttl_ms: Some(ttl.as_millis() as u64), ..options };
-    let done: Answered<Wrote> = lab.caller.guarded("kv.put", |options| (key, &value, timed(options)))?;
-    wrote_key(lab, key, &value, &done);
+#[derive(Debug, Clone, Copy)]
+enum Lifetime {
+    Ttl(Duration),
+    Keep,
+}
+
+pub(super) fn parse(words: &mut Arguments<'_>, has_version: bool) -> Result<Command, UsageError> {
+    let (before, key) = (lifetime(words)?, words.text("key")?);
+    let version = has_version.then(|| words.number("version")).transpose()?;
+    let lifetime = if before.is_some() { before } else { lifetime(words)? };
+    let value = words.rest_of_line("value")?;
+    let option = and(lifetime.map(|lifetime| match lifetime {
+        Lifetime::Ttl(ttl) => format!("{TTL} {}", decimal_seconds(ttl)),
+        Lifetime::Keep => "--keep-ttl".to_owned(),
+    }));
+    let spelling = format!("{}{option} {}{} {value}", words.definition.name(), word_of(&key), and(version));
+    Ok(Command::new(spelling, Put { key, version, value, lifetime }, put).beginning_a_run())
+}
+
+fn lifetime(words: &mut Arguments<'_>) -> Result<Option<Lifetime>, UsageError> {
+    if words.option(TTL) {
+        return Ok(Some(Lifetime::Ttl(words.seconds_up_to(Duration::from_millis(Limits::KEY_MS))?)));
+    }
+    Ok(words.takes("--keep-ttl").then_some(Lifetime::Keep))
+}
+
+fn put(lab: &mut Lab, Put { key, version, value, lifetime }: &Put) -> Ended {
+    let encoded = value.encoded()?;
+    let timed = |options| match lifetime {
+        None => options,
+        Some(Lifetime::Ttl(ttl)) => WriteOptions { ttl_ms: Some(ttl.as_millis() as u64), ..options },
+        Some(Lifetime::Keep) => WriteOptions { keep_ttl: Some(true), ..options },
+    };
+    let done: Answered<Wrote> = match version {
+        None => lab.caller.guarded("kv.put", |options| (key, &encoded, timed(options)))?,
+        Some(version) => lab.caller.guarded("kv.cas", |options| (key, version, &encoded, timed(options)))?,
+    };
+    wrote_key(lab, key, value, &done);
     Ok(Status::Done)
 }

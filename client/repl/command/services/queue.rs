@@ -11,6 +11,7 @@ use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Literal, Status, UsageError, and, one_line,
     word_of,
 };
+use crate::value::with_value;
 
 /// For how long an item is taken if the command gives no time.
 const DEFAULT_TTL: Duration = Duration::from_secs(30);
@@ -87,7 +88,11 @@ fn take(lab: &mut Lab, (name, ttl): &(String, Option<Duration>)) -> Ended {
     // Who asks again under the same name gets the same item again.
     let Answered { node, answer } =
         lab.caller.fork().until(&lab.interrupted).write::<_, LockAnswer>("queue.take", params)?;
-    lab.console.put_all(json!({ "node": node.number(), "taken": answer }));
+    let mut taken = json!(answer);
+    if let Some(item) = &answer.item {
+        taken["item"] = json_of(item);
+    }
+    lab.console.put_all(json!({ "node": node.number(), "taken": taken }));
     let (Some(item), Some(token)) = (answer.item, answer.token) else {
         return Err(Failed::refused(format!("queue '{}' has no available item; try again", one_line(name))));
     };
@@ -109,7 +114,7 @@ fn list(lab: &mut Lab, name: &String) -> Ended {
         let list = |options| (name, ReadOptions { after, ..options });
         lab.caller.read::<_, ListedItems>("queue.list", list).map(|page| page.answer.entries)
     })?;
-    lab.console.put("items", json!(items));
+    lab.console.put("items", items.iter().map(json_of).collect());
     let rows = items.iter().map(|item| {
         let (owner, token) = (item.owner.as_deref().map_or_else(|| "-".to_owned(), one_line), item.token);
         let token = token.map_or_else(|| "-".to_owned(), |token| token.to_string());
@@ -118,4 +123,8 @@ fn list(lab: &mut Lab, name: &String) -> Ended {
     let none = format!("Queue '{}' has no items.", one_line(name));
     lab.console.table(["item", "value", "deliveries", "holder", "token"], &[0, 2, 4], rows, &none);
     Ok(Status::Done)
+}
+
+fn json_of(item: &ItemRow) -> serde_json::Value {
+    with_value(json!(item), &item.value)
 }

@@ -8,6 +8,7 @@ use super::{all_pages, put_wrote, value_line};
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Kind, Lab, Literal, Status, UsageError, one_line, word_of,
 };
+use crate::value::typed;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "service register|list <name> [...]",
@@ -63,7 +64,7 @@ fn list(lab: &mut Lab, name: &String) -> Ended {
         let list = |options| (name, ReadOptions { after, ..options });
         lab.caller.read::<_, ListedEndpoints>("service.list", list).map(|page| page.answer.entries)
     })?;
-    let as_json = |row: &EndpointRow| json!({ "id": row.id, "address": shown(&row.address) });
+    let as_json = |row: &EndpointRow| json!({ "id": row.id, "address": shown(&row.address), "typed_address": typed(&row.address) });
     lab.console.put("instances", instances.iter().map(as_json).collect());
     let rows = instances.iter().map(|row| [one_line(&row.id), value_line(&row.address)]);
     lab.console.table(["instance", "address"], &[], rows, &format!("Service '{}' has no instances.", one_line(name)));

@@ -107,10 +107,10 @@ fn renew(lab: &mut Lab, id: &u64) -> Ended {
 }
 
 fn put(lab: &mut Lab, (id, key, value): &(u64, String, Literal)) -> Ended {
-    let value = value.encoded()?;
+    let encoded = value.encoded()?;
     let bound = |options| WriteOptions { session: Some(*id), ..options };
-    let done: Answered<Wrote> = lab.caller.guarded("kv.put", |options| (key, &value, bound(options)))?;
-    wrote_key(lab, key, &value, &done);
+    let done: Answered<Wrote> = lab.caller.guarded("kv.put", |options| (key, &encoded, bound(options)))?;
+    wrote_key(lab, key, value, &done);
     Ok(Status::Done)
 }
 

@@ -6,6 +6,7 @@ use synod::api::{CompareRow, OperationRow, TxnAnswer, TxnResult};
 
 use super::value_line;
 use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Status, UsageError, and, word_of};
+use crate::value::typed;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "txn <compare> <then> [else]",
@@ -16,9 +17,12 @@ hold, the operations in the second are applied; otherwise those in the third.
 They are applied atomically: if one is rejected, none takes effect.
 
 A comparison has a key and one of value, version (0: no such key) or exists.
-The operations are get, put (with value), delete, incr (with by), append (to a
-file, with line) and post. A put may have ttl_ms or session, to make its key
-expire.
+The operations are get, put (with value), delete, delete_prefix, incr (with
+by), append (to a file, with line) and post. A put may have ttl_ms or session,
+to make its key expire, or keep_ttl.
+
+A failed comparison is not an error. With --check it gives exit code 1, as in
+'cas'; the else operations are still applied.
 
 Examples:
   txn '[]' '[{\"put\": \"a\", \"value\": 1}, {\"put\": \"b\", \"value\": 2}]'
@@ -30,31 +34,48 @@ Examples:
 type Lists = (Vec<CompareRow>, Vec<OperationRow>, Vec<OperationRow>);
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let mut checks = words.takes("--check");
     let (compare, then) = (words.text("list of comparisons")?, words.text("list of operations")?);
+    checks |= words.takes("--check");
     let otherwise = words.optional_text("list of else operations")?;
+    checks |= words.takes("--check");
     let others = otherwise.as_deref().map(|text| list(words, text)).transpose()?.unwrap_or_default();
     let lists: Lists = (list(words, &compare)?, list(words, &then)?, others);
-    let spelling = format!("txn {} {}{}", word_of(&compare), word_of(&then), and(otherwise.as_deref().map(word_of)));
-    Ok(Command::new(spelling, lists, transact).beginning_a_run())
+    let check = and(checks.then_some("--check"));
+    let spelling =
+        format!("txn{check} {} {}{}", word_of(&compare), word_of(&then), and(otherwise.as_deref().map(word_of)));
+    Ok(Command::new(spelling, (lists, checks), transact).beginning_a_run())
 }
 
 fn list<T: DeserializeOwned>(words: &Arguments<'_>, text: &str) -> Result<Vec<T>, UsageError> {
     serde_json::from_str(text).map_err(|error| words.error(&format!("invalid transaction argument '{text}': {error}")))
 }
 
-fn transact(lab: &mut Lab, (compare, then, otherwise): &Lists) -> Ended {
+fn transact(lab: &mut Lab, ((compare, then, otherwise), checks): &(Lists, bool)) -> Ended {
     let done: Answered<TxnAnswer> = lab.caller.guarded("kv.txn", |options| (compare, then, otherwise, options))?;
     let Answered { node, answer: TxnAnswer { succeeded, results, epoch, counter } } = done;
     let lines: Vec<String> = results.iter().map(line_of).collect();
     lab.console.put_all(json!({ "node": node.number(), "epoch": epoch, "counter": counter }));
     lab.console.put_all(json!({ "succeeded": succeeded, "results": lines }));
+    lab.console.put("typed_results", results.iter().map(json_of).collect());
     let held = if succeeded { "All comparisons held" } else { "Not all comparisons held" };
     lab.console.say_good(format!("{held} (epoch {epoch}, revision {counter})."));
     lines.into_iter().for_each(|line| lab.console.say(line));
-    Ok(Status::Done)
+    Ok(if *checks && !succeeded { Status::Refused } else { Status::Done })
+}
+
+fn json_of(result: &TxnResult) -> serde_json::Value {
+    let mut object = json!(result);
+    if let Some(value) = &result.value {
+        object["value"] = typed(value);
+    }
+    object
 }
 
 fn line_of(result: &TxnResult) -> String {
+    if let Some(deleted) = result.deleted {
+        return format!("{deleted} deleted");
+    }
     let TxnResult { found, value, version, id, message, .. } = result;
     let version = and(version.map(|version| format!("(version {version})")));
     match (value, message, id) {

@@ -80,19 +80,19 @@ struct Request {
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let mut request = Request::default();
     while let Some(word) = words.peek() {
-        if word.is("--from") {
-            request.source = from(words)?;
+        if let Some(source) = from(words)? {
+            request.source = Some(source);
         } else if words.takes("all") {
             request.scope = Scope::All;
         } else if words.takes("--all") {
             request.is_whole = true;
         } else if words.takes("--dark") {
             request.theme = Theme::Dark;
-        } else if words.takes("--size") {
+        } else if words.option("--size") {
             request.size = Some(size(words)?);
-        } else if words.takes("--names") {
+        } else if words.option("--names") {
             request.names = Some(words.text("list after --names")?);
-        } else if word.raw.starts_with("--") {
+        } else if word.raw.starts_with("--") && !word.is("--") && !words.is_past_options {
             let known = "--all, --dark, --size, --names and --from";
             return Err(words.error(&format!("unknown option '{}'; the options are {known}", shown(word.raw))));
         } else if request.file.is_none() {

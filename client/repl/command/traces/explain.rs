@@ -45,7 +45,7 @@ Examples:
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let question = match words.peek() {
-        Some(word) if !word.is("--from") => {
+        Some(word) if !word.raw.starts_with("--") => {
             words.words.next();
             Some(question(words, word.raw)?)
         }

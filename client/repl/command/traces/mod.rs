@@ -15,7 +15,7 @@ use crate::repl::command::{Arguments, Failed, Status, UsageError, and, word_of};
 
 /// `--from FILE`, if it comes next.
 fn from(words: &mut Arguments<'_>) -> Result<Option<String>, UsageError> {
-    if words.takes("--from") { words.text("file after --from").map(Some) } else { Ok(None) }
+    if words.option("--from") { words.text("file after --from").map(Some) } else { Ok(None) }
 }
 
 /// The same, as it is written.

@@ -302,7 +302,7 @@ pub(crate) fn old_acceptors_retire_only_after_their_state_is_copied() {
 #[test]
 #[ignore = "slow"]
 fn acceptors_stay_consistent_under_random_changes_and_faults() {
-    let seeds = std::env::var("SYNOD_HANDOFF_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("SYNOD_TEST_HANDOFF_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
     let views: u64 =
         (0..seeds).map(|seed| std::panic::catch_unwind(|| churn(seed)).unwrap_or_else(|_| panic!("seed {seed}"))).sum();
     assert!(views > 4 * seeds, "{views}");

@@ -52,6 +52,8 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
         (Refusal::RequestUnknown { client: NAME.into(), sequence: 3 }, UNKNOWN),
         (Refusal::ResultEvicted { at: at(3), succeeded: true }, RESULT_EVICTED),
         (Refusal::NoHistory, FORGOTTEN),
+        (Refusal::TooManyDeletes, TOO_LARGE),
+        (Refusal::NoKeyToUpdate, NOT_FOUND),
     ];
     for (refusal, _) in &all {
         match refusal {
@@ -81,6 +83,8 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
             | Refusal::RequestUnknown { .. }
             | Refusal::ResultEvicted { .. }
             | Refusal::NoHistory
+            | Refusal::TooManyDeletes
+            | Refusal::NoKeyToUpdate
             | Refusal::NoRoom => {}
         }
     }

@@ -1,7 +1,7 @@
 //! Key expiry: keys that are deleted when their session ends or their TTL expires.
 //!
-//! Each put replaces the key's lifetime; a put without a session or TTL makes the key permanent. An increment keeps the
-//! lifetime.
+//! Each put replaces the key's lifetime; a put without a session or TTL makes the key permanent. An increment, or a
+//! put with `keep_ttl`, keeps the lifetime.
 //!
 //! # Caveats
 //!

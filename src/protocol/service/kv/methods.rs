@@ -10,9 +10,10 @@ use super::expiry::Lifetime;
 use super::history::methods::{HistoryRow, KeyOptions, Revision, look_back};
 use super::history::{HistoryChange, KvBefore, KvSeen};
 use super::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
-use super::query::Range;
+use super::query::{Child, Range};
 use super::{KvChange, KvEntry, Page};
 use crate::acl::{Concerns as _, Object, Space, Use};
+use crate::faults::BAD_OPTION;
 use crate::method::limits::Checker;
 use crate::method::{Caller, Method, NodeInfo, Options, Plan, Topic, Typed as _, method, methods, typed};
 use crate::service::Services;
@@ -21,18 +22,19 @@ use crate::service::command::Action;
 use crate::service::cursor::WatchCursor;
 use crate::service::limits::Limits;
 use crate::service::reply::{Position, Reply, Wrote};
+use crate::strong::Strong;
 use crate::types::Value;
 use crate::values::check_size;
 
 methods! {
     /// The methods of keys and values.
-    KvMethods for NodeInfo: Put, Delete, Cas, Incr, Get, List, Watch, AskLimits, SetLimits
+    KvMethods for NodeInfo: Put, Delete, DeletePrefix, Cas, Incr, Get, List, Watch, AskLimits, SetLimits
 }
 
 method! {
     /// Sets a key to a value of any type but nil. Returns epoch, `counter` (the revision) and version. With the option
     /// session the key is deleted when that session ends, and with ttl_ms when the TTL expires; a later put without
-    /// either makes it permanent.
+    /// either makes it permanent. With keep_ttl (boolean) it keeps its TTL or session; fault 117 if it does not exist.
     writes(Kv key) "kv.put" as Put(key: String, value: Value; options: WriteOptions) -> Wrote
 }
 
@@ -42,11 +44,8 @@ impl Method for Put {
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         check_size(&self.value, "nothing was written")?;
         let Self { key, value, options } = &self;
-        let value = value.as_str();
-        options.guarded_for(node_info, caller, |fence, lease| match lease {
-            Some(lease) => Action::KvPutFor { key, value, version: None, lease, fence },
-            None => Action::KvPut { key, value, fence },
-        })
+        let action = options.put(key, value.as_str(), None, options.fence()?, caller)?;
+        options.command(node_info, caller, action, Reply::wrote)
     }
 }
 
@@ -64,9 +63,23 @@ impl Method for Delete {
 }
 
 method! {
+    /// Atomically deletes the keys with a non-empty prefix. Returns epoch, `counter` and deleted (int: the number of
+    /// keys). Fails without deleting any if there are more than 1000.
+    clears(Kv prefix) "kv.delete_prefix" as DeletePrefix(prefix: String; options: WriteOptions) -> Wrote
+}
+
+impl Method for DeletePrefix {
+    type Node = NodeInfo;
+
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        self.options.guarded(node_info, caller, |fence| Action::KvDeletePrefix { prefix: &self.prefix, fence })
+    }
+}
+
+method! {
     /// Sets a key if it has the given version (compare-and-set); version 0 means that it must not exist. Returns epoch,
-    /// `counter` and version. On a mismatch, fault 116 reports the current version. The options session and ttl_ms are
-    /// as for kv.put.
+    /// `counter` and version. On a mismatch, fault 116 reports the current version. The options session, ttl_ms and
+    /// keep_ttl are as for kv.put.
     writes(Kv key) "kv.cas" as Cas(key: String, version: u64, value: Value; options: WriteOptions) -> Wrote
 }
 
@@ -76,11 +89,8 @@ impl Method for Cas {
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         check_size(&self.value, "nothing was written")?;
         let Self { key, version, value, options } = &self;
-        let (version, value) = (*version, value.as_str());
-        options.guarded_for(node_info, caller, |fence, lease| match lease {
-            Some(lease) => Action::KvPutFor { key, value, version: Some(version), lease, fence },
-            None => Action::KvCas { key, version, value, fence },
-        })
+        let action = options.put(key, value.as_str(), Some(*version), options.fence()?, caller)?;
+        options.command(node_info, caller, action, Reply::wrote)
     }
 }
 
@@ -143,14 +153,18 @@ impl Method for Get {
         options.of_reads().read(node_info, move |strong, options| {
             let services = strong.services();
             let got = Got::of(services.kv_get(&key).as_ref(), options.freshness(strong));
-            Ok(match services.kv_life(&key) {
-                None => got,
-                Some(Lifetime::Session(id)) => Got { session: Some(id), ..got },
-                Some(Lifetime::Until(ends_ms)) => {
-                    Got { expires_in_ms: Some(ends_ms.saturating_sub(strong.shown_time_ms())), ..got }
-                }
-            })
+            let (session, expires_in_ms) = lifetime(strong, &key);
+            Ok(Got { session, expires_in_ms, ..got })
         })
+    }
+}
+
+/// A key's session, and the milliseconds left of its TTL.
+fn lifetime(strong: &Strong, key: &str) -> (Option<u64>, Option<u64>) {
+    match strong.services().kv_life(key) {
+        None => (None, None),
+        Some(Lifetime::Session(id)) => (Some(id), None),
+        Some(Lifetime::Until(ends_ms)) => (None, Some(ends_ms.saturating_sub(strong.shown_time_ms()))),
     }
 }
 
@@ -175,7 +189,10 @@ method! {
     /// false for a response without i8, even in values), from and until (keys: inclusive lower and exclusive upper
     /// bound), at (int: read at this revision; or 'now': the result includes revision, for reading further pages),
     /// newest (boolean: most recently written first), keys (boolean: return the array keys instead of entries) and
-    /// count (boolean: return only the number of keys).
+    /// count (boolean: return only the number of keys). With delimiter (string) it lists one level: keys that contain it
+    /// after the prefix are left out, and the array prefixes has their distinct beginnings through the delimiter;
+    /// continue after the greater of the last key and the last prefix. Without at, newest and delimiter, an entry has
+    /// session or expires_in_ms as in kv.get.
     lists(Kv prefix) "kv.list" as List(prefix: String; options: KeyOptions) -> Listed
 }
 
@@ -188,6 +205,8 @@ flattened! {
         pub count: Option<u64>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub keys: Option<Vec<String>>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub prefixes: Option<Vec<String>>,
         pub entries: Vec<KeyRow>,
         pub more: bool,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -203,6 +222,10 @@ pub struct KeyRow {
     pub key: String,
     pub value: Value,
     pub version: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_in_ms: Option<u64>,
 }
 
 impl Method for List {
@@ -211,7 +234,13 @@ impl Method for List {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Listed>, Fault> {
         let Self { prefix, options } = self;
         let KeyOptions { at, newest, count, .. } = options;
-        if at.is_some() || newest == Some(true) || count == Some(true) {
+        let scans = newest == Some(true) || count == Some(true);
+        if options.delimiter.as_ref().is_some_and(|delimiter| delimiter.is_empty() || scans) {
+            return Err(
+                BAD_OPTION.fault("delimiter must not be empty, and excludes newest and count; nothing was read")
+            );
+        }
+        if at.is_some() || scans || options.delimiter.is_some() {
             return look_back(options.of_reads(), node_info, move |services, freshness| {
                 Ok(Listed { freshness, ..listed_at(services, &prefix, &options)? })
             });
@@ -219,7 +248,11 @@ impl Method for List {
         options.of_reads().read(node_info, move |strong, reading| {
             let (range, after) = (options.range(&prefix), options.after.as_deref());
             let page = strong.services().kv_list_now(&range, after, options.most());
-            Ok(Listed { freshness: reading.freshness(strong), ..Listed::of(page, &options) })
+            let mut listed = Listed { freshness: reading.freshness(strong), ..Listed::of(page, &options) };
+            for row in &mut listed.entries {
+                (row.session, row.expires_in_ms) = lifetime(strong, &row.key);
+            }
+            Ok(listed)
         })
     }
 }
@@ -231,6 +264,8 @@ fn listed_at(services: &Services, prefix: &str, options: &KeyOptions) -> Result<
     let listed = if options.count == Some(true) {
         let count = services.kv_count(&range, after, revision);
         count.map(|count| Listed { count: Some(count), ..Listed::default() })
+    } else if let Some(delimiter) = &options.delimiter {
+        services.kv_level(&range, after, delimiter, revision, most).map(|page| Listed::of_level(page, options))
     } else {
         let page = if options.newest == Some(true) {
             services.kv_newest(&range, after, revision, most)
@@ -250,6 +285,17 @@ impl KeyOptions {
 }
 
 impl Listed {
+    fn of_level(Page { entries: children, more }: Page<Child>, options: &KeyOptions) -> Self {
+        let (mut entries, mut prefixes) = (Vec::new(), Vec::new());
+        for child in children {
+            match child {
+                Child::Key(row) => entries.push(row),
+                Child::Prefix(prefix) => prefixes.push(prefix),
+            }
+        }
+        Self { prefixes: Some(prefixes), ..Self::of(Page { entries, more }, options) }
+    }
+
     fn of(page: Page<(Arc<str>, KvEntry)>, options: &KeyOptions) -> Self {
         let (rows, more) = (page.entries.into_iter(), page.more);
         if options.keys == Some(true) {
@@ -259,6 +305,8 @@ impl Listed {
             key: key.to_string(),
             value,
             version,
+            session: None,
+            expires_in_ms: None,
         };
         Self { entries: rows.map(row).collect(), more, ..Self::default() }
     }

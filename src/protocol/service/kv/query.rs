@@ -40,6 +40,21 @@ impl Range<'_> {
     }
 }
 
+/// A row in a list of one level.
+pub(super) enum Child {
+    Key((Arc<str>, KvEntry)),
+    /// Stands for all keys with this prefix, which ends with the delimiter.
+    Prefix(String),
+}
+
+/// The lowest string above all that have this prefix, if there is one.
+fn past_prefix(prefix: &str) -> Option<String> {
+    let mut bound = prefix.trim_end_matches(char::MAX).to_owned();
+    let next = (bound.pop()?..=char::MAX).nth(1)?;
+    bound.push(next);
+    Some(bound)
+}
+
 impl Kv {
     /// The keys as they are, in order.
     fn rows_from<'a>(&'a self, begin: Bound<&'a str>) -> impl Iterator<Item = (SmolStr, Row<'a>)> {
@@ -214,6 +229,39 @@ impl Services {
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
         self.check_revision(revision)?;
         self.state.kv.newest(range, after, revision, limit)
+    }
+
+    /// One level of a range at a revision. Each row costs one search, however many keys it stands for.
+    pub(super) fn kv_level(
+        &self,
+        range: &Range<'_>,
+        after: Option<&str>,
+        delimiter: &str,
+        revision: u64,
+        limit: usize,
+    ) -> Result<Page<Child>, Refusal> {
+        self.check_revision(revision)?;
+        let group = |key: &str| {
+            let (name, _) = key.strip_prefix(range.prefix)?.split_once(delimiter)?;
+            Some([range.prefix, name, delimiter].concat())
+        };
+        let mut last = after.map(SmolStr::from);
+        let children = std::iter::from_fn(|| {
+            let past = match last.as_deref().and_then(group) {
+                Some(prefix) => Some(past_prefix(&prefix)?),
+                None => None,
+            };
+            let rest = Range { from: range.from.max(past.as_deref()), ..*range };
+            let (key, stored) = self.state.kv.rows_at(&rest, last.as_deref(), revision).next()?;
+            let child = group(&key).map_or_else(|| Child::Key(owned((key.clone(), stored))), Child::Prefix);
+            last = Some(key);
+            Some(child)
+        });
+        let size = |child: &Child| match child {
+            Child::Key(row) => bytes(row),
+            Child::Prefix(prefix) => prefix.len(),
+        };
+        Ok(page(children, size, limit))
     }
 
     /// How many keys a range had at a revision behind the key `after`.

@@ -108,7 +108,15 @@ impl LockOptions {
     fn of_writes(&self) -> WriteOptions {
         let Self { token, session, ttl_ms, deadline_ms, .. } = *self;
         // Each is named, so that a new one is not forgotten here.
-        WriteOptions { request: self.request.clone(), token, lock: self.lock.clone(), session, ttl_ms, deadline_ms }
+        WriteOptions {
+            request: self.request.clone(),
+            token,
+            lock: self.lock.clone(),
+            session,
+            ttl_ms,
+            keep_ttl: None,
+            deadline_ms,
+        }
     }
 
     /// Who may hold the lock at the same time.

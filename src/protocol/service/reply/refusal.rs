@@ -10,6 +10,7 @@ use crate::faults::{
     BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, NO_SESSION, NOT_FOUND, NOT_HOLDER, RESULT_EVICTED,
     REUSED, SUPERSEDED, TOO_LARGE, UNKNOWN,
 };
+use crate::service::limits::Limits;
 use crate::service::locks::Share;
 use crate::service::reply::Position;
 use crate::service::request::OF_CALLER;
@@ -270,6 +271,12 @@ pub enum Refusal {
          kv.set_limits({{history_bytes: ...}})"
     )]
     NoHistory,
+    /// One entry would delete too many keys by prefix.
+    #[error("one call may delete at most {} keys by prefix; nothing was changed; use longer prefixes", Limits::PAGE)]
+    TooManyDeletes,
+    /// A put that keeps the lifetime would create a permanent key.
+    #[error("key not found, so it has no TTL to keep; nothing was written; put it with a new TTL or session")]
+    NoKeyToUpdate,
 }
 
 /// The object of a limit, as refusals name it.
@@ -362,13 +369,13 @@ impl Refusal {
     pub(crate) fn fault(&self) -> Fault {
         let kind = match self {
             Self::Compare { .. } => COMPARE,
-            Self::NoPost { .. } | Self::NoFile { .. } => NOT_FOUND,
+            Self::NoPost { .. } | Self::NoFile { .. } | Self::NoKeyToUpdate => NOT_FOUND,
             Self::FileExists { .. } => EXISTS,
             Self::TokenOld { .. } => FENCED,
             Self::NotHolder { .. } | Self::NotTaken { .. } => NOT_HOLDER,
             Self::Superseded { .. } => SUPERSEDED,
             Self::Reused { .. } => REUSED,
-            Self::TooLarge { .. } | Self::TxnTooLong { .. } => TOO_LARGE,
+            Self::TooLarge { .. } | Self::TxnTooLong { .. } | Self::TooManyDeletes => TOO_LARGE,
             Self::BadName { .. }
             | Self::BadTime { .. }
             | Self::BadLimit { .. }

@@ -276,6 +276,7 @@ fn shown(reply: &Reply) -> String {
         Reply::Counted { at, version, value } => format!("{value}, version {version} at {at}"),
         Reply::Deleted { at, version: Some(version) } => format!("version {version} deleted at {at}"),
         Reply::Deleted { at, version: None } => format!("nothing to delete at {at}"),
+        Reply::DeletedPrefix { at, count } => format!("{count} deleted at {at}"),
         Reply::Board { at, id } => format!("post {id} at {at}"),
         Reply::File { at, change } => format!("{} at {at}", escaped(&change.to_string())),
         Reply::Lock { at, standing } => format!("{} at {at}", standing_shown(*standing)),

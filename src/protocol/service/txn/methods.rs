@@ -8,7 +8,7 @@ use crate::acl::{Concerns, Object, Space, Use};
 use crate::faults::BAD_OPTION;
 use crate::method::limits::Checker;
 use crate::method::{Caller, Method, NodeInfo, Plan, Typed, method, methods};
-use crate::service::calls::{WriteOptions, lease};
+use crate::service::calls::WriteOptions;
 use crate::service::command::Action;
 use crate::service::kv::KvEntry;
 use crate::service::limits::Limits;
@@ -25,11 +25,11 @@ method! {
     /// Runs an atomic transaction: the operations in then if all comparisons succeed, else those in otherwise. A
     /// comparison is a struct of key with value, version (0: the key must not exist) or exists (boolean); or of lock
     /// and token (the token must hold the lock). An operation is one of {get: key}, {put: key, value: any}, {delete:
-    /// key}, {incr: key, by: int}, {append: file, line: string} and {post: string}. A put may have ttl_ms or session,
-    /// as in the options of kv.put; all puts must use the same session, if any. Returns succeeded (boolean: all
-    /// comparisons succeeded), results (an array with each operation's usual result, without the transaction's epoch
-    /// and revision), epoch and `counter` (the revision). If any operation fails, nothing is changed. Limits: 128
-    /// elements per list, 1114112 bytes in total, and 2097152 bytes read.
+    /// key}, {delete_prefix: prefix}, {incr: key, by: int}, {append: file, line: string} and {post: string}. A put may
+    /// have ttl_ms, session or keep_ttl, as in kv.put; all puts must use the same session, if any. Returns succeeded
+    /// (boolean: all comparisons succeeded), results (an array with each operation's usual result, without the
+    /// transaction's epoch and revision), epoch and `counter` (the revision). If any operation fails, nothing is changed.
+    /// Limits: 128 elements per list, 1114112 bytes in total, 2097152 bytes read, and 1000 keys deleted by prefix.
     writes(Kv compare, then, otherwise) "kv.txn" as Transact(
         compare: Vec<CompareRow>, then: Vec<OperationRow>, otherwise: Option<Vec<OperationRow>>; options: WriteOptions
     ) -> TxnAnswer
@@ -72,6 +72,9 @@ pub struct OperationRow {
     /// Deletes this key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delete: Option<String>,
+    /// Deletes the keys with this prefix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delete_prefix: Option<String>,
     /// Adds `by` to this key, or 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incr: Option<String>,
@@ -90,6 +93,9 @@ pub struct OperationRow {
     /// Of a put: how long the key lives.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
+    /// Whether a put keeps the key's TTL or session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_ttl: Option<bool>,
     /// Of an incr.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub by: Option<i64>,
@@ -115,7 +121,7 @@ impl Typed for OperationRow {
     fn check(&self, checker: Checker, _: &str) -> Result<(), Fault> {
         let Self { get, put, delete, incr, append, post, line, .. } = self;
         checker.strings(&[("get", get), ("put", put), ("delete", delete), ("incr", incr)])?;
-        checker.strings(&[("append", append), ("post", post), ("line", line)])
+        checker.strings(&[("append", append), ("post", post), ("line", line), ("delete_prefix", &self.delete_prefix)])
     }
 }
 
@@ -154,6 +160,8 @@ pub struct TxnResult {
     pub id: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted: Option<u64>,
     /// Of the entry that wrote the key that was read.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub epoch: Option<u64>,
@@ -215,31 +223,33 @@ impl CompareRow {
 
 impl OperationRow {
     fn operation<'a>(&'a self, caller: &Caller<'a>) -> Result<Operation<'a>, Fault> {
-        let Self { get, put, delete, incr, append, post, value, session, ttl_ms, by, line } = self;
-        let lease = lease(*session, *ttl_ms, caller)?;
-        let named = [get, put, delete, incr, append, post].into_iter().flatten().count();
+        let Self { get, put, delete, delete_prefix, incr, append, post, value, session, ttl_ms, keep_ttl, by, line } =
+            self;
+        let lifetime =
+            WriteOptions { session: *session, ttl_ms: *ttl_ms, keep_ttl: *keep_ttl, ..WriteOptions::default() };
+        let named = [get, put, delete, delete_prefix, incr, append, post].into_iter().flatten().count();
         let is_one = named == 1
             && value.is_some() == put.is_some()
-            && (lease.is_none() || put.is_some())
+            && (put.is_some() || lifetime.lasting().is_ok())
             && line.is_some() == append.is_some()
             && (by.is_none() || incr.is_some());
         let action = match (get, put, delete, incr, append, post) {
             _ if !is_one => None,
             (Some(key), ..) => return Ok(Operation::Get { key }),
-            (_, Some(key), ..) => value.as_ref().map(Value::as_str).map(|value| match lease {
-                Some(lease) => Action::KvPutFor { key, value, version: None, lease, fence: None },
-                None => Action::KvPut { key, value, fence: None },
-            }),
+            (_, Some(key), ..) => {
+                value.as_ref().map(|value| lifetime.put(key, value.as_str(), None, None, caller)).transpose()?
+            }
             (_, _, Some(key), ..) => Some(Action::KvDelete { key, fence: None }),
             (_, _, _, Some(key), ..) => Some(Action::KvIncr { key, by: by.unwrap_or(1), fence: None }),
             (.., Some(name), _) => line.as_ref().map(|text| Action::FileAppend { name, text, fence: None }),
-            (.., post) => post.as_ref().map(|text| Action::BoardPost { text }),
+            (.., Some(text)) => Some(Action::BoardPost { text }),
+            _ => delete_prefix.as_ref().map(|prefix| Action::KvDeletePrefix { prefix, fence: None }),
         };
         value.as_ref().map_or(Ok(()), |value| check_size(value, "nothing was written"))?;
         action.map(Operation::Write).ok_or_else(|| {
             malformed(
-                "an operation is one of get, put with value and optionally session or ttl_ms, delete, incr with by, \
-                 append with line, and post",
+                "an operation is one of get, put with value and optionally session, ttl_ms or keep_ttl, delete, \
+                 delete_prefix, incr with by, append with line, and post",
             )
         })
     }
@@ -257,9 +267,10 @@ impl Concerns for Vec<CompareRow> {
 impl Concerns for Vec<OperationRow> {
     fn objects(&self, _: Space, _: Use) -> Vec<Object<'_>> {
         let mut objects = Vec::new();
-        for OperationRow { get, put, delete, incr, append, post, .. } in self {
+        for OperationRow { get, put, delete, delete_prefix, incr, append, post, .. } in self {
             let written = [put, delete, incr].into_iter().flatten();
             objects.extend(written.flat_map(|key| key.objects(Space::Kv, Use::Write)));
+            objects.extend(delete_prefix.iter().flat_map(|prefix| prefix.objects(Space::Kv, Use::Clear)));
             objects.extend(get.iter().flat_map(|key| key.objects(Space::Kv, Use::Read)));
             objects.extend(append.iter().flat_map(|file| file.objects(Space::Files, Use::Write)));
             objects.extend(post.iter().flat_map(|_| "strong".objects(Space::Board, Use::Write)));
@@ -300,8 +311,8 @@ impl TxnResult {
                 ..none
             },
             reply => {
-                let Wrote { id, version, value, message, .. } = reply.wrote()?;
-                Self { id, version, value, message, ..none }
+                let Wrote { id, version, value, message, deleted, .. } = reply.wrote()?;
+                Self { id, version, value, message, deleted, ..none }
             }
         })
     }

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::service::board::Post;
-use crate::service::command::version;
+use crate::service::command::{Lease, version};
 use crate::service::files::FileText;
 use crate::service::kv::KvEntry;
 use crate::service::kv::expiry::Lifetime;
@@ -29,7 +29,7 @@ const fn put<'a>(key: &'a str, value: &'a str) -> Operation<'a> {
 
 /// The operations that a transaction may have, from a small set of names.
 fn operation() -> impl Strategy<Value = (u8, u8, i64)> {
-    (0..9_u8, 0..4_u8, -2..12_i64)
+    (0..11_u8, 0..4_u8, -2..12_i64)
 }
 
 /// One of the operations, with the texts that it needs.
@@ -42,6 +42,8 @@ fn built(kind: u8, name: &'static str, value: &'static str, by: i64) -> Operatio
         5 => Action::BoardPost { text: value },
         6 => return put_for(name, value, Lease::Session(SESSION)),
         7 => return put_for(name, value, Lease::Time(by.unsigned_abs())),
+        8 => Action::KvDeletePrefix { prefix: name, fence: None },
+        9 => Action::KvUpdate { key: name, value, version: None, fence: None },
         _ => return Operation::Get { key: name },
     })
 }

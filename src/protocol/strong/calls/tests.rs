@@ -10,7 +10,8 @@ impl Strong {
         let (order, stage) = (Submission::Command(Vec::new().into()), CallStage::Waiting);
         let deadline_ticks = self.now_ticks + 100;
         let (exposed, exposed_before, refused) = (false, false, None);
-        let mut call = Call { order, deadline_ticks, keyed: true, exposed, exposed_before, refused, stage };
+        let mut call =
+            Call { order, deadline_ticks, keyed: true, exposed, exposed_before, refused, orphaned_ticks: None, stage };
         (1..).zip(leaders).for_each(|(round, &node)| call.hand_to(Ballot { round, node }));
         self.calls.insert(request, call);
     }
@@ -29,6 +30,7 @@ pub(crate) fn what_an_earlier_leader_may_have_is_not_refused_for_certain_because
         exposed: false,
         exposed_before: false,
         refused: None,
+        orphaned_ticks: None,
         stage: CallStage::Waiting,
     };
     // The only leader that had the call has returned it: no log contains it, and it is not forwarded again in that

@@ -100,6 +100,8 @@ pub struct Played {
     pub answers: Vec<Answer>,
     /// The chosen value, as it is shown to people.
     pub value: String,
+    /// The chosen value, with its type.
+    pub chosen: Value,
     /// The acceptors that were down.
     pub down: Vec<NodeId>,
     /// The events of this race alone; only their times differ between runs. Of a very long livelock, only the last ones.
@@ -190,7 +192,14 @@ impl Race {
             let (node, ballot) = (self.proposers[at], event.about.ballot.clone()?);
             Some(Answer { node, value: value.clone(), ballot, yours: self.values[at] == *chosen })
         });
-        Ok(Played { narration, answers: answers.collect(), value, down: acceptors.down.clone(), trace })
+        Ok(Played {
+            narration,
+            answers: answers.collect(),
+            value,
+            chosen: chosen.clone(),
+            down: acceptors.down.clone(),
+            trace,
+        })
     }
 
     /// The proposers that take part.

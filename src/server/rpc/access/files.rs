@@ -203,7 +203,7 @@ pub fn make_cluster_secret(path: &Path, tell: impl FnOnce() -> io::Result<()>) -
 }
 
 pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
-    let text = fs::read_to_string(path).map_err(|source| AccessError::Io { path: path.to_owned(), source })?;
+    let text = synod_base::text::read(path).map_err(|source| AccessError::Io { path: path.to_owned(), source })?;
     let malformed = |what: String| AccessError::Malformed { path: path.to_owned(), what };
     let entries: Entries = toml::from_str(&text).map_err(|error| malformed(error.to_string()))?;
     for (name, entry) in &entries {

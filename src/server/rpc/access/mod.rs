@@ -40,7 +40,6 @@ mod permit;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -183,7 +182,7 @@ impl Secret {
     /// # Errors
     /// The file cannot be read, or the secret in it is too short.
     pub fn read(path: &Path) -> Result<Self, AccessError> {
-        let text = fs::read_to_string(path).map_err(|source| AccessError::Io { path: path.to_owned(), source })?;
+        let text = synod_base::text::read(path).map_err(|source| AccessError::Io { path: path.to_owned(), source })?;
         let secret = text.trim();
         if secret.len() < MIN_CLUSTER_SECRET_BYTES || secret.chars().any(|c| c.is_control() || c.is_whitespace()) {
             let what = format!(
@@ -418,6 +417,7 @@ fn credentials(header: &str) -> Option<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 

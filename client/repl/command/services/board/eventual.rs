@@ -7,7 +7,7 @@ use synod::rpc::client::CallError;
 
 use crate::cluster::Member;
 use crate::cluster::diagnosis::{is_closed, state_of};
-use crate::repl::command::services::{all_pages, on, on_node, rest_and_node};
+use crate::repl::command::services::{all_pages, on};
 use crate::repl::command::{
     Answered, Arguments, Command, Ended, Failed, Lab, Port, Status, UsageError, one_line, word_of,
 };
@@ -16,7 +16,7 @@ use crate::repl::command::{
 pub(super) fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(match words.keyword(&["post", "modify", "delete", "show", "status"])? {
         "post" => {
-            let (text, port) = rest_and_node(words, "text")?;
+            let (text, port) = words.rest_and_node("text", Arguments::bare_text)?;
             let text = text.into_text();
             let spelling = format!("board eventual post {}{}", word_of(&text), on(port));
             Command::new(spelling, (text, port), |lab, (text, port)| {
@@ -25,7 +25,7 @@ pub(super) fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         }
         "modify" => {
             let id = words.text("entry ID")?;
-            let (text, port) = rest_and_node(words, "text")?;
+            let (text, port) = words.rest_and_node("text", Arguments::bare_text)?;
             let text = text.into_text();
             let spelling = format!("board eventual modify {} {}{}", word_of(&id), word_of(&text), on(port));
             Command::new(spelling, (id, text, port), |lab, (id, text, port)| {
@@ -33,14 +33,14 @@ pub(super) fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             })
         }
         "delete" => {
-            let (id, port) = (words.text("entry ID")?, on_node(words)?);
+            let (id, port) = (words.text("entry ID")?, words.on_node()?);
             let spelling = format!("board eventual delete {}{}", word_of(&id), on(port));
             Command::new(spelling, (id, port), |lab, (id, port)| {
                 change(lab, *port, "board.eventual.delete", "deleted", &(id,))
             })
         }
         "show" => {
-            let port = on_node(words)?;
+            let port = words.on_node()?;
             Command::new(format!("board eventual show{}", on(port)), port, show)
         }
         _ => Command::new("board eventual status", (), status),

@@ -7,9 +7,9 @@ use serde::Serialize;
 use serde_json::json;
 use synod::api::{PostRow, ReadOptions, WriteOptions, Wrote};
 
-use super::{all_pages, log_position, put_wrote};
+use super::{all_pages, log_position, on, put_wrote};
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Failed, Lab, Status, Typed, UsageError, one_line, word_of,
+    Answered, Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, Typed, UsageError, one_line, word_of,
 };
 
 /// The posts per call, so that each call ends well within its timeout.
@@ -19,10 +19,10 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "board post|modify|delete|show [...]",
     summary: "use the shared message boards",
     forms: &[
-        ("board post <text>", "post a message"),
-        ("board modify <id> <text>", "edit a post"),
-        ("board delete <id>", "delete a post"),
-        ("board show", "show the replicated board"),
+        ("board post <text> [on <port>]", "post a message"),
+        ("board modify <id> <text> [on <port>]", "edit a post"),
+        ("board delete <id> [on <port>]", "delete a post"),
+        ("board show [on <port>]", "show the replicated board"),
         ("board eventual post <text> [on <port>]", "post a message at one node"),
         ("board eventual modify <id> <text> [on <port>]", "edit a post"),
         ("board eventual delete <id> [on <port>]", "delete a post permanently"),
@@ -62,30 +62,37 @@ Examples:
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(match words.keyword(&["post", "modify", "delete", "show", "eventual", "diff"])? {
         "post" => {
-            let text = words.rest_of_line("text")?.into_text();
-            let post = Command::new(format!("board post {}", word_of(&text)), text, |lab, text| {
-                change(lab, "board.strong.post", "posted", |options| (text, options))
-            });
+            let (text, port) = words.rest_and_node("text", Arguments::bare_text)?;
+            let text = text.into_text();
+            let post = Command::new(
+                format!("board post {}{}", word_of(&text), on(port)),
+                (text, port),
+                |lab, (text, port)| change(lab, *port, "board.strong.post", "posted", |options| (text, options)),
+            );
             post.beginning_a_run()
         }
         "modify" => {
-            let (id, text) = (words.number("post ID")?, words.rest_of_line("text")?.into_text());
-            let spelling = format!("board modify {id} {}", word_of(&text));
-            let modify = Command::new(spelling, (id, text), |lab, (id, text)| {
-                change(lab, "board.strong.modify", "modified", |options| (id, text, options))
+            let (id, (text, port)) = (words.number("post ID")?, words.rest_and_node("text", Arguments::bare_text)?);
+            let text = text.into_text();
+            let spelling = format!("board modify {id} {}{}", word_of(&text), on(port));
+            let modify = Command::new(spelling, (id, text, port), |lab, (id, text, port)| {
+                change(lab, *port, "board.strong.modify", "modified", |options| (id, text, options))
             });
             modify.beginning_a_run()
         }
         "delete" => {
-            let id = words.number("post ID")?;
-            let delete = Command::new(format!("board delete {id}"), id, |lab, id| {
-                change(lab, "board.strong.delete", "deleted", |options| (id, options))
+            let (id, port) = (words.number("post ID")?, words.on_node()?);
+            let delete = Command::new(format!("board delete {id}{}", on(port)), (id, port), |lab, (id, port)| {
+                change(lab, *port, "board.strong.delete", "deleted", |options| (id, options))
             });
             delete.beginning_a_run()
         }
         "eventual" => return eventual::parse(words),
         "diff" => Command::new("board diff", (), diff::diff),
-        _ => Command::new("board show", (), show),
+        _ => {
+            let port = words.on_node()?;
+            Command::new(format!("board show{}", on(port)), port, show)
+        }
     })
 }
 
@@ -98,8 +105,14 @@ fn complete(typed: &Typed<'_>) -> Vec<String> {
     }
 }
 
-fn change<P: Serialize>(lab: &mut Lab, method: &str, what: &str, params: impl FnOnce(WriteOptions) -> P) -> Ended {
-    let done: Answered<Wrote> = lab.caller.write(method, params)?;
+fn change<P: Serialize>(
+    lab: &mut Lab,
+    on: Option<Port>,
+    method: &str,
+    what: &str,
+    params: impl FnOnce(WriteOptions) -> P,
+) -> Ended {
+    let done: Answered<Wrote> = lab.caller.on(on, |caller| caller.write(method, params))?;
     let id = done.answer.id.unwrap_or(0);
     put_wrote(&mut lab.console, &done);
     lab.console.put("id", json!(id));
@@ -108,11 +121,11 @@ fn change<P: Serialize>(lab: &mut Lab, method: &str, what: &str, params: impl Fn
     Ok(Status::Done)
 }
 
-fn show(lab: &mut Lab, (): &()) -> Ended {
+fn show(lab: &mut Lab, &on: &Option<Port>) -> Ended {
     let posts = all_pages(|last: Option<&PostRow>| {
         let after = last.map(|post| post.id.to_string());
         let options = |options| (ReadOptions { after, limit: Some(PAGE_POSTS), ..options },);
-        Ok::<Vec<PostRow>, Failed>(lab.caller.read("board.strong.list", options)?.answer)
+        Ok::<Vec<PostRow>, Failed>(lab.caller.on(on, |caller| caller.read("board.strong.list", options))?.answer)
     })?;
     lab.console.put("posts", json!(posts));
     let rows = posts.iter().map(|post| {

@@ -14,7 +14,7 @@ use synod::protocol::faults::NOT_HOLDER;
 
 use crate::cluster::caller::Caller;
 use crate::repl::command::arguments::MAX_TIME;
-use crate::repl::command::values::{decimal_seconds, to_duration};
+use crate::repl::command::values::{and_program, decimal_seconds, to_duration};
 use crate::repl::command::words::{Shape, quote};
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, Word, and, one_line, shown,
@@ -139,20 +139,15 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let (mut steals, mut share, mut program_options) = (false, Share::Alone, ProgramOptions::default());
     let is_time = |word: &Word<'_>| word.shape == Shape::Bare && to_duration(word.raw).is_some();
     while let Some(word) = words.peek() {
-        if words.takes("--") {
-            while !words.is_at_end() {
-                program.push(words.text("argument")?);
-            }
-            if program.is_empty() {
-                return Err(words.error("expected a command after '--'"));
-            }
+        if word.is("--") {
+            program = words.program()?;
         } else if words.takes("--steal") {
             steals = true;
         } else if words.takes("--shared") {
             share = Share::Shared;
-        } else if words.takes("--holders") {
+        } else if words.option("--holders") {
             share = Share::Holders(words.number("number of holders")?);
-        } else if words.takes("--together") {
+        } else if words.option("--together") {
             share = Share::Together(words.number("number of parties")?);
         } else if program_options.takes(words)? {
         } else if ttl.is_none() && is_time(&word) {
@@ -166,6 +161,9 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     }
     if program.is_empty() && (program_options != ProgramOptions::default() || matches!(share, Share::Together(_))) {
         return Err(words.error("these options need a command after '--'"));
+    }
+    if program.is_empty() && words.is_past_options {
+        return Err(words.error("the lock name is missing before '--'"));
     }
     if steals && share != Share::Alone {
         return Err(words.error("--steal cannot be used with --shared, --holders or --together"));
@@ -187,15 +185,9 @@ impl Lock {
         // A bare number would be the time.
         let owner = |owner: &String| if to_duration(owner).is_some() { quote(owner) } else { word_of(owner) };
         let (owner, ttl) = (and(self.owner.as_ref().map(owner)), and(self.ttl.map(decimal_seconds)));
-        let program: String = self.program.iter().map(|word| and(Some(word_of(word)))).collect();
+        let program = and_program(&self.program);
         let steal = if self.steals { " --steal" } else { "" };
-        let dashes = if program.is_empty() { "" } else { " --" };
-        format!(
-            "lock {}{owner}{ttl}{steal}{}{}{dashes}{program}",
-            word_of(&self.name),
-            self.share,
-            self.program_options
-        )
+        format!("lock {}{owner}{ttl}{steal}{}{}{program}", word_of(&self.name), self.share, self.program_options)
     }
 
     fn time_to_live(&self) -> Duration {

@@ -39,14 +39,14 @@ pub(super) struct ProgramOptions {
 impl ProgramOptions {
     /// Takes one of the options with its value, if the next word is one.
     pub(super) fn takes(&mut self, words: &mut Arguments<'_>) -> Result<bool, UsageError> {
-        if words.takes("--wait") {
+        if words.option("--wait") {
             self.wait = Some(seconds(words)?);
-        } else if words.takes("--exit-code") {
+        } else if words.option("--exit-code") {
             let code = words.number("exit code")?;
             let code = u8::try_from(code)
                 .map_err(|_| words.error(&format!("the exit code must be at most 255, not {code}")))?;
             self.exit_code = Some(code);
-        } else if words.takes("--signal") {
+        } else if words.option("--signal") {
             let name = words.text("signal")?;
             let upper = name.to_ascii_uppercase();
             let bare = upper.strip_prefix("SIG").unwrap_or(&upper);
@@ -56,7 +56,7 @@ impl ProgramOptions {
                 words.error(&format!("the signal must be one of {known}, not '{}'", shown(&name)))
             })?;
             self.signal = Some(*signal);
-        } else if words.takes("--grace") {
+        } else if words.option("--grace") {
             self.grace = Some(seconds(words)?);
         } else {
             return Ok(false);

@@ -6,7 +6,8 @@
 //!
 //! The lock is released when the program *and all its descendants* have exited, except for daemons (processes in their
 //! own session). If the lock is lost or the shell receives a fatal signal, all of them, including daemons, get SIGTERM,
-//! then SIGKILL after a grace period. [`ProcessTree`] finds them.
+//! then SIGKILL after a grace period. [`ProcessTree`] finds them. A SIGINT that did not come from the terminal is
+//! forwarded, and counts as a fatal signal if the program outlives the grace period.
 //!
 //! # Waiting
 //!
@@ -15,7 +16,6 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -33,6 +33,7 @@ use super::{Lock, millis, steal};
 use crate::cluster::caller::{ATTEMPT, Caller, LOCK, TOKEN};
 use crate::repl::command::{Answered, Ended, Failed, Lab, Status, one_line};
 use crate::repl::signals::SignalGuard;
+use crate::status::{code_of, not_started};
 
 /// How long a place in the queue is kept without being asked for again. A shell that was killed is forgotten after it.
 const QUEUE_TTL: Duration = Duration::from_secs(5);
@@ -120,7 +121,7 @@ impl Lab {
             };
             let held = Held { name, owner: &owner, token, ttl };
             // The grant may have come some time before the answer, and is short: from here on it is known how old it is.
-            match held.renew(&mut caller) {
+            match held.renew(&mut caller, ttl.min(FIRST)) {
                 Ok(until) => break (held, until),
                 // The answer came too late.
                 Err(failed) if failed.is(NOT_HOLDER) => {}
@@ -143,7 +144,7 @@ impl Lab {
             Err(error) => {
                 self.console.error(&format!("cannot run '{}': {error}; nothing was run", one_line(program)));
                 self.release(&mut caller, &held);
-                Ok(Status::Program(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 }))
+                Ok(not_started(&error))
             }
         }
     }
@@ -245,7 +246,7 @@ impl Lab {
     ) -> io::Result<ExitStatus> {
         let (signal, grace) = (program_options.signal(), program_options.grace());
         let mut ended = None;
-        let mut lost = false;
+        let (mut lost, mut forwarded) = (false, None);
         let (mut stopping, mut killing): (Option<Instant>, bool) = (None, false);
         let (mut asked, mut killed) = (BTreeSet::new(), BTreeSet::new());
         let (mut reported, mut next_scan) = (false, Instant::now());
@@ -264,8 +265,13 @@ impl Lab {
                 ));
                 stopping.get_or_insert_with(Instant::now);
             }
+            if self.guard.as_mut().is_some_and(SignalGuard::take_sent_interrupt) {
+                tree.signal(Signal::INT, &mut BTreeSet::new());
+                forwarded.get_or_insert_with(Instant::now);
+            }
+            let is_overdue = forwarded.is_some_and(|since| since.elapsed() >= grace);
             // Ctrl-C ends the program by itself, but not what it has left behind.
-            if self.ending_signal().is_some() || (ended.is_some() && self.is_interrupted()) {
+            if self.ending_signal().is_some() || is_overdue || (ended.is_some() && self.is_interrupted()) {
                 stopping.get_or_insert_with(Instant::now);
             }
             if let Some(since) = stopping
@@ -326,7 +332,7 @@ impl Lab {
                 .map_err(|error| Failed::refused(format!("cannot install signal handlers: {error}")))?;
             self.guard = Some(guard);
         }
-        if let Some(guard) = &self.guard {
+        if let Some(guard) = &mut self.guard {
             guard.defer();
         }
         Ok(())
@@ -339,11 +345,13 @@ impl Lab {
 }
 
 impl Held<'_> {
-    /// Holds the lock for its time to live from now on; says until when that is certain.
-    fn renew(&self, caller: &mut Caller) -> Result<Instant, Failed> {
+    /// Holds the lock for its time to live from now on; says until when that is certain. One node gets a third of the
+    /// time that is `left`, so that others can still be tried.
+    fn renew(&self, caller: &mut Caller, left: Duration) -> Result<Instant, Failed> {
         let begun = Instant::now();
         let params = |options| (self.name, self.owner, self.token, millis(self.ttl), options);
-        let answer: LockAnswer = caller.write_within(self.ttl.min(ATTEMPT), "lock.renew", params)?.answer;
+        let answer: LockAnswer =
+            caller.write_within((left / 3).clamp(LEAST_WAIT, ATTEMPT), "lock.renew", params)?.answer;
         if answer.granted { Ok(begun + self.ttl) } else { Err(Failed::refused("the renewal was rejected")) }
     }
 }
@@ -368,7 +376,8 @@ fn keep(caller: &mut Caller, held: &Held<'_>, renewing: &Renewing) {
             thread::sleep(POLL);
             continue;
         }
-        match held.renew(caller) {
+        let left = renewing.until.lock().saturating_duration_since(Instant::now());
+        match held.renew(caller, left) {
             Ok(until) => {
                 *renewing.until.lock() = until;
                 next = Instant::now() + held.ttl / 3;
@@ -398,10 +407,4 @@ fn leave_queue(caller: &mut Caller, Lock { name, share, .. }: &Lock, owner: &str
     if let Err(failed) = left {
         log::debug!("cannot leave the queue of lock '{name}': {}", failed.text);
     }
-}
-
-/// As shells give it: a program that a signal has ended counts from 128.
-fn code_of(status: ExitStatus) -> u8 {
-    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
-    u8::try_from(code).unwrap_or(u8::MAX)
 }

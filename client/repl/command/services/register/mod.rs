@@ -4,13 +4,13 @@ mod stale;
 
 use serde_json::json;
 use synod::api::{Quorum, ReadAnswer, RegisterOptions, Written};
-use synod::protocol::values::shown;
 use synod::rpc::client::CallError;
 
-use super::{on, on_node, rest_and_node, value_line};
+use super::{on, print_value};
 use crate::cluster::caller::ATTEMPT;
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, UsageError, one_line, word_of,
+    Answered, Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, UsageError, and, one_line,
+    word_of,
 };
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -18,7 +18,7 @@ pub(crate) const COMMAND: Definition = Definition {
     summary: "read and write quorum registers",
     forms: &[
         ("register write <name> <value> [on <port>]", "write to a write quorum"),
-        ("register read <name> [on <port>]", "read a quorum, with read repair"),
+        ("register read [--raw] <name> [on <port>]", "read a quorum, with read repair"),
         ("register quorum [<read> <write>]", "show or set the quorum sizes"),
         ("register stale", "demonstrate a stale read"),
     ],
@@ -40,13 +40,17 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(match words.keyword(&["write", "read", "quorum", "stale"])? {
         "write" => {
             let name = words.text("register name")?;
-            let (value, port) = rest_and_node(words, "value")?;
+            let (value, port) = match words.file()? {
+                Some(file) => (file, words.on_node()?),
+                None => words.rest_and_node("value", Arguments::bare_value)?,
+            };
             let spelling = format!("register write {} {value}{}", word_of(&name), on(port));
             Command::new(spelling, (name, value, port), write)
         }
         "read" => {
-            let (name, port) = (words.text("register name")?, on_node(words)?);
-            Command::new(format!("register read {}{}", word_of(&name), on(port)), (name, port), read)
+            let (is_raw, name, port) = (words.takes("--raw"), words.text("register name")?, words.on_node()?);
+            let spelling = format!("register read{} {}{}", and(is_raw.then_some("--raw")), word_of(&name), on(port));
+            Command::new(spelling, (name, port, is_raw), read)
         }
         "quorum" if words.is_at_end() => Command::new("register quorum", None, quorums),
         "quorum" => {
@@ -63,23 +67,23 @@ fn options() -> RegisterOptions {
 }
 
 fn write(lab: &mut Lab, (name, value, on): &(String, Literal, Option<Port>)) -> Ended {
-    let value = value.encoded()?;
+    let encoded = value.encoded()?;
     let Answered { node, answer: written } =
-        lab.ask_one::<_, Written>(*on, "register.write", &(name, &value, options()))?;
+        lab.ask_one::<_, Written>(*on, "register.write", &(name, &encoded, options()))?;
     lab.console.put_all(json!({ "node": node.number(), "timestamp": written.timestamp }));
-    let (name, value) = (one_line(name), value_line(&value));
-    lab.console.say_good(format!("Register '{name}' is '{value}' (timestamp {}).", written.timestamp));
+    let (name, value) = (one_line(name), value.summary());
+    lab.console.say_good(format!("Register '{name}' is {value} (timestamp {}).", written.timestamp));
     Ok(Status::Done)
 }
 
-fn read(lab: &mut Lab, (name, on): &(String, Option<Port>)) -> Ended {
+fn read(lab: &mut Lab, (name, on, is_raw): &(String, Option<Port>, bool)) -> Ended {
     let Answered { node, answer: read } = lab.ask_one::<_, ReadAnswer>(*on, "register.read", &(name, options()))?;
     lab.console.put_all(json!({ "node": node.number(), "found": read.found }));
     let (Some(value), Some(timestamp)) = (read.value, read.timestamp) else {
         return Err(Failed::refused(format!("register '{}' was never written", one_line(name))));
     };
-    lab.console.put_all(json!({ "value": shown(&value), "timestamp": timestamp }));
-    lab.console.say(shown(&value));
+    lab.console.put("timestamp", json!(timestamp));
+    print_value(&mut lab.console, &value, *is_raw);
     Ok(Status::Done)
 }
 

@@ -64,11 +64,19 @@ pub struct KeyOptions {
     /// Of a list: only how many there are.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<bool>,
+    /// Lists one level of keys, whose levels this string separates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delimiter: Option<String>,
 }
 
 impl Options for KeyOptions {
     fn check(&self, checker: Checker) -> Result<(), Fault> {
-        checker.strings(&[("after", &self.after), ("from", &self.from), ("until", &self.until)])
+        checker.strings(&[
+            ("after", &self.after),
+            ("from", &self.from),
+            ("until", &self.until),
+            ("delimiter", &self.delimiter),
+        ])
     }
 
     fn i8(&self) -> Option<bool> {

@@ -1,0 +1,141 @@
+//! Hedged requests: a slow node is not awaited while another one responds (Dean and Barroso, "The Tail at Scale", 2013).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde::de::{DeserializeOwned, IgnoredAny};
+use synod::rpc::client::{CallError, Client};
+
+use super::ClusterError;
+
+/// How long a node may take before the next one is asked too.
+pub(super) const DELAY: Duration = Duration::from_millis(200);
+
+/// A cheap linearizable read that every user may make. Only a node that reaches a majority can serve it.
+pub(super) const PROBE: &str = "cluster.members";
+
+/// The first successful response to a hedged read.
+pub(crate) struct First<T> {
+    pub(crate) address: String,
+    pub(crate) client: Client,
+    pub(crate) response: T,
+    pub(crate) round_trip: Duration,
+}
+
+/// Calls a method without parameters at these addresses until one succeeds. `explain` describes a failure.
+pub(crate) fn first<T: DeserializeOwned + Send + 'static>(
+    addresses: &[String],
+    connect: impl Fn(&str) -> Client,
+    method: &'static str,
+    explain: impl Fn(&str, &CallError) -> String,
+) -> Result<First<T>, ClusterError> {
+    let mut clients: Vec<Client> = addresses.iter().map(|address| connect(address)).collect();
+    let (mut calls, mut failures) = (Hedged::new(clients.clone(), method, DELAY), BTreeMap::new());
+    let found = calls.find_map(|(index, response)| {
+        let response = response.map_err(|error| failures.insert(index, explain(&addresses[index], &error)));
+        Some((index, response.ok()?))
+    });
+    let Some((index, response)) = found else { return Err(ClusterError::NoNode(failures.into_values().collect())) };
+    failures.values().for_each(|why| log::info!("{why}"));
+    let (address, client) = (addresses[index].clone(), clients.swap_remove(index));
+    Ok(First { address, client, response, round_trip: calls.asked[index].elapsed() })
+}
+
+/// The index of a node, and its response.
+type Response<T> = (usize, Result<T, CallError>);
+
+/// The responses of several nodes to a read without parameters, as they arrive. A further node is asked for each
+/// response that is requested, and after each delay without one.
+struct Hedged<T> {
+    method: &'static str,
+    delay: Duration,
+    unasked: VecDeque<(usize, Client)>,
+    /// When each node was asked.
+    asked: Vec<Instant>,
+    pending: usize,
+    sender: Sender<Response<T>>,
+    responses: Receiver<Response<T>>,
+}
+
+impl<T> Hedged<T> {
+    fn new(nodes: impl IntoIterator<Item = Client>, method: &'static str, delay: Duration) -> Self {
+        let (sender, responses) = channel();
+        Self {
+            method,
+            delay,
+            unasked: nodes.into_iter().enumerate().collect(),
+            asked: Vec::new(),
+            pending: 0,
+            sender,
+            responses,
+        }
+    }
+}
+
+impl<T: DeserializeOwned + Send + 'static> Iterator for Hedged<T> {
+    type Item = Response<T>;
+
+    fn next(&mut self) -> Option<Response<T>> {
+        while self.pending > 0 || !self.unasked.is_empty() {
+            if let Some((index, client)) = self.unasked.pop_front() {
+                self.asked.push(Instant::now());
+                let (sender, method) = (self.sender.clone(), self.method);
+                match thread::Builder::new().spawn(move || _ = sender.send((index, client.call(method, &())))) {
+                    Ok(_) => self.pending += 1,
+                    Err(error) => return Some((index, Err(CallError::Unreachable(error.into())))),
+                }
+            }
+            if let Ok(response) = self.responses.recv_timeout(self.delay) {
+                self.pending -= 1;
+                return Some(response);
+            }
+        }
+        None
+    }
+}
+
+/// Finds out, while a call is pending, whether its node is hung or cut off.
+///
+/// It hedges a [`PROBE`] instead of the call. So a long poll or a large write at a healthy node is never repeated, and
+/// neither is a call that is slow because the whole cluster is.
+pub(super) struct Watchdog {
+    /// The node of the call, and then the others.
+    nodes: Vec<Client>,
+    delay: Duration,
+    next_probe: Instant,
+    verdict: Option<Receiver<usize>>,
+}
+
+impl Watchdog {
+    pub(super) fn new(nodes: Vec<Client>, delay: Duration) -> Self {
+        Self { nodes, delay, next_probe: Instant::now() + delay, verdict: None }
+    }
+
+    /// The index of a node that serves reads, once the first one is found not to. Does not block.
+    pub(super) fn better_node(&mut self) -> Option<usize> {
+        match self.verdict.as_ref().map(Receiver::try_recv) {
+            Some(Ok(index)) => return Some(index),
+            Some(Err(TryRecvError::Disconnected)) => {
+                (self.verdict, self.next_probe) = (None, Instant::now() + self.delay)
+            }
+            None if self.nodes.len() > 1 && Instant::now() >= self.next_probe => {
+                let ((sender, verdict), probes) = (channel(), Hedged::new(self.nodes.clone(), PROBE, self.delay / 2));
+                let lead = self.delay * 2;
+                _ = thread::Builder::new().spawn(move || faster_node(probes, lead).map(|index| sender.send(index)));
+                self.verdict = Some(verdict);
+            }
+            _ => {}
+        }
+        None
+    }
+}
+
+/// A node that responds at least `lead` before the first one. After an election all respond at about the same time.
+fn faster_node(mut probes: Hedged<IgnoredAny>, lead: Duration) -> Option<usize> {
+    let (winner, _) =
+        probes.find(|(index, response)| *index == 0 || response.is_ok()).filter(|(index, _)| *index > 0)?;
+    thread::sleep(lead);
+    probes.responses.try_iter().all(|(index, _)| index > 0).then_some(winner)
+}

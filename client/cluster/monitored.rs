@@ -1,0 +1,94 @@
+//! A client that stops waiting for a hung node.
+//!
+//! A stopped process still accepts connections, so only time tells. While a call is pending, the node is pinged with a
+//! method that needs neither its disk nor its peers. A node that responds to pings gets the whole timeout. One that does
+//! not counts as hung until it does, so it delays only the first call.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use synod::rpc::client::{CallError, Client};
+use ureq::{Error, Timeout};
+
+use super::diagnosis::is_timeout;
+
+const PING: &str = "synod.version";
+
+/// How long a ping may take, in addition to a few round trips.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+/// A client of one node. Clones share what is known about it.
+#[derive(Debug, Clone)]
+pub(crate) struct Monitored {
+    client: Client,
+    patience: Duration,
+    /// When the pending ping was first sent.
+    pinged: Arc<Mutex<Option<Instant>>>,
+}
+
+impl Monitored {
+    /// `round_trip` is what a first call of a healthy node has taken.
+    pub(super) fn new(client: Client, round_trip: Duration) -> Self {
+        Self { client, patience: PATIENCE + 3 * round_trip, pinged: Arc::default() }
+    }
+
+    /// Calls a method. At a hung node it times out early.
+    pub(crate) fn call<P: Serialize + ?Sized, T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: &P,
+    ) -> Result<T, CallError> {
+        let response = self.client.call_while(method, params, || {
+            self.ping();
+            !self.is_hung()
+        });
+        response.map_err(|error| if error.is_given_up() { timeout() } else { error })
+    }
+
+    /// Reads a page, such as `/metrics`.
+    pub(crate) fn get(&self, path: &str) -> Result<String, CallError> {
+        if self.hangs() { Err(timeout()) } else { self.client.get(path) }
+    }
+
+    /// Checks now whether the node is hung, before a call that must not be sent twice.
+    pub(crate) fn hangs(&self) -> bool {
+        self.call::<_, IgnoredAny>(PING, &()).is_err_and(|error| is_timeout(&error))
+    }
+
+    /// Whether the node is already known to be hung.
+    pub(super) fn is_hung(&self) -> bool {
+        self.pinged.lock().is_some_and(|since| since.elapsed() >= self.patience)
+    }
+
+    /// Gives a node that was resumed or restarted its full time again.
+    pub(super) fn reset(&self) {
+        self.pinged.lock().iter_mut().for_each(|since| *since = Instant::now());
+    }
+
+    /// Pings in the background until the node responds or is down, unless that is under way.
+    fn ping(&self) {
+        let mut pinged = self.pinged.lock();
+        if pinged.is_some() {
+            return;
+        }
+        let (client, shared) = (self.client.clone(), Arc::downgrade(&self.pinged));
+        let pinging = thread::Builder::new().name("ping".to_owned()).spawn(move || {
+            while shared.strong_count() > 0
+                && client.call::<_, IgnoredAny>(PING, &()).is_err_and(|error| is_timeout(&error))
+            {}
+            if let Some(pinged) = shared.upgrade() {
+                *pinged.lock() = None;
+            }
+        });
+        *pinged = pinging.ok().map(|_| Instant::now());
+    }
+}
+
+/// The error of a call that was sent to a node that does not respond.
+pub(super) const fn timeout() -> CallError {
+    CallError::NoAnswer(Error::Timeout(Timeout::RecvResponse))
+}

@@ -1,0 +1,83 @@
+//! Follows the changes under a prefix, across nodes, compactions and restarts.
+
+use std::time::Duration;
+
+use synod::api::{Consistency, EventRow, Listed, ReadOptions, Watched};
+use synod::protocol::faults::{FORGOTTEN, OTHER_HISTORY};
+
+use crate::cluster::caller::Caller;
+use crate::repl::command::{Answered, Failed, one_line};
+
+/// Where a watch has come to.
+pub(super) struct Follow {
+    caller: Caller,
+    pub(super) prefix: String,
+    /// A position, as a text: a node of another history knows that it is none of its own.
+    pub(super) since: String,
+}
+
+/// What one look at the changes brought.
+pub(super) enum Seen {
+    Events(Vec<EventRow>),
+    /// Some changes were missed, and the watch goes on from now.
+    Gap,
+    /// The nodes have another history than before, and the watch goes on from its beginning.
+    Restarted,
+}
+
+impl Follow {
+    pub(super) fn begin(caller: Caller, prefix: &str, since: Option<u64>) -> Result<Self, Failed> {
+        let mut follow = Self { caller, prefix: prefix.to_owned(), since: String::new() };
+        let Some(since) = since else {
+            follow.since = follow.now()?.to_string();
+            return Ok(follow);
+        };
+        // Who names a beginning is refused if that is not kept, and does not go on from elsewhere.
+        follow.since = since.to_string();
+        follow.caller.ask::<_, Watched>("kv.watch", &(prefix, &follow.since, 0))?;
+        Ok(follow)
+    }
+
+    /// The counter of what has been applied. The first call brings the node up to date, so that nothing which was
+    /// answered before counts as new; the second asks how far it is.
+    fn now(&mut self) -> Result<u64, Failed> {
+        let prefix = self.prefix.as_str();
+        let one = |options| ReadOptions { limit: Some(1), ..options };
+        let _: Answered<Listed> = self.caller.read("kv.list", |options| (prefix, one(options)))?;
+        let local = |options| ReadOptions { read: Some(Consistency::Local), ..one(options) };
+        let listed: Answered<Listed> = self.caller.read("kv.list", |options| (prefix, local(options)))?;
+        Ok(listed.answer.freshness.applied.unwrap_or(0))
+    }
+
+    /// Waits for changes, for so long at most.
+    pub(super) fn next(&mut self, wait: Duration) -> Result<Seen, Failed> {
+        self.caller.find_current_node()?;
+        let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
+        match self.caller.ask::<_, Watched>("kv.watch", &(&self.prefix, &self.since, wait_ms)) {
+            Ok(Answered { answer, .. }) => {
+                self.since = answer.position.unwrap_or_else(|| answer.next.to_string());
+                Ok(Seen::Events(answer.events))
+            }
+            Err(failed) if failed.is(FORGOTTEN) => {
+                self.since = self.now()?.to_string();
+                Ok(Seen::Gap)
+            }
+            Err(failed) if failed.is(OTHER_HISTORY) => {
+                self.since = "0".to_owned();
+                Ok(Seen::Restarted)
+            }
+            Err(failed) => Err(failed),
+        }
+    }
+
+    pub(super) fn restarted(&self) -> String {
+        format!(
+            "watch '{}': the cluster was reset and changes may have been missed; resuming from the beginning",
+            one_line(&self.prefix)
+        )
+    }
+
+    pub(super) fn gap(&self) -> String {
+        format!("watch '{}': missed some compacted changes; resuming from the current revision", one_line(&self.prefix))
+    }
+}

@@ -1,0 +1,238 @@
+//! `watch`: streams changes to keys. In a script it blocks; at the prompt a background thread prints above the prompt.
+
+mod follow;
+mod program;
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use follow::{Follow, Seen};
+use parking_lot::Mutex;
+use serde_json::json;
+use synod::api::EventRow;
+use synod::protocol::faults::OTHER_CLUSTER;
+
+use super::value_line;
+use crate::console::Printer;
+use crate::repl::command::values::{and_program, decimal_seconds};
+use crate::repl::command::{
+    Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, and, one_line, word_of,
+};
+use crate::repl::watches::WatchFlags;
+use crate::value::with_value;
+
+/// How long a script watches if it does not say.
+const DEFAULT_TIME: Duration = Duration::from_secs(10);
+
+/// How long one call waits: within this time, the thread that watches notices that the user has ended the watch.
+const WAIT: Duration = Duration::from_millis(500);
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "watch <prefix> [seconds]",
+    summary: "stream changes to keys",
+    forms: &[
+        ("watch <prefix> [seconds]", "stream changes to keys"),
+        ("watch <prefix> [s] since <revision>", "start after a past revision"),
+        ("watch <prefix> [s] -- <cmd>", "run a program for each change"),
+    ],
+    help: "\
+Shows new changes to the keys with the prefix; \"\" matches every key. At the
+prompt, the watch runs in the background until 'unwatch' or the given time. In
+a script it blocks for the given seconds (default 10), or until Ctrl-C. It
+fails if it has missed changes, or if no node can confirm that it has not.
+
+With --stream, or as 'synod watch', there is no default time limit, and JSON
+output has one line per event, written as it arrives.
+
+A program runs once per change, in order. It gets the new value on stdin, and
+SYNOD_WATCH_KEY, SYNOD_WATCH_EVENT (put or deleted), SYNOD_WATCH_VERSION and
+SYNOD_WATCH_REVISION. If it fails, the watch ends with its exit code.
+
+Examples:
+  watch color
+  watch \"\" 2.5
+  watch color since 17
+  watch color 1 -- printenv SYNOD_WATCH_KEY",
+    parse,
+    complete: |typed| typed.known(1, Kind::Key),
+    ..Definition::COMMON
+};
+
+/// The arguments.
+#[derive(Debug)]
+struct Watch {
+    prefix: String,
+    time: Option<Duration>,
+    since: Option<u64>,
+    /// Whether it has no default time limit, and writes a line of JSON per event.
+    streams: bool,
+    /// The program to run for each change, with its arguments; may be empty.
+    program: Vec<String>,
+}
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let (streams, prefix) = (words.takes("--stream"), words.text("prefix")?);
+    let has_time = words.peek().is_some_and(|word| !word.is("since") && !word.raw.starts_with("--"));
+    let time = has_time.then(|| words.seconds()).transpose()?;
+    let since = words.takes("since").then(|| words.number("revision")).transpose()?;
+    let streams = words.takes("--stream") || streams || words.is_subcommand;
+    let program = words.program()?;
+    let rest = and(time.map(decimal_seconds)) + &and(since.map(|counter| format!("since {counter}")));
+    let spelling =
+        format!("watch {}{rest}{}{}", word_of(&prefix), and(streams.then_some("--stream")), and_program(&program));
+    let streams = streams || !program.is_empty();
+    Ok(Command::new(spelling, Watch { prefix, time, since, streams, program }, Lab::watch))
+}
+
+impl Lab {
+    fn watch(&mut self, watch: &Watch) -> Ended {
+        let (caller, Watch { prefix, time, since, program, .. }) = (self.caller.fork(), watch);
+        match self.watches.printer.clone().filter(|_| program.is_empty()) {
+            Some(printer) => Ok(self.watch_above(Follow::begin(caller, prefix, *since)?, *time, printer)),
+            None => self.watch_here(Follow::begin(caller.until(&self.interrupted), prefix, *since)?, watch),
+        }
+    }
+
+    fn watch_here(&mut self, mut follow: Follow, watch: &Watch) -> Ended {
+        let time = if watch.streams { watch.time } else { watch.time.or(Some(DEFAULT_TIME)) };
+        let deadline = time.map(|time| Instant::now() + time);
+        let (mut events, mut is_quiet, mut status) = (Vec::new(), true, Status::Done);
+        let ended = loop {
+            let left = deadline.map_or(WAIT, |deadline| deadline.saturating_duration_since(Instant::now()));
+            match follow.next(left.min(WAIT)) {
+                Ok(Seen::Events(new)) => {
+                    is_quiet &= new.is_empty();
+                    events.extend(new.iter().filter(|_| !watch.streams).map(json_of));
+                    new.iter().try_for_each(|event| self.report_change(event, watch))?;
+                }
+                Ok(Seen::Gap) => status = self.report_missed(follow.gap(), watch),
+                Ok(Seen::Restarted) => status = self.report_missed(follow.restarted(), watch),
+                Err(_) if self.is_interrupted() => {}
+                Err(failed) => break Err(failed),
+            }
+            if self.is_interrupted() {
+                break Ok(Status::Refused);
+            }
+            // The last poll starts after the deadline, so it sees every change that was acknowledged by then.
+            if left.is_zero() || self.console.is_broken() {
+                break Ok(status);
+            }
+        };
+        if is_quiet && !watch.streams && matches!(ended, Ok(Status::Done)) {
+            self.console.tell(format!("No changes under '{}'.", one_line(&follow.prefix)));
+        }
+        if !watch.streams {
+            self.console.put("events", json!(events));
+        }
+        ended
+    }
+
+    fn report_change(&mut self, event: &EventRow, watch: &Watch) -> Result<(), Failed> {
+        let is_json = self.console.is_json();
+        if watch.streams && is_json {
+            self.console.raw(&format!("{}\n", json!({ "event": json_of(event) })));
+        } else if watch.program.is_empty() {
+            self.console.say(line_of(event));
+        }
+        match watch.program.split_first().filter(|_| !self.is_interrupted()) {
+            Some((name, arguments)) => program::run(name, arguments, event, is_json),
+            None => Ok(()),
+        }
+    }
+
+    /// Reports lost changes, and returns the status that the watch ends with.
+    fn report_missed(&mut self, text: String, watch: &Watch) -> Status {
+        if watch.streams && self.console.is_json() {
+            self.console.raw(&format!("{}\n", json!({ "missed": text })));
+        } else {
+            self.console.say_bad(text);
+        }
+        Status::Refused
+    }
+
+    fn watch_above(&mut self, follow: Follow, time: Option<Duration>, printer: Arc<Mutex<Printer>>) -> Status {
+        let prefix = follow.prefix.clone();
+        let running = Arc::new(WatchFlags::default());
+        let (seen, deadline, json) = (running.clone(), time.map(|time| Instant::now() + time), self.console.is_json());
+        let thread = thread::Builder::new().name("watch".to_owned());
+        if let Err(error) = thread.spawn(move || print_above(follow, deadline, &seen, &printer, json)) {
+            self.console.error(&format!("cannot start a thread: {error}; the watch was not started"));
+            return Status::Unavailable;
+        }
+        let until = time.map_or_else(
+            || "until 'unwatch'".to_owned(),
+            |time| format!("for {} s, or until 'unwatch'", time.as_secs_f64()),
+        );
+        self.console.tell(format!("Watching '{}': changes appear above the prompt, {until}.", one_line(&prefix)));
+        // A watch of the same prefix is replaced: once is enough.
+        if let Some(before) = self.watches.running.insert(prefix, running) {
+            before.over.store(true, Ordering::Relaxed);
+        }
+        Status::Done
+    }
+}
+
+/// Prints changes until the user ends the watch, or only another cluster answers. Nodes that are down are waited for:
+/// changes are not lost by that.
+fn print_above(
+    mut follow: Follow,
+    deadline: Option<Instant>,
+    running: &WatchFlags,
+    printer: &Mutex<Printer>,
+    json: bool,
+) {
+    let mut troubled = false;
+    loop {
+        let left = deadline.map_or(WAIT, |deadline| deadline.saturating_duration_since(Instant::now()));
+        if running.over.load(Ordering::Relaxed) || left.is_zero() {
+            return;
+        }
+        if running.restarted.swap(false, Ordering::Relaxed) {
+            follow.since = "0".to_owned();
+        }
+        let seen = follow.next(left.min(WAIT));
+        if running.over.load(Ordering::Relaxed) {
+            return;
+        }
+        match seen {
+            Ok(Seen::Events(events)) => {
+                troubled = false;
+                for event in &events {
+                    let line = if json { json!({ "event": json_of(event) }).to_string() } else { line_of(event) };
+                    (printer.lock())(&line);
+                }
+            }
+            Ok(Seen::Gap) => (printer.lock())(&follow.gap()),
+            Ok(Seen::Restarted) => (printer.lock())(&follow.restarted()),
+            Err(failed) if failed.is(OTHER_CLUSTER) => {
+                running.over.store(true, Ordering::Relaxed);
+                (printer.lock())(&format!("watch '{}' has ended: {}", one_line(&follow.prefix), failed.text));
+            }
+            Err(failed) => {
+                if !std::mem::replace(&mut troubled, true) {
+                    (printer.lock())(&format!("watch '{}': {}; retrying", one_line(&follow.prefix), failed.text));
+                }
+                thread::sleep(WAIT);
+            }
+        }
+    }
+}
+
+/// A change, for people.
+pub(crate) fn line_of(event: &EventRow) -> String {
+    let key = one_line(&event.key);
+    let (version, position) = (event.version, format!("epoch {}, revision {}", event.epoch, event.counter));
+    match &event.value {
+        Some(value) => format!("Key '{key}' is now '{}' (version {version}; {position}).", value_line(value)),
+        None => format!("Key '{key}' was deleted (version {version}; {position})."),
+    }
+}
+
+pub(crate) fn json_of(event: &EventRow) -> serde_json::Value {
+    let row = json!({
+        "what": event.what, "key": event.key, "version": event.version, "epoch": event.epoch, "counter": event.counter,
+    });
+    with_value(row, &event.value)
+}

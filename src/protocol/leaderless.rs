@@ -1,0 +1,190 @@
+//! The state outside the replicated log, as rows for a backup: Paxos instances, quorum registers and the eventual board.
+//!
+//! No single node need have all of it. But a majority of the acceptors has every acknowledged value, so a backup reads a
+//! majority and keeps the highest [`Row`] of each name. That is phase 1 of Paxos without the promise, and the query phase
+//! of a register. A write whose outcome was still unknown may be included; after a restore it counts as done.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use serde::{Deserialize, Serialize};
+
+use crate::Record;
+use crate::clock::VectorClock;
+use crate::durable::{Durable, InstanceState};
+use crate::eventual::state::{Operation, Stamp};
+use crate::eventual::{self, Eventual};
+use crate::host::Host;
+use crate::recovery::state::Part;
+use crate::register::state::{Timestamp, Timestamped};
+use crate::register::{self, Register};
+use crate::registry::Registered as _;
+use crate::service::kv;
+use crate::service::limits::Limits;
+use crate::types::{Ballot, Instance, NodeId, Value};
+
+/// What a row describes. The order of the variants is part of the backup format.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Name {
+    /// A Paxos instance.
+    Instance(String),
+    /// A quorum register.
+    Register(String),
+    /// An entry of the eventual board, by the clock and node of its ID.
+    Post(u64, u32),
+}
+
+/// One node's copy. Of two rows with the same name, the greater one wins.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Row {
+    /// The name.
+    pub name: Name,
+    /// Whether no later write can replace it: a value is learned, or a post deleted.
+    is_final: bool,
+    /// The ballot or timestamp: a number and a node.
+    version: (u64, u32),
+    /// The encoded value, or the text of a post.
+    content: String,
+}
+
+impl Row {
+    fn new(name: Name, is_final: bool, number: u64, node: NodeId, content: &str) -> Self {
+        Self { name, is_final, version: (number, node.number()), content: content.to_owned() }
+    }
+
+    /// Whether it only marks a deleted post.
+    #[must_use]
+    pub const fn is_tombstone(&self) -> bool {
+        self.is_final && matches!(self.name, Name::Post(..))
+    }
+}
+
+/// Consecutive rows in name order.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page {
+    /// The rows.
+    pub rows: Vec<Row>,
+    /// The name after which the next page starts; `None` on the last page.
+    pub next: Option<Name>,
+}
+
+impl Page {
+    /// A running node's rows after a name; `None` if it may have lost some.
+    #[must_use]
+    pub fn of_host(host: &Host, after: Option<&Name>) -> Option<Self> {
+        let (registers, board) = (host.protocol::<Register>()?.memory(), host.protocol::<Eventual>()?.board().memory());
+        let paxos = host.paxos();
+        let instances = match after {
+            None => Some(paxos.states_from(Unbounded)),
+            Some(Name::Instance(name)) => Some(paxos.states_from(Excluded(name))),
+            Some(_) => None,
+        };
+        let page = Self::first(rows(instances.into_iter().flatten(), registers, board, after));
+        let is_recovering = paxos.is_recovering() || host.recovery().is_forgotten(Part::Register);
+        (!is_recovering && !paxos.has_read_failed()).then_some(page)
+    }
+
+    /// Merges the pages that several nodes returned for the same position.
+    #[must_use]
+    pub fn merge(pages: Vec<Self>) -> Self {
+        // Beyond the shortest page, some node has not been heard.
+        let end = pages.iter().filter_map(|page| page.next.clone()).min();
+        let mut rows: Vec<Row> = pages.into_iter().flat_map(|page| page.rows).collect();
+        rows.retain(|row| end.as_ref().is_none_or(|end| row.name <= *end));
+        rows.sort_unstable_by(|one, other| other.cmp(one));
+        rows.dedup_by(|lower, higher| lower.name == higher.name);
+        let page = Self::first(rows.into_iter().rev());
+        Self { next: page.next.or(end), ..page }
+    }
+
+    fn first(rows: impl Iterator<Item = Row>) -> Self {
+        let kv::Page { entries: rows, more } = kv::page(rows, |row| row.content.len(), Limits::PAGE);
+        Self { next: rows.last().filter(|_| more).map(|row| row.name.clone()), rows }
+    }
+}
+
+/// All rows of a stopped node, whose archive must be loaded.
+pub fn stored_rows(durable: &Durable) -> impl Iterator<Item = Row> {
+    let instances = durable.instances.iter().map(|(instance, state)| (instance.clone(), state.clone()));
+    rows(instances, &durable.registered.register, &durable.registered.eventual, None)
+}
+
+/// The rows of these instances, followed by those of the registers and posts after a name.
+fn rows(
+    instances: impl Iterator<Item = (Instance, InstanceState)>,
+    registers: &register::state::DurableState,
+    board: &eventual::state::DurableState,
+    after: Option<&Name>,
+) -> impl Iterator<Item = Row> {
+    let (first_register, first_post) = match after {
+        None | Some(Name::Instance(_)) => (Some(Unbounded), Unbounded),
+        Some(Name::Register(name)) => (Some(Excluded(name.as_str())), Unbounded),
+        Some(&Name::Post(clock, server)) => (None, Excluded(stamp((clock, server)))),
+    };
+    let instances = instances.filter_map(|(instance, InstanceState { accepted, decided, .. })| {
+        let (Ballot { round, node }, value) = decided.as_ref().or(accepted.as_ref())?;
+        Some(Row::new(Name::Instance(instance.to_string()), decided.is_some(), *round, *node, value.as_str()))
+    });
+    let registers = first_register.map(|first| registers.registers.range::<str, _>((first, Unbounded)));
+    let registers = registers.into_iter().flatten().map(|(name, Timestamped { timestamp, value })| {
+        Row::new(Name::Register(name.to_string()), false, timestamp.counter, timestamp.node, value.as_str())
+    });
+    let posts = board.entries.range((first_post, Unbounded)).map(|(id, entry)| {
+        let (name, text) = (Name::Post(id.clock, id.server.number()), entry.text.as_deref());
+        Row::new(name, text.is_none(), entry.stamp.clock, entry.stamp.server, text.unwrap_or_default())
+    });
+    instances.chain(registers).chain(posts)
+}
+
+fn stamp((clock, node): (u64, u32)) -> Stamp {
+    Stamp { clock, server: NodeId::new(node).unwrap_or(NodeId::GUEST) }
+}
+
+/// The records that give a node of a new cluster these rows; `None` if a name is invalid. The board's clock skips ahead
+/// at `member`, so that new posts do not reuse the IDs that the old cluster issued after the backup.
+#[must_use]
+pub fn records(rows: Vec<Row>, member: NodeId, skipped: u64) -> Option<Vec<Record>> {
+    let (mut records, mut put, mut versions) = (Vec::new(), Vec::new(), VectorClock::default());
+    for Row { name, is_final, version, content } in rows {
+        let written @ Stamp { clock: number, server: node } = stamp(version);
+        match name {
+            Name::Instance(name) => {
+                let (instance, ballot) = (name.parse().ok()?, Ballot { round: number, node });
+                records.push(Record::Archive { instance, ballot, value: Value::new(&content) });
+            }
+            Name::Register(name) => {
+                let held = Timestamped { timestamp: Timestamp { counter: number, node }, value: Value::new(&content) };
+                records.push(Register::to_save(register::state::Record { name: name.into(), held }));
+            }
+            Name::Post(clock, server) => {
+                let id = stamp((clock, server));
+                versions.raise_to(id.server, clock);
+                versions.raise_to(node, number);
+                put.extend((!is_final).then(|| Operation { id, stamp: written, text: Some(content.into()) }));
+            }
+        }
+    }
+    if let Some(clock) = versions.iter().map(|(_, clock)| clock).max() {
+        versions.raise_to(member, clock.saturating_add(skipped));
+        let (changes, gone, forgotten) = (put.len() as u64, Vec::new(), VectorClock::default());
+        records.push(Eventual::to_save(eventual::state::Record { put, gone, versions, forgotten, changes }));
+    }
+    Some(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(name: &str, is_final: bool, round: u64) -> Row {
+        Row { name: Name::Instance(name.into()), is_final, version: (round, 1), content: round.to_string() }
+    }
+
+    #[test]
+    fn a_merge_keeps_the_winning_rows_up_to_the_end_of_the_shortest_page() {
+        let next = Some(Name::Instance("c".into()));
+        let short = Page { rows: vec![row("a", true, 1), row("c", false, 2)], next: next.clone() };
+        let long = Page { rows: ["a", "b", "c", "d"].map(|name| row(name, false, 3)).into(), next: None };
+        let rows = vec![row("a", true, 1), row("b", false, 3), row("c", false, 3)];
+        assert_eq!(Page::merge(vec![short, long]), Page { rows, next });
+    }
+}

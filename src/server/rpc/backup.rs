@@ -1,0 +1,170 @@
+//! Collects the [leaderless state](synod_protocol::leaderless) for a backup. The node reads its peers itself, because the
+//! client may reach only this one, for example through its Unix socket.
+
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use synod_protocol::faults::{BAD_OPTION, NOT_NOW, UNAVAILABLE};
+use synod_protocol::host::Host;
+use synod_protocol::leaderless::{Name, Page};
+use synod_protocol::method::{Caller, Definition as _, Method, Plan, method, methods};
+use synod_protocol::quorum::Tally;
+use synod_protocol::types::NodeId;
+use synod_xmlrpc::{Bytes, Fault};
+
+use super::client::{CallError, Client, PEER_TIMEOUT};
+use super::handle::Handle;
+use super::run::stopped;
+
+/// How long to wait for further nodes once a majority has responded. Only they may have their newest eventual posts.
+const STRAGGLER_WAIT: Duration = Duration::from_millis(400);
+const NO_METHOD: i32 = -32601;
+
+methods! {
+    /// The methods that back up the state outside the log.
+    BackupMethods for Arc<Handle>: Collect, ReadLocal
+}
+
+/// The result of `cluster.backup_leaderless`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaderlessChunk {
+    /// The encoded rows.
+    pub rows: Bytes,
+    /// The cursor for the next chunk; absent in the last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<Bytes>,
+}
+
+/// The position of a backup. The client keeps it, so a node stores nothing between calls.
+#[derive(Default, Serialize, Deserialize)]
+struct Cursor {
+    after: Option<Name>,
+    /// The nodes that missed the previous chunk, and are awaited only if a majority needs them.
+    late: Vec<u32>,
+}
+
+/// One node's response.
+#[derive(Serialize, Deserialize)]
+struct LocalPage {
+    /// Identifies the cluster and its acceptors. Only pages of the same view form a majority.
+    view: String,
+    /// `None` while the node is recovering.
+    page: Option<Page>,
+}
+
+impl LocalPage {
+    fn of(host: &Host, cursor: &Cursor) -> Self {
+        let view = format!("{} {} {}", host.generation(), host.restarts(), host.cluster());
+        Self { view, page: Page::of_host(host, cursor.after.as_ref()) }
+    }
+}
+
+method! {
+    /// Reads one chunk of the Paxos instances, quorum registers and eventual board for 'synod backup', from at least a
+    /// majority of the nodes. Returns rows (base64) and next (base64, absent in the last chunk), to pass as from.
+    admin "cluster.backup_leaderless" as Collect(from: Option<Bytes>) -> LeaderlessChunk
+}
+
+impl Method for Collect {
+    type Node = Arc<Handle>;
+
+    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<LeaderlessChunk>, Fault> {
+        let (handle, cursor) = (Arc::clone(handle), cursor(self.from)?);
+        Ok(Plan::Wait(Box::new(move || collect(&handle, cursor))))
+    }
+}
+
+method! {
+    /// For nodes: this node's contribution to a chunk of cluster.backup_leaderless. Returns rows (base64).
+    peer "cluster.backup_local" as ReadLocal(from: Option<Bytes>) -> LeaderlessChunk
+}
+
+impl Method for ReadLocal {
+    type Node = Arc<Handle>;
+
+    fn start(self, _: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<LeaderlessChunk>, Fault> {
+        let cursor = cursor(self.from)?;
+        let read = move |host: &Host| Ok(LeaderlessChunk { rows: encode(&LocalPage::of(host, &cursor)), next: None });
+        Ok(Plan::Look(Box::new(read)))
+    }
+}
+
+fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
+    let (me, from, late) = (handle.node_info.id, encode(&cursor), cursor.late.clone());
+    let (sender, own) = channel();
+    handle.look(Box::new(move |host| _ = sender.send((host.acceptors().clone(), LocalPage::of(host, &cursor)))));
+    let (acceptors, own) = own.recv().map_err(|_| stopped())?;
+    let nodes = acceptors.nodes();
+    let responses = ask_peers(handle, nodes.others(me), &from);
+    let (mut pages, mut heard) = (Vec::new(), Tally::default());
+    if let Some(page) = own.page {
+        pages.push(page);
+        heard.add(me);
+    }
+    let (mut deadline, mut outdated) = (Instant::now() + PEER_TIMEOUT, None);
+    loop {
+        if heard.is_quorum(&acceptors) {
+            let awaits_more = heard.missing(&nodes).iter().any(|node| !late.contains(&node.number()));
+            deadline = deadline.min(Instant::now() + if awaits_more { STRAGGLER_WAIT } else { Duration::ZERO });
+        }
+        match responses.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+            Ok((node, Ok(LocalPage { view, page: Some(page) }))) if view == own.view => {
+                pages.push(page);
+                heard.add(node);
+            }
+            Ok((node, Err(CallError::Fault(fault)))) if fault.code == NO_METHOD => outdated = Some(node),
+            Ok(_) => {}
+            Err(_) => break,
+        }
+    }
+    let late: Vec<u32> = heard.missing(&nodes).iter().map(|node| node.number()).collect();
+    if !heard.is_quorum(&acceptors) {
+        return Err(match outdated {
+            Some(node) => NOT_NOW.fault(format!("{node} runs an earlier version; nothing was read; upgrade it")),
+            None => UNAVAILABLE.fault(format!(
+                "unavailable: {me} reached no majority, because nodes {late:?} are down, recovering or in a membership \
+                 change; nothing was read; start them, or retry"
+            )),
+        });
+    }
+    let Page { rows, next } = Page::merge(pages);
+    Ok(LeaderlessChunk { rows: encode(&rows), next: next.map(|name| encode(&Cursor { after: Some(name), late })) })
+}
+
+/// Calls these nodes in parallel. The channel closes when all calls have ended.
+fn ask_peers(
+    handle: &Handle,
+    nodes: impl Iterator<Item = NodeId>,
+    from: &Bytes,
+) -> Receiver<(NodeId, Result<LocalPage, CallError>)> {
+    let ((sender, responses), addresses) = (channel(), handle.peers.addresses());
+    for node in nodes {
+        let Some(address) = addresses.get(&node) else { continue };
+        let (client, sender, from) = (Client::calling(address, handle.peers.calling()), sender.clone(), from.clone());
+        let call = move || {
+            let chunk: LeaderlessChunk = client.call(ReadLocal::NAME, &(from,))?;
+            decode(&chunk.rows).ok_or_else(|| CallError::Garbled("malformed rows".to_owned()))
+        };
+        // Without a thread the node counts as down.
+        _ = thread::Builder::new().name("backup".to_owned()).spawn(move || _ = sender.send((node, call())));
+    }
+    responses
+}
+
+fn cursor(from: Option<Bytes>) -> Result<Cursor, Fault> {
+    let Some(from) = from else { return Ok(Cursor::default()) };
+    decode(&from).ok_or_else(|| BAD_OPTION.fault("invalid cursor; nothing was read; start the backup again"))
+}
+
+fn encode(value: &impl Serialize) -> Bytes {
+    // These plain types always encode.
+    Bytes(postcard::to_stdvec(value).unwrap_or_default())
+}
+
+fn decode<T: DeserializeOwned>(bytes: &Bytes) -> Option<T> {
+    postcard::from_bytes(&bytes.0).ok()
+}

@@ -1,0 +1,69 @@
+//! Backs up a stopped node from its data directory, for a cluster that has lost its majority.
+
+use std::path::Path;
+
+use synod_protocol::leaderless::{self, Row};
+use synod_protocol::log::entries::Command;
+use synod_protocol::log::state::DurableState;
+use synod_protocol::service::reply::Position;
+use synod_protocol::service::{Services, command};
+
+use super::{BackupError, Head, Writer};
+use crate::Store;
+use crate::recover::copy_of;
+use crate::sqlite::Sqlite;
+use crate::verify::verify;
+
+const CHUNK_BYTES: usize = 256 << 10;
+const CHUNK_ROWS: usize = 64;
+
+/// Writes a backup of a directory, which stays unchanged, and marks it as possibly stale.
+///
+/// # Errors
+/// The directory is in use or corrupt, or the backup cannot be written.
+pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Result<Head, BackupError> {
+    let corrupt =
+        |what: &str| BackupError::Damaged { file: dir.to_owned(), what: format!("{what}; no backup was written") };
+    let report = verify(dir, seal_dir)?;
+    let id = report.id.filter(|_| report.is_whole());
+    let id = id.ok_or_else(|| corrupt("'synod verify' shows what is lost, and 'synod recover' accepts the loss"))?;
+    let (copy, seals) = copy_of(dir, id, seal_dir)?;
+    let mut store = Sqlite::open_with(copy.path(), id, seals.as_deref())?;
+    let mut durable = store.load()?;
+    let archive = durable.archive.source.clone();
+    durable.load_archive();
+    if archive.is_some_and(|archive| archive.has_failed()) {
+        return Err(corrupt("its archive of decisions cannot be read"));
+    }
+    let state = replay(&durable.log).ok_or_else(|| corrupt("a log entry is missing, or is of a later version"))?;
+
+    let mut writer = Writer::create(path)?;
+    writer.may_be_stale = true;
+    let mut next = Some(Vec::new());
+    while let Some(page) = next.and_then(|from| state.page(&from, CHUNK_BYTES)) {
+        writer.add(&page.rows)?;
+        next = page.next;
+    }
+    let mut rows = leaderless::stored_rows(&durable);
+    loop {
+        let chunk: Vec<Row> = rows.by_ref().take(CHUNK_ROWS).collect();
+        writer.add_leaderless(&postcard::to_stdvec(&chunk).unwrap_or_default())?;
+        if chunk.len() < CHUNK_ROWS {
+            return writer.finish(durable.generation, state.applied());
+        }
+    }
+}
+
+/// Applies the whole log. The stored commit index lags, so the entries beyond it may well have been acknowledged.
+fn replay(log: &DurableState) -> Option<Services> {
+    let mut state = log.snapshot.as_ref().map(|snapshot| snapshot.state.clone()).unwrap_or_default();
+    for counter in state.applied().counter + 1..=log.length() {
+        let entry = log.entries.get(counter)?;
+        let bytes: &[u8] = if let Command::Service(bytes) = &entry.command { bytes } else { &[] };
+        if command::version(bytes) > command::VERSION {
+            return None;
+        }
+        state.apply(Position { epoch: entry.epoch.round, counter }, bytes, &mut Vec::new());
+    }
+    Some(state)
+}

@@ -1,0 +1,123 @@
+//! Creates the data directories of a new cluster from a backup.
+//!
+//! They are those of initial members that have just taken a snapshot. The new cluster gets its own generation, so its
+//! nodes and those of the old cluster ignore each other (`protocol::host`). All locks are released, and revisions,
+//! fencing tokens and post IDs skip the range that the old cluster may have used since the backup. Request IDs are kept,
+//! so a retried write is still applied exactly once.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use synod_protocol::cluster::{Cluster, Stored};
+use synod_protocol::log::state::{Record as LogRecord, Snapshot};
+use synod_protocol::quorum::Members;
+use synod_protocol::recovery::state::Record as RecoveryRecord;
+use synod_protocol::types::{Ballot, NodeId};
+use synod_protocol::{Record, leaderless};
+
+use super::{BackupError, Contents, Head, io_error, read_contents};
+use crate::Store;
+use crate::files::{create_directory, missing_ancestors, sync_directory};
+use crate::sqlite::Sqlite;
+
+/// Like [`restore_nodes`], for directories that are named after their nodes. Returns the generation and the node IDs.
+///
+/// # Errors
+/// Also if a name is not a node ID.
+pub fn restore(path: &Path, dirs: &[PathBuf], random: u64) -> Result<(u64, Vec<NodeId>), BackupError> {
+    let ids = dirs.iter().map(|dir| node_of(dir)).collect::<Result<Vec<_>, _>>()?;
+    let nodes: Vec<_> = ids.iter().copied().zip(dirs.iter().cloned()).collect();
+    Ok((restore_nodes(path, &nodes, random)?.0, ids))
+}
+
+/// The node that a directory is named after.
+///
+/// # Errors
+/// Its name is not a node ID.
+pub fn node_of(dir: &Path) -> Result<NodeId, BackupError> {
+    let id = dir.file_name().and_then(|name| name.to_str()?.parse().ok());
+    id.ok_or_else(|| {
+        unusable(dir, "a data directory must be named after its node ID, as in data/1, or given as ID=DIR")
+    })
+}
+
+/// Fills the directories of all nodes of a new cluster, or of none. Returns its generation, and the backup's head.
+///
+/// # Errors
+/// The backup is corrupt, or a directory is not empty or cannot be written.
+pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> Result<(u64, Head), BackupError> {
+    let ids: BTreeSet<NodeId> = nodes.iter().map(|(id, _)| *id).collect();
+    let Some(&(first, _)) = nodes.first().filter(|_| ids.len() == nodes.len()) else {
+        return Err(BackupError::Directories("each node needs a data directory and a unique ID".to_owned()));
+    };
+    nodes.iter().try_for_each(|(_, dir)| check_empty(dir))?;
+    let Contents { head, mut state, leaderless } = read_contents(path)?;
+    let age = crate::timestamp().duration_since(head.time);
+    state.start_new_cluster(u64::try_from(age.as_millis()).unwrap_or(0));
+    let leaderless = leaderless::records(leaderless, first, state.applied().counter - head.at.counter)
+        .ok_or_else(|| BackupError::Damaged { file: path.to_owned(), what: "invalid instance name".to_owned() })?;
+    // Short enough to be typed. Not that of a cluster that began empty, and not the old cluster's own.
+    let mut generation = 2 + random % 1_000_000;
+    if generation == head.generation {
+        generation = if generation == 2 { 3 } else { generation - 1 };
+    }
+    let snapshot = Snapshot { slot: state.applied().counter, hash: state.state_hash(), state, members: None };
+    // All have accepted the same log, in an epoch of which none is the leader any more.
+    let epoch = Ballot { round: head.at.epoch, node: first };
+    let cluster = Cluster { initial: Members::new(ids), ..Cluster::default() };
+    let mut records = vec![
+        Record::Generation { generation, followed: false },
+        Record::Recovery(RecoveryRecord::Cluster(Box::new(Stored { cluster, generation, ..Stored::default() }))),
+        Record::Recovery(RecoveryRecord::Found),
+        Record::Log(LogRecord::Install { epoch, snapshot, entries: Vec::new() }),
+    ];
+    records.extend(leaderless);
+    let mut created = Vec::new();
+    let filled = nodes.iter().try_for_each(|(id, dir)| fill(dir, *id, &records, &mut created));
+    if filled.is_err() {
+        for path in created.iter().rev().filter(|path| !path.is_symlink()) {
+            _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
+        }
+    }
+    filled.map(|()| (generation, head))
+}
+
+/// Writes a node's files, and adds each new path to `created`. They are prepared inside the directory, because that may be
+/// a mount point or a symbolic link, which a rename cannot replace.
+fn fill(dir: &Path, id: NodeId, records: &[Record], created: &mut Vec<PathBuf>) -> Result<(), BackupError> {
+    // Again, because two paths may name one directory.
+    check_empty(dir)?;
+    created.extend(missing_ancestors(dir).into_iter().rev().map(Path::to_owned));
+    create_directory(dir).map_err(io_error(dir))?;
+    let staged = tempfile::Builder::new().prefix(".synod-restore").tempdir_in(dir).map_err(io_error(dir))?;
+    let mut store = Sqlite::open(staged.path(), id)?;
+    store.load()?;
+    store.write(records, "", true)?;
+    drop(store);
+    let mut move_up = || -> io::Result<()> {
+        for entry in fs::read_dir(staged.path())?.collect::<io::Result<Vec<_>>>()? {
+            let target = dir.join(entry.file_name());
+            fs::rename(entry.path(), &target)?;
+            created.push(target);
+        }
+        Ok(())
+    };
+    move_up().map_err(io_error(dir))?;
+    Ok(sync_directory(dir)?)
+}
+
+/// Accepts a directory that is absent, empty, or the root of a new file system.
+fn check_empty(dir: &Path) -> Result<(), BackupError> {
+    let is_ignored = |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|entry| entry.file_name() == "lost+found");
+    match fs::read_dir(dir).map(|mut entries| entries.all(is_ignored)) {
+        Ok(false) => Err(unusable(dir, "the directory is not empty; choose another one")),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(dir)(error)),
+        _ => Ok(()),
+    }
+}
+
+fn unusable(dir: &Path, why: &str) -> BackupError {
+    BackupError::Directories(format!("{}: {why}", dir.display()))
+}

@@ -1,0 +1,119 @@
+//! Writes a backup to a file, a pipe or stdout.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use jiff::Timestamp;
+use synod_protocol::service::chunks::{self, FilePosition};
+use synod_protocol::service::reply::Position;
+use tempfile::{NamedTempFile, TempPath};
+
+use super::{BackupError, HEAD, Head, LEADERLESS, MAGIC, STATE, STDIO, StoredHead, VERSION, io_error};
+use crate::files::{parent_dir, sync_directory};
+
+/// Writes a backup. A regular file is replaced only once the new one is complete and durable.
+#[derive(Debug)]
+pub struct Writer {
+    path: PathBuf,
+    file: File,
+    /// Writes to `file`, if its name ends in `.gz`.
+    gzip: Option<GzEncoder<File>>,
+    /// The temporary and the final name of a regular file.
+    rename: Option<(TempPath, PathBuf)>,
+    time: Timestamp,
+    end: FilePosition,
+    has_leaderless: bool,
+    pub(super) may_be_stale: bool,
+}
+
+impl Writer {
+    /// Begins a backup. The path may be [`STDIO`], a pipe or a symbolic link.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn create(path: &Path) -> Result<Self, BackupError> {
+        let (file, rename) = open(path).map_err(io_error(path))?;
+        let compressed = path.extension().is_some_and(|extension| extension == "gz").then(|| file.try_clone());
+        let gzip =
+            compressed.transpose().map_err(io_error(path))?.map(|file| GzEncoder::new(file, Compression::fast()));
+        let now = crate::timestamp();
+        // In whole seconds, as the head has it.
+        let time = Timestamp::from_second(now.as_second()).unwrap_or(now);
+        let (path, end) = (path.to_owned(), FilePosition::default());
+        Ok(Self { path, file, gzip, rename, time, end, has_leaderless: false, may_be_stale: false })
+    }
+
+    /// Adds the next rows of the state machine.
+    ///
+    /// # Errors
+    /// They cannot be written.
+    pub fn add(&mut self, rows: &[u8]) -> Result<(), BackupError> {
+        self.write_chunk(STATE, rows)
+    }
+
+    /// Adds the next rows of the leaderless state.
+    ///
+    /// # Errors
+    /// They cannot be written.
+    pub fn add_leaderless(&mut self, rows: &[u8]) -> Result<(), BackupError> {
+        self.has_leaderless = true;
+        self.write_chunk(LEADERLESS, rows)
+    }
+
+    /// Ends the backup, which is of this generation and entry, and gives the file its name.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn finish(mut self, generation: u64, at: Position) -> Result<Head, BackupError> {
+        let Self { time, has_leaderless, may_be_stale, .. } = self;
+        let head: StoredHead = (generation, at, time.as_second(), has_leaderless, may_be_stale);
+        self.write_chunk(HEAD, &postcard::to_stdvec(&head).unwrap_or_default())?;
+        let failed = io_error(&self.path);
+        self.gzip.map(GzEncoder::finish).transpose().map_err(&failed)?;
+        if self.file.metadata().map_err(&failed)?.is_file() {
+            self.file.sync_all().map_err(&failed)?;
+        }
+        if let Some((temporary, target)) = self.rename {
+            temporary.persist(&target).map_err(|error| failed(error.error))?;
+            sync_directory(parent_dir(&target))?;
+        }
+        Ok(Head { generation, at, time, has_leaderless, may_be_stale, bytes: self.end.end })
+    }
+
+    fn write_chunk(&mut self, kind: u8, content: &[u8]) -> Result<(), BackupError> {
+        let out: &mut dyn Write = if let Some(gzip) = &mut self.gzip { gzip } else { &mut self.file };
+        // Not before there is content, so that a backup that cannot start writes nothing to a pipe.
+        if self.end.end == 0 {
+            let start = [&MAGIC[..], &[VERSION]].concat();
+            out.write_all(&start).map_err(io_error(&self.path))?;
+            self.end.end = start.len() as u64;
+        }
+        self.end = chunks::write(&[&[kind], content].concat(), self.end, out).map_err(io_error(&self.path))?;
+        Ok(())
+    }
+}
+
+/// Opens a stream directly, and a regular file under a temporary name beside it.
+fn open(path: &Path) -> io::Result<(File, Option<(TempPath, PathBuf)>)> {
+    if path == Path::new(STDIO) {
+        return Ok((io::stdout().as_fd().try_clone_to_owned()?.into(), None));
+    }
+    match fs::metadata(path) {
+        Ok(found) if !found.is_file() => return Ok((File::options().write(true).open(path)?, None)),
+        // This includes a cycle of links.
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let mut target = path.to_owned();
+    while let Ok(next) = fs::read_link(&target) {
+        target = parent_dir(&target).join(next);
+    }
+    // The error below would name the temporary file.
+    fs::metadata(parent_dir(&target))?;
+    let (file, temporary) = NamedTempFile::with_prefix_in(".synod-backup", parent_dir(&target))?.into_parts();
+    Ok((file, Some((temporary, target))))
+}

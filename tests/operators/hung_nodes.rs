@@ -1,0 +1,81 @@
+//! A hung or isolated node, and a planned change of leader, fail no client.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{TryRecvError, channel};
+use std::thread;
+
+use synod::api::{Got, StrongStatus, Wrote};
+use synod::protocol::values::shown;
+
+use super::Workdir;
+use crate::support::nodes::Nodes;
+use crate::support::until_so;
+
+/// A lab whose first node, which clients try first, is a follower.
+fn lab() -> (Nodes, Workdir) {
+    let nodes = Nodes::lab(3);
+    let work = Workdir::of(&nodes);
+    work.run(&format!("synod put k 0; synod leader {}", nodes.ports.at(2))).good();
+    (nodes, work)
+}
+
+#[test]
+fn commands_and_a_lock_survive_a_stopped_follower() {
+    let (mut nodes, work) = lab();
+    let holder = work.start("exec synod lock job 4 -- sh -c 'echo up > state; until [ -e end ]; do sleep 0.1; done'");
+    work.wait_for("state", "up");
+    nodes.process(0).signal("STOP");
+    let _: Wrote = nodes.call(2, "kv.put", &("timer", 1, serde_json::json!({ "ttl_ms": 6000 })));
+    // The session would expire if one of its commands waited for the stopped node.
+    let id = work.json("session open 4")["id"].clone();
+    for command in
+        ["incr k", "register write r 1", "board eventual post p", "decisions", "leader", "backup b", "export"]
+    {
+        work.run(&format!("synod session renew {id}; synod {command}")).ended_with(0);
+    }
+    let local = format!("SYNOD_CONNECT= synod --nodes 3 --base-port {} get k", nodes.ports.first());
+    assert_eq!(work.last_line(&local), "1");
+    until_so("more than the lock's TTL to pass", || !nodes.call::<Got>(2, "kv.get", &("timer",)).found);
+    work.write("end", "");
+    holder.finish().good();
+}
+
+#[test]
+fn a_watch_leaves_an_isolated_node_and_fails_without_a_majority() {
+    let (mut nodes, work) = lab();
+    let watch = work.start("exec synod -c 'watch k 600 since 0' > seen");
+    work.wait_for("seen", "is now '0'");
+    work.run(&format!("synod -c 'cut {} <-> all'", nodes.ports.first())).good();
+    let _: Wrote = nodes.call(2, "kv.put", &("k", "changed"));
+    work.wait_for("seen", "is now 'changed'");
+    nodes.kill(1);
+    watch.finish().ended_with(3);
+}
+
+#[test]
+fn leadership_transfers_fail_no_write() {
+    let nodes = &Nodes::service(3);
+    Workdir::of(nodes).run("synod put n 0").good();
+    let count = &AtomicU64::new(0);
+    thread::scope(|scope| {
+        let start_writer = |node: usize| {
+            let (running, stop) = channel::<()>();
+            scope.spawn(move || {
+                while stop.try_recv() == Err(TryRecvError::Empty) {
+                    // Without a request ID, as a stock client writes.
+                    let _: Wrote = nodes.call(node, "kv.incr", &("n",));
+                    count.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+            running
+        };
+        let _writers = [0, 1, 2, 0, 1, 2].map(start_writer);
+        for to in (0..3).cycle().take(15) {
+            let before = count.load(Ordering::Relaxed);
+            until_so("further writes", || count.load(Ordering::Relaxed) > before + 20);
+            let _: StrongStatus = nodes.call(to, "cluster.transfer", &(nodes.ports.at(to),));
+        }
+    });
+    let sum: Got = nodes.call(0, "kv.get", &("n",));
+    assert_eq!(shown(&sum.value.unwrap()), count.load(Ordering::Relaxed).to_string());
+}

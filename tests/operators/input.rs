@@ -1,0 +1,79 @@
+//! No input is silently misread. The table over all commands is in `client/repl/command/tests/options.rs`.
+
+use serde_json::json;
+use synod::api::Got;
+
+use super::Workdir;
+use crate::support::nodes::Nodes;
+use crate::support::ports::Ports;
+use crate::support::tools::has_strace;
+
+#[test]
+fn options_and_nodes_are_not_stored_as_data() {
+    let nodes = Nodes::service(3);
+    let (work, last) = (Workdir::of(&nodes), nodes.ports.at(2));
+    work.run("synod -c 'put --ttl=31536000 k v'").good();
+    assert!(nodes.call::<Got>(0, "kv.get", &("k",)).expires_in_ms.unwrap() > 86_400_000);
+    for line in ["put --lease 5 k v", "put k v --ttl 5", "list --prefix a"] {
+        work.fails(&format!("synod -c '{line}'"), 2, "unknown or misplaced option");
+    }
+    work.run("synod put -- --output --help").good();
+    assert_eq!(work.json("list '' keys")["keys"], json!(["--output", "k"]));
+
+    assert_eq!(work.json(&format!("board post hello on {last}"))["node"], last);
+    let post = &work.json("board show")["posts"][0];
+    assert_eq!([&post["text"], &post["author"]], [&json!("hello"), &json!(last)]);
+    work.fails("synod board post hello on 1", 2, "unknown node 1");
+    work.fails(&format!("synod put k v on {last}"), 0, "is part of the value");
+
+    for (option, exists, code) in [("", false, 0), ("--check", false, 1), ("--check", true, 0)] {
+        work.run(&format!(r#"synod txn {option} '[{{"key": "k", "exists": {exists}}}]' '[]'"#)).ended_with(code);
+    }
+}
+
+#[test]
+fn a_wrong_cluster_file_is_refused_with_its_line() {
+    let work = Workdir::new();
+    let (toml, columns) = ("[members]\n1 = \"127.0.0.1:1\"\n", "# servers\n1 127.0.0.1 3 2 1\n");
+    for (start, line, message) in [
+        (toml, r#"2 = """#, "invalid address of member 2"),
+        (toml, r#"2 = "localhost""#, "invalid address of member 2"),
+        (toml, r#"2 = "http://localhost:2""#, "invalid address of member 2: remove 'http://'"),
+        (toml, r#"2 = "127.0.0.1:1""#, "members 1 and 2 both have the address"),
+        (toml, r#"two = "127.0.0.1:2""#, "'two' is not a node ID"),
+        (toml, "2 = 2", "invalid type"),
+        (columns, "2 127.0.0.1 4 5", "expected the five columns"),
+        (columns, "1 127.0.0.1 4 5 6", "member 1 is listed twice"),
+        (columns, "2 127.0.0.1 4 5 1", "members 1 and 2 both have the address"),
+    ] {
+        work.write("cluster", format!("{start}{line}\n"));
+        let serve = "synod serve --id 1 --cluster cluster --data data --until-stdin-closes";
+        work.fails(serve, 2, &format!("cluster, line 3: {message}"));
+    }
+    assert!(!work.path("data").exists());
+}
+
+#[test]
+fn an_unknown_variable_gets_a_warning() {
+    let work = Workdir::new();
+    work.fails("SYNOD_DATA_DIR=x synod config", 0, "SYNOD_DATA_DIR; did you mean SYNOD_DATA?");
+    work.fails("SYNOD_ENDPOINTS=x synod config", 0, "unknown environment variable SYNOD_ENDPOINTS");
+    work.run(
+        "SYNOD_PORT=tcp://a:1 SYNOD_PORT_7001_TCP_ADDR=a SYNOD_SERVICE_HOST=a SYNOD_UI_PORT=tcp://a:1 SYNOD_DATA=x \
+         SYNOD_BENCH_KEYS=1 SYNOD_ARGS=x SYNOD_SECRET=x synod config",
+    )
+    .good();
+}
+
+#[test]
+fn the_parents_of_a_new_data_directory_are_synced() {
+    if !has_strace() {
+        return;
+    }
+    let (work, ports) = (Workdir::new(), Ports::take(1));
+    let serve = format!("synod serve --id 1 --member 1=127.0.0.1:{} --data a/b --until-stdin-closes", ports.first());
+    work.run(&format!("strace -f -y -e fsync -o calls {serve}")).ended_with(0);
+    for parent in [work.dir.path(), &work.path("a")] {
+        assert!(work.read("calls").contains(&format!("<{}>", parent.display())), "{}", work.read("calls"));
+    }
+}
