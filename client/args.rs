@@ -55,8 +55,8 @@ fn version() -> String {
 /// A Paxos cluster over XML-RPC: a replicated coordination store, a shell and teaching tools.
 ///
 /// Without a subcommand, synod opens the shell. The shell uses the nodes already listening on its ports. If there are
-/// none, it starts them and stops them on exit; their state stays on disk. Every shell command also works as a
-/// subcommand.
+/// none, it starts them and stops them on exit; their state stays on disk. Shell commands also work as
+/// subcommands, unless one of those below has the same name.
 #[derive(Debug, Parser)]
 #[command(name = "synod", version = version(), disable_help_subcommand = true)]
 #[command(mut_args(variables::of_program), mut_subcommands(variables::of_subcommand))]

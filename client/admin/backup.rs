@@ -206,7 +206,7 @@ fn fetch_leaderless(
 ) -> Result<(), Failure> {
     let mut chunk = match leaderless_chunk(client, &[]) {
         Err(CallError::Fault(fault)) if [NO_METHOD, NOT_NOW.code].contains(&fault.code) => {
-            warn!("the cluster runs an earlier version, which can back up only its replicated state");
+            warn!("this node or a majority runs an earlier version, which can back up only the replicated state");
             return Ok(());
         }
         first => first.map_err(&failed)?,
@@ -240,6 +240,7 @@ fn verify(file: &Path) -> Result<String, BackupError> {
             Name::Instance(_) => instances += 1,
             Name::Register(_) => registers += 1,
             Name::Post(..) => posts += 1,
+            Name::Clock => {}
         }
     }
     Ok(format!(

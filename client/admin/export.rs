@@ -109,6 +109,11 @@ fn export_keys(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Resul
             break;
         }
     }
+    // Listings have had lifetimes for as long as this method exists.
+    let methods: Vec<String> = caller.ask("system.listMethods", &())?.answer;
+    if !methods.iter().any(|method| method == "kv.delete_prefix") {
+        report_left_out("the TTLs and sessions of keys, because the node runs an earlier version");
+    }
     if of_sessions > 0 {
         report_left_out(&format!("keys that end with a session ({of_sessions})"));
     }

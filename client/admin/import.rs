@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use input::{Input, Key};
 use serde::Serialize;
 use synod::api::{OperationRow, TxnAnswer, WriteOptions, Wrote};
+use synod::protocol::faults::FaultKind;
 use synod::protocol::service::limits::Limits as ServiceLimits;
 use synod::protocol::service::txn;
 use synod::xmlrpc::Value;
@@ -87,8 +88,11 @@ impl Import {
     fn write(&mut self, input: Input) -> Result<(), Failed> {
         for batch in batches(input.keys.into_values(), BATCH_KEYS, |key| key.name.len() + key.value.as_str().len()) {
             // After a lost response or a change of leader, some writes fail although the keys have their values.
-            self.put(&batch)
-                .or_else(|failed| if failed.status == Status::Refused { self.put(&batch) } else { Err(failed) })?;
+            self.put(&batch).or_else(|failed| match failed.status {
+                Status::Refused => self.put(&batch),
+                Status::Unknown => self.put(&batch).map_err(in_doubt),
+                _ => Err(failed),
+            })?;
         }
         for (file, (number, lines)) in input.files {
             self.write_file(&file, number, &lines)?;
@@ -116,7 +120,7 @@ impl Import {
             let is_equal = found.get("value").map(|held| encoded(held).is_ok_and(|held| held == *value));
             let expires = found.contains_key("expires_in_ms") || found.contains_key("session");
             match is_equal {
-                Some(true) if !self.replaces || expires == ttl_ms.is_some() => continue,
+                Some(true) if !self.replaces || !expires && ttl_ms.is_none() => continue,
                 Some(false) if !self.replaces => {
                     return Err(self.conflict(*number, &format!("key '{name}' exists with a different value")));
                 }
@@ -127,7 +131,7 @@ impl Import {
             let options = WriteOptions { ttl_ms: *ttl_ms, ..WriteOptions::default() };
             puts.push(Call { method_name: "kv.cas", params: (name, version, value, options) });
         }
-        let done = self.call_all(&puts)?;
+        let done = self.call_all(&puts).map_err(in_doubt)?;
         puts.iter().zip(&done).try_for_each(|(put, answer)| result(put.params.0, answer).map(drop))
     }
 
@@ -241,14 +245,28 @@ fn joined(lines: &[String]) -> Vec<String> {
 
 /// The result of one call of many about a key. It is in an array, and a fault is not.
 fn result<'a>(key: &str, answer: &'a Value) -> Result<&'a BTreeMap<String, Value>, Failed> {
-    let why = match answer {
+    let fault = match answer {
         Value::Array(result) => match result.first() {
             Some(Value::Struct(members)) => return Ok(members),
             _ => None,
         },
-        Value::Struct(fault) => fault.get("faultString"),
+        Value::Struct(fault) => Some(fault),
         _ => None,
     };
-    let why = if let Some(Value::String(why)) = why { why.as_str() } else { "unexpected response from the node" };
-    Err(Failed::refused(format!("key '{key}': {why}")))
+    Err(match fault.and_then(|fault| fault.get("faultCode").zip(fault.get("faultString"))) {
+        Some((Value::Int(code), Value::String(why))) => {
+            let kind = i32::try_from(*code).ok().and_then(FaultKind::of_code);
+            let status = if kind.is_some_and(|kind| !kind.definite) { Status::Unknown } else { Status::Refused };
+            Failed::new(status, format!("key '{key}': {why}"))
+        }
+        _ => Failed::new(Status::Unknown, format!("key '{key}': unexpected response from the node")),
+    })
+}
+
+/// The cluster became unavailable after writes were sent to it.
+fn in_doubt(failed: Failed) -> Failed {
+    match failed.status {
+        Status::Unavailable => Failed::new(Status::Unknown, "outcome unknown: no node responds; repeat the import"),
+        _ => failed,
+    }
 }

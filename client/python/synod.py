@@ -1094,10 +1094,12 @@ def _read_text(path: str | os.PathLike[str]) -> str:
 
 def _secret_from_environment() -> str | None:
     secret, path = os.environ.get("SYNOD_SECRET"), os.environ.get("SYNOD_SECRET_FILE")
-    if secret is not None or not path:
+    if secret:
+        return secret.rstrip("\r\n")
+    if not path:
         return secret
     try:
-        secret = _read_text(path).rstrip("\r\n")
+        secret = _read_text(path).strip("\r\n")
     except OSError as error:
         raise ValueError(f"cannot read {path} (SYNOD_SECRET_FILE): {error.strerror}") from error
     if not secret:

@@ -4,6 +4,7 @@
 //! majority and keeps the highest [`Row`] of each name. That is phase 1 of Paxos without the promise, and the query phase
 //! of a register. A write whose outcome was still unknown may be included; after a restore it counts as done.
 
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,10 @@ use crate::service::kv;
 use crate::service::limits::Limits;
 use crate::types::{Ballot, Instance, NodeId, Value};
 
+/// By how much a restore advances the eventual board's clock. A node that joins later catches up in one message.
+const CLOCK_SKIP: u64 = 1_000_000;
+const _: () = assert!(CLOCK_SKIP < eventual::MAX_LEAP);
+
 /// What a row describes. The order of the variants is part of the backup format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Name {
@@ -31,6 +36,8 @@ pub enum Name {
     Register(String),
     /// An entry of the eventual board, by the clock and node of its ID.
     Post(u64, u32),
+    /// The eventual board's clock, which also accounts for deleted entries.
+    Clock,
 }
 
 /// One node's copy. Of two rows with the same name, the greater one wins.
@@ -65,6 +72,8 @@ pub struct Page {
     pub rows: Vec<Row>,
     /// The name after which the next page starts; `None` on the last page.
     pub next: Option<Name>,
+    /// The version vector of the node's board, by node number.
+    covered: BTreeMap<u32, u64>,
 }
 
 impl Page {
@@ -78,27 +87,35 @@ impl Page {
             Some(Name::Instance(name)) => Some(paxos.states_from(Excluded(name))),
             Some(_) => None,
         };
-        let page = Self::first(rows(instances.into_iter().flatten(), registers, board, after));
+        let covered = board.versions.iter().map(|(node, clock)| (node.number(), clock)).collect();
+        let page = Self { covered, ..Self::first(rows(instances.into_iter().flatten(), registers, board, after)) };
         let is_recovering = paxos.is_recovering() || host.recovery().is_forgotten(Part::Register);
         (!is_recovering && !paxos.has_read_failed()).then_some(page)
     }
 
     /// Merges the pages that several nodes returned for the same position.
     #[must_use]
-    pub fn merge(pages: Vec<Self>) -> Self {
+    pub fn merge(pages: &[Self]) -> Self {
         // Beyond the shortest page, some node has not been heard.
         let end = pages.iter().filter_map(|page| page.next.clone()).min();
-        let mut rows: Vec<Row> = pages.into_iter().flat_map(|page| page.rows).collect();
+        let mut rows: Vec<&Row> = pages.iter().flat_map(|page| &page.rows).collect();
         rows.retain(|row| end.as_ref().is_none_or(|end| row.name <= *end));
         rows.sort_unstable_by(|one, other| other.cmp(one));
         rows.dedup_by(|lower, higher| lower.name == higher.name);
-        let page = Self::first(rows.into_iter().rev());
+        rows.retain(|row| !pages.iter().any(|page| page.has_collected(&row.name)));
+        let page = Self::first(rows.into_iter().rev().cloned());
         Self { next: page.next.or(end), ..page }
+    }
+
+    /// Whether the node has deleted this post and collected its tombstone.
+    fn has_collected(&self, name: &Name) -> bool {
+        matches!(name, Name::Post(clock, server) if self.covered.get(server) >= Some(clock))
+            && self.rows.binary_search_by(|row| row.name.cmp(name)).is_err()
     }
 
     fn first(rows: impl Iterator<Item = Row>) -> Self {
         let kv::Page { entries: rows, more } = kv::page(rows, |row| row.content.len(), Limits::PAGE);
-        Self { next: rows.last().filter(|_| more).map(|row| row.name.clone()), rows }
+        Self { next: rows.last().filter(|_| more).map(|row| row.name.clone()), rows, ..Self::default() }
     }
 }
 
@@ -119,6 +136,7 @@ fn rows(
         None | Some(Name::Instance(_)) => (Some(Unbounded), Unbounded),
         Some(Name::Register(name)) => (Some(Excluded(name.as_str())), Unbounded),
         Some(&Name::Post(clock, server)) => (None, Excluded(stamp((clock, server)))),
+        Some(Name::Clock) => (None, Excluded(stamp((u64::MAX, 0)))),
     };
     let instances = instances.filter_map(|(instance, InstanceState { accepted, decided, .. })| {
         let (Ballot { round, node }, value) = decided.as_ref().or(accepted.as_ref())?;
@@ -132,7 +150,8 @@ fn rows(
         let (name, text) = (Name::Post(id.clock, id.server.number()), entry.text.as_deref());
         Row::new(name, text.is_none(), entry.stamp.clock, entry.stamp.server, text.unwrap_or_default())
     });
-    instances.chain(registers).chain(posts)
+    let clock = std::iter::once_with(|| Row::new(Name::Clock, false, board.clock(), NodeId::GUEST, ""));
+    instances.chain(registers).chain(posts).chain(clock.filter(|row| row.version.0 > 0))
 }
 
 fn stamp((clock, node): (u64, u32)) -> Stamp {
@@ -142,7 +161,7 @@ fn stamp((clock, node): (u64, u32)) -> Stamp {
 /// The records that give a node of a new cluster these rows; `None` if a name is invalid. The board's clock skips ahead
 /// at `member`, so that new posts do not reuse the IDs that the old cluster issued after the backup.
 #[must_use]
-pub fn records(rows: Vec<Row>, member: NodeId, skipped: u64) -> Option<Vec<Record>> {
+pub fn records(rows: Vec<Row>, member: NodeId) -> Option<Vec<Record>> {
     let (mut records, mut put, mut versions) = (Vec::new(), Vec::new(), VectorClock::default());
     for Row { name, is_final, version, content } in rows {
         let written @ Stamp { clock: number, server: node } = stamp(version);
@@ -161,10 +180,11 @@ pub fn records(rows: Vec<Row>, member: NodeId, skipped: u64) -> Option<Vec<Recor
                 versions.raise_to(node, number);
                 put.extend((!is_final).then(|| Operation { id, stamp: written, text: Some(content.into()) }));
             }
+            Name::Clock => versions.raise_to(member, number),
         }
     }
     if let Some(clock) = versions.iter().map(|(_, clock)| clock).max() {
-        versions.raise_to(member, clock.saturating_add(skipped));
+        versions.raise_to(member, clock.saturating_add(CLOCK_SKIP));
         let (changes, gone, forgotten) = (put.len() as u64, Vec::new(), VectorClock::default());
         records.push(Eventual::to_save(eventual::state::Record { put, gone, versions, forgotten, changes }));
     }
@@ -182,9 +202,17 @@ mod tests {
     #[test]
     fn a_merge_keeps_the_winning_rows_up_to_the_end_of_the_shortest_page() {
         let next = Some(Name::Instance("c".into()));
-        let short = Page { rows: vec![row("a", true, 1), row("c", false, 2)], next: next.clone() };
-        let long = Page { rows: ["a", "b", "c", "d"].map(|name| row(name, false, 3)).into(), next: None };
+        let short = Page { rows: vec![row("a", true, 1), row("c", false, 2)], next: next.clone(), ..Page::default() };
+        let long = Page { rows: ["a", "b", "c", "d"].map(|name| row(name, false, 3)).into(), ..Page::default() };
         let rows = vec![row("a", true, 1), row("b", false, 3), row("c", false, 3)];
-        assert_eq!(Page::merge(vec![short, long]), Page { rows, next });
+        assert_eq!(Page::merge(&[short, long]), Page { rows, next, ..Page::default() });
+    }
+
+    #[test]
+    fn a_post_stays_deleted_after_its_tombstone_was_collected() {
+        let post = |clock| Row { name: Name::Post(clock, 1), ..row("", false, clock) };
+        let stale = Page { rows: vec![post(1), post(2), post(9)], ..Page::default() };
+        let current = Page { rows: vec![post(2)], next: None, covered: [(1, 3)].into() };
+        assert_eq!(Page::merge(&[stale, current]).rows, [post(2), post(9)]);
     }
 }

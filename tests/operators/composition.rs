@@ -167,3 +167,24 @@ fn the_page_works_behind_a_proxy() {
         assert_eq!(status, if is_accepted { 201 } else { 403 }, "{host} {origin}");
     }
 }
+
+#[test]
+fn a_missing_value_does_not_empty_a_key() {
+    let nodes = Nodes::lab(1);
+    let work = Workdir::of(&nodes);
+    work.run("synod put k v; synod put k $UNSET < /dev/null").ended_with(2);
+    assert_eq!(work.last_line("synod get k"), "v");
+    assert_eq!(work.last_line("synod put k - < /dev/null; synod get --raw k | wc -c").trim(), "0");
+}
+
+#[test]
+fn a_watch_reports_its_whole_backlog_and_ends_when_it_misses_changes() {
+    let nodes = Nodes::lab(1);
+    let work = Workdir::of(&nodes);
+    work.write("keys", (0..2500).map(|n| format!("{{\"key\":\"k{n}\",\"value\":1}}\n")).collect::<String>());
+    assert_eq!(work.last_line("synod import keys; synod watch k 0 since 0 | grep -c 'is now'"), "2500");
+    let watch = work.start("exec synod watch k2499 since 0 > seen");
+    work.wait_for("seen", "is now");
+    work.run("synod restart --all").good();
+    watch.finish().ended_with(1);
+}

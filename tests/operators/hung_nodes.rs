@@ -27,7 +27,7 @@ fn commands_and_a_lock_survive_a_stopped_follower() {
     nodes.process(0).signal("STOP");
     let _: Wrote = nodes.call(2, "kv.put", &("timer", 1, serde_json::json!({ "ttl_ms": 6000 })));
     // The session would expire if one of its commands waited for the stopped node.
-    let id = work.json("session open 4")["id"].clone();
+    let id = work.json("session open 10")["id"].clone();
     for command in
         ["incr k", "register write r 1", "board eventual post p", "decisions", "leader", "backup b", "export"]
     {

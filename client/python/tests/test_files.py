@@ -46,6 +46,13 @@ class SecuredCluster(unittest.TestCase):
         with self.connect(SYNOD_SECRET=self.secret, SYNOD_SECRET_FILE=str(self.directory / "none")) as cluster:
             self.assertIsNone(cluster.kv.get("app/none"))
 
+    def test_secrets_are_read_as_the_shell_reads_them(self):
+        path = self.directory / "padded"
+        path.write_text(f"\n{self.secret}\n")
+        for variable in [f"{self.secret}\n", ""]:
+            with self.connect(SYNOD_SECRET=variable, SYNOD_SECRET_FILE=str(path)) as cluster:
+                self.assertIsNone(cluster.kv.get("app/none"))
+
     def test_errors_name_the_file(self):
         path = self.directory / "bad"
         self.assertRaisesRegex(ValueError, "cannot read .*bad", self.connect, SYNOD_SECRET_FILE=str(path))

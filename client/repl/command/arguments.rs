@@ -213,7 +213,9 @@ impl<'a> Arguments<'a> {
     pub(super) fn file(&mut self) -> Result<Option<Literal>, UsageError> {
         let path = if self.option("--from") {
             self.text("file after --from")?
-        } else if self.is_subcommand && (self.is_at_end() || !self.is_past_options && self.takes("-")) {
+        } else if self.is_subcommand && self.is_at_end() {
+            return Ok(Some(Literal::Piped));
+        } else if self.is_subcommand && !self.is_past_options && self.takes("-") {
             "-".to_owned()
         } else {
             return Ok(None);

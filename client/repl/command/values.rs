@@ -21,6 +21,8 @@ pub(crate) enum Literal {
     Text(String),
     /// The bytes of this file, or of stdin for `-`. They are read when the command runs.
     File(String),
+    /// A subcommand has no value, so it reads stdin. That must not be empty: the cause may be an unset variable.
+    Piped,
 }
 
 impl Literal {
@@ -38,24 +40,31 @@ impl Literal {
         match self {
             Self::Int(number) => number.to_string(),
             Self::Text(text) | Self::File(text) => text,
+            Self::Piped => "-".to_owned(),
         }
     }
 
     /// How a confirmation refers to it. The content of a file may be large or secret, so it is not repeated.
     pub(super) fn summary(&self) -> String {
         match self {
-            Self::File(path) => format!("set from {}", if path == "-" { "stdin".to_owned() } else { one_line(path) }),
+            Self::File(path) if path != "-" => format!("set from {}", one_line(path)),
+            Self::File(_) | Self::Piped => "set from stdin".to_owned(),
             typed => format!("'{}'", one_line(&typed.clone().into_text())),
         }
     }
 
     /// The form in which nodes keep it; a text with characters that XML cannot carry has none.
     pub(crate) fn encoded(&self) -> Result<Value, Failed> {
+        let read = |path: &str| {
+            value::read(path)
+                .map_err(|error| Failed::usage(format!("cannot read the value from {path}: {error}; nothing was done")))
+        };
         let value = match self {
             Self::Int(number) => xmlrpc::Value::Int(*number),
             Self::Text(text) => xmlrpc::Value::String(text.clone()),
-            Self::File(path) => value::read(path).map_err(|error| {
-                Failed::usage(format!("cannot read the value from {path}: {error}; nothing was done"))
+            Self::File(path) => read(path)?,
+            Self::Piped => Some(read("-")?).filter(|value| *value != xmlrpc::Value::from("")).ok_or_else(|| {
+                Failed::usage("the value is missing, and stdin is empty; nothing was done; pass - to allow that")
             })?,
         };
         let fragment = to_fragment(&value)
@@ -75,6 +84,7 @@ impl fmt::Display for Literal {
             }
             Self::Text(text) => f.write_str(&quote(text)),
             Self::File(path) => write!(f, "--from {}", word_of(path)),
+            Self::Piped => f.write_str("--from -"),
         }
     }
 }

@@ -105,7 +105,7 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
         pages.push(page);
         heard.add(me);
     }
-    let (mut deadline, mut outdated) = (Instant::now() + PEER_TIMEOUT, None);
+    let (mut deadline, mut outdated) = (Instant::now() + PEER_TIMEOUT, Vec::new());
     loop {
         if heard.is_quorum(&acceptors) {
             let awaits_more = heard.missing(&nodes).iter().any(|node| !late.contains(&node.number()));
@@ -116,14 +116,16 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
                 pages.push(page);
                 heard.add(node);
             }
-            Ok((node, Err(CallError::Fault(fault)))) if fault.code == NO_METHOD => outdated = Some(node),
+            Ok((node, Err(CallError::Fault(fault)))) if fault.code == NO_METHOD => outdated.push(node),
             Ok(_) => {}
             Err(_) => break,
         }
     }
     let late: Vec<u32> = heard.missing(&nodes).iter().map(|node| node.number()).collect();
     if !heard.is_quorum(&acceptors) {
-        return Err(match outdated {
+        let mut upgraded = Tally::default();
+        nodes.iter().filter(|node| !outdated.contains(node)).for_each(|node| _ = upgraded.add(node));
+        return Err(match outdated.first().filter(|_| !upgraded.is_quorum(&acceptors)) {
             Some(node) => NOT_NOW.fault(format!("{node} runs an earlier version; nothing was read; upgrade it")),
             None => UNAVAILABLE.fault(format!(
                 "unavailable: {me} reached no majority, because nodes {late:?} are down, recovering or in a membership \
@@ -131,7 +133,7 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
             )),
         });
     }
-    let Page { rows, next } = Page::merge(pages);
+    let Page { rows, next } = Page::merge(&pages);
     Ok(LeaderlessChunk { rows: encode(&rows), next: next.map(|name| encode(&Cursor { after: Some(name), late })) })
 }
 

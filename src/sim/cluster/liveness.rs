@@ -130,6 +130,8 @@ impl World {
     fn missing_progress(&self, core: &[usize], promise: Promise, probes: &[(usize, Promise, usize)]) -> Option<String> {
         for at in self.members_in(core) {
             let view = &self.oracle.nodes[at].view;
+            let is_acceptor = self.oracle.initial.contains(node_id(at)) || !self.awaits_upgrade(core);
+            let promise = if is_acceptor { promise } else { promise.min(Promise::Log) };
             if view.health != Health::Voting || (promise == Promise::LogAndAcceptors && !view.is_acceptor_intact) {
                 return Some(format!("node {} does not vote", node_id(at)));
             }
@@ -172,7 +174,7 @@ impl World {
             Promise::LogAndAcceptors
         } else if !suffice(&members, 0) {
             Promise::Nothing
-        } else if suffice(&[members, self.oracle.acceptors()].concat(), 1) && !self.awaits_upgrade(up) {
+        } else if suffice(&[members, self.oracle.acceptors()].concat(), 1) {
             Promise::LogAndAcceptors
         } else {
             Promise::Log
@@ -183,9 +185,7 @@ impl World {
     fn awaits_upgrade(&self, up: &[usize]) -> bool {
         let (members, ledger) = (self.oracle.members(), self.oracle.ledger.as_ref());
         let state = ledger.and_then(|ledger| ledger.state_at(self.oracle.committed()));
-        state.is_some_and(|state| state.version() < V7)
-            && *members != self.oracle.initial
-            && self.members_in(up).count() < members.len()
+        state.is_some_and(|state| state.version() < V7) && self.members_in(up).count() < members.len()
     }
 
     /// A bootstrap survives any restarts and wipes before the first write.

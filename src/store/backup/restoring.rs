@@ -20,6 +20,7 @@ use synod_protocol::{Record, leaderless};
 use super::{BackupError, Contents, Head, io_error, read_contents};
 use crate::Store;
 use crate::files::{create_directory, missing_ancestors, sync_directory};
+use crate::recovery_tables::DATABASE;
 use crate::sqlite::Sqlite;
 
 /// Like [`restore_nodes`], for directories that are named after their nodes. Returns the generation and the node IDs.
@@ -56,7 +57,7 @@ pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> R
     let Contents { head, mut state, leaderless } = read_contents(path)?;
     let age = crate::timestamp().duration_since(head.time);
     state.start_new_cluster(u64::try_from(age.as_millis()).unwrap_or(0));
-    let leaderless = leaderless::records(leaderless, first, state.applied().counter - head.at.counter)
+    let leaderless = leaderless::records(leaderless, first)
         .ok_or_else(|| BackupError::Damaged { file: path.to_owned(), what: "invalid instance name".to_owned() })?;
     // Short enough to be typed. Not that of a cluster that began empty, and not the old cluster's own.
     let mut generation = 2 + random % 1_000_000;
@@ -97,7 +98,10 @@ fn fill(dir: &Path, id: NodeId, records: &[Record], created: &mut Vec<PathBuf>) 
     store.write(records, "", true)?;
     drop(store);
     let mut move_up = || -> io::Result<()> {
-        for entry in fs::read_dir(staged.path())?.collect::<io::Result<Vec<_>>>()? {
+        let mut entries = fs::read_dir(staged.path())?.collect::<io::Result<Vec<_>>>()?;
+        // The database comes last, so that it never lacks a file that it refers to.
+        entries.sort_by_key(|entry| entry.file_name() == DATABASE);
+        for entry in entries {
             let target = dir.join(entry.file_name());
             fs::rename(entry.path(), &target)?;
             created.push(target);

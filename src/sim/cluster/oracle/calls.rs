@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use synod_protocol::log::entries::{Command as EntryCommand, Entry};
 use synod_protocol::service::command::Command;
+use synod_protocol::service::reply::Position;
 
 use super::rule;
 use crate::check::{Verdict, ensure};
@@ -25,8 +26,15 @@ struct Call {
     sent: u64,
     is_refused: bool,
     is_committed: bool,
-    /// The log indexes of its entries on any disk, by hash.
-    entries: BTreeMap<u64, u64>,
+    /// The positions of its entries on any disk, by hash.
+    entries: BTreeMap<u64, Position>,
+}
+
+impl Call {
+    /// How many of its entries can still be chosen: their index is free, and no entry of a later round precedes them.
+    fn open_entries(&self, committed: Position) -> usize {
+        self.entries.values().filter(|at| at.counter > committed.counter && at.epoch >= committed.epoch).count()
+    }
 }
 
 impl Calls {
@@ -38,22 +46,21 @@ impl Calls {
         self.0.get(&id).is_some_and(|call| call.is_committed)
     }
 
-    /// The client was told that the call has reached no log. An entry is out of the race once its index is committed.
-    pub(crate) fn refuse(&mut self, id: CallId, committed: u64) -> Verdict {
+    /// The client was told that the call has reached no log.
+    pub(crate) fn refuse(&mut self, id: CallId, committed: Position) -> Verdict {
         let Some(call) = self.0.get_mut(&id) else { return Ok(()) };
         call.is_refused = true;
-        ensure(!call.is_committed && call.entries.values().all(|slot| *slot <= committed), rule::TAKEN_BACK, || {
+        ensure(!call.is_committed && call.open_entries(committed) == 0, rule::TAKEN_BACK, || {
             format!("{id:?} gets a definite fault, but has entries at {:?}", call.entries.values())
         })
     }
 
     /// A disk has this entry.
-    pub(super) fn append(&mut self, entry: &Entry, slot: u64, committed: u64) -> Verdict {
+    pub(super) fn append(&mut self, entry: &Entry, slot: u64, committed: Position) -> Verdict {
         let EntryCommand::Service(command) = &entry.command else { return Ok(()) };
         let Some((id, call)) = self.find(command) else { return Ok(()) };
-        call.entries.insert(entry.hash, slot);
-        let open = call.entries.values().filter(|slot| **slot > committed).count();
-        ensure(open <= 1 || matches!(id, CallId::Request { .. }), rule::TAKEN_BACK, || {
+        call.entries.insert(entry.hash, Position { epoch: entry.epoch.round, counter: slot });
+        ensure(call.open_entries(committed) <= 1 || matches!(id, CallId::Request { .. }), rule::TAKEN_BACK, || {
             format!("{id:?} has no request ID, but entries at {:?}", call.entries.values())
         })
     }

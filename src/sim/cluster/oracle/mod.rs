@@ -17,6 +17,7 @@ use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::{BootId, Part, PeerState};
+use synod_protocol::service::reply::Position;
 use synod_protocol::types::{Ballot, Instance, Value};
 use synod_protocol::{Message, Record, log, paxos};
 
@@ -39,7 +40,7 @@ pub(super) struct Oracle {
     /// Begins with the first client data. Until then a cluster may bootstrap again.
     pub(super) ledger: Option<Ledger>,
     /// The highest commit index before that.
-    committed_early: u64,
+    committed_early: Position,
     pub(super) calls: Calls,
     pub(super) has_held_data: bool,
     /// Whether a node with client data has lost all of it.
@@ -97,7 +98,7 @@ impl Oracle {
             initial: Members::new((0..members).map(node_id)).expect("a cluster has a member"),
             nodes: (0..machines).map(|_| Observed::default()).collect(),
             ledger: None,
-            committed_early: 0,
+            committed_early: Position::default(),
             calls: Calls::default(),
             has_held_data: false,
             has_lost_data: false,
@@ -116,9 +117,10 @@ impl Oracle {
         self.ledger.as_ref().map_or(0, Ledger::committed)
     }
 
-    /// The log index up to which no other entry can be chosen.
-    pub(super) fn settled(&self) -> u64 {
-        self.ledger.as_ref().map_or(self.committed_early, Ledger::committed)
+    /// The position up to which no other entry can be chosen.
+    pub(super) fn settled(&self) -> Position {
+        let state = self.ledger.as_ref().and_then(|ledger| ledger.state_at(ledger.committed()));
+        state.map_or(self.committed_early, |state| state.applied())
     }
 
     /// The committed members.
@@ -397,7 +399,9 @@ impl World {
             log.entries.get(slot).is_none_or(|entry| matches!(entry.command, Command::Service(_) | Command::Members(_)))
         };
         if oracle.ledger.is_none() && view.snapshot == 0 && !(1..=view.committed).any(has_data) {
-            oracle.committed_early = oracle.committed_early.max(view.committed);
+            let (early, last) = (&mut oracle.committed_early, log.entries.get(view.committed));
+            early.epoch = early.epoch.max(last.map_or(0, |entry| entry.epoch.round));
+            early.counter = early.counter.max(view.committed);
             return Ok(());
         }
         let ledger = oracle.ledger.get_or_insert_with(|| Ledger::new(log, &oracle.initial));

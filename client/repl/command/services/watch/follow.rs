@@ -40,7 +40,7 @@ impl Follow {
 
     /// The counter of what has been applied. The first call brings the node up to date, so that nothing which was
     /// answered before counts as new; the second asks how far it is.
-    fn now(&mut self) -> Result<u64, Failed> {
+    pub(super) fn now(&mut self) -> Result<u64, Failed> {
         let prefix = self.prefix.as_str();
         let one = |options| ReadOptions { limit: Some(1), ..options };
         let _: Answered<Listed> = self.caller.read("kv.list", |options| (prefix, one(options)))?;

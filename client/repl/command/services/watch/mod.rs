@@ -99,16 +99,25 @@ impl Lab {
         let time = if watch.streams { watch.time } else { watch.time.or(Some(DEFAULT_TIME)) };
         let deadline = time.map(|time| Instant::now() + time);
         let (mut events, mut is_quiet, mut status) = (Vec::new(), true, Status::Done);
+        // The revision at the deadline. A backlog up to it may take several polls.
+        let mut end = None;
         let ended = loop {
             let left = deadline.map_or(WAIT, |deadline| deadline.saturating_duration_since(Instant::now()));
+            let mut is_over = left.is_zero();
             match follow.next(left.min(WAIT)) {
                 Ok(Seen::Events(new)) => {
                     is_quiet &= new.is_empty();
                     events.extend(new.iter().filter(|_| !watch.streams).map(json_of));
                     new.iter().try_for_each(|event| self.report_change(event, watch))?;
+                    if let Some(last) = new.last().filter(|_| is_over) {
+                        is_over = last.counter >= *end.get_or_insert_with(|| follow.now().unwrap_or(u64::MAX));
+                    }
                 }
-                Ok(Seen::Gap) => status = self.report_missed(follow.gap(), watch),
-                Ok(Seen::Restarted) => status = self.report_missed(follow.restarted(), watch),
+                Ok(Seen::Gap | Seen::Restarted) if watch.streams => {
+                    break Err(Failed::refused("the watch has missed changes; read the keys, and start it again"));
+                }
+                Ok(Seen::Gap) => status = self.report_missed(follow.gap()),
+                Ok(Seen::Restarted) => status = self.report_missed(follow.restarted()),
                 Err(_) if self.is_interrupted() => {}
                 Err(failed) => break Err(failed),
             }
@@ -116,7 +125,7 @@ impl Lab {
                 break Ok(Status::Refused);
             }
             // The last poll starts after the deadline, so it sees every change that was acknowledged by then.
-            if left.is_zero() || self.console.is_broken() {
+            if is_over || self.console.is_broken() {
                 break Ok(status);
             }
         };
@@ -143,12 +152,8 @@ impl Lab {
     }
 
     /// Reports lost changes, and returns the status that the watch ends with.
-    fn report_missed(&mut self, text: String, watch: &Watch) -> Status {
-        if watch.streams && self.console.is_json() {
-            self.console.raw(&format!("{}\n", json!({ "missed": text })));
-        } else {
-            self.console.say_bad(text);
-        }
+    fn report_missed(&mut self, text: String) -> Status {
+        self.console.say_bad(text);
         Status::Refused
     }
 
