@@ -20,6 +20,7 @@ mod connection;
 mod console;
 mod data_dir;
 mod grade;
+mod lessons;
 mod logging;
 mod output;
 mod port;

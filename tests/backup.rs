@@ -159,7 +159,7 @@ fn backups_and_restored_nodes_have_equal_state_hashes() {
         });
         let verified = good(synod(&["backup", "verify"], &[&file]));
         for log in logs {
-            assert!(verified.ends_with(&format!("state hash {}\n", log.state_hash)), "{verified}{log:?}");
+            assert!(verified.contains(&format!("state hash {};", log.state_hash)), "{verified}{log:?}");
         }
         let before = export(&nodes);
         nodes = restored(&file);
@@ -291,11 +291,11 @@ fn files_are_checked() {
     assert!(good(synod(&["backup", "verify"], &[&file])).contains("Backup intact: 1 keys and 0 files"));
     let bytes = fs::read(&file).unwrap();
     fs::write(&torn, &bytes[..bytes.len() - 1]).unwrap();
-    let too_short = format!("is corrupt: expected {} bytes, got {}", bytes.len(), bytes.len() - 1);
+    let too_short = "truncated";
     for arguments in [&["backup", "info"][..], &["backup", "verify"], &["restore", "--data=1"]] {
         let ran = synod(arguments, &[&torn]);
         let said = String::from_utf8_lossy(&ran.stderr);
-        assert!(ran.status.code() == Some(1) && said.contains(&too_short), "{ran:?}");
+        assert!(ran.status.code() == Some(1) && said.contains(too_short), "{ran:?}");
     }
     // What is there stays if a new backup fails.
     let ran = synod(&["backup", "--connect", &address_of(1)], &[&file]);

@@ -312,7 +312,8 @@ fn a_node_starts_with_a_certificate_that_has_expired_and_complains() {
     let mut command = Command::new(SYNOD);
     command.env_remove("RUST_LOG").args(["serve", "--new", "--id", "1", "--listen", &address]);
     command.args(["--member", &format!("1={address}"), "--until-stdin-closes"]);
-    let files = [("cert", "n.pem"), ("key", "n.key"), ("ca", "n.pem")];
+    desk.run("certs init --dir .").good();
+    let files = [("cert", "n.pem"), ("key", "n.key"), ("ca", "ca.pem")];
     files.into_iter().for_each(|(what, name)| _ = command.arg(format!("--tls-{what}")).arg(desk.path(name)));
     command.arg(format!("--listen=unix:{}", socket.display())).arg("--data").arg(desk.path("d"));
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(File::create(&log).unwrap());
@@ -331,7 +332,6 @@ fn a_node_starts_with_a_certificate_that_has_expired_and_complains() {
     assert!(metrics.contains("\nsynod_certificate_expiry_seconds -"), "{metrics}");
     node.signal("HUP");
     says("the certificate expired on 2002-01-01");
-    desk.run("certs init --dir .").good();
     desk.run("certs node n --address 127.0.0.1 --dir . --replace").good();
     node.signal("HUP");
     says("new connections use this certificate");

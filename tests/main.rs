@@ -43,6 +43,7 @@
 //! - [`python`]: does Python's stock client see the same?
 //! - [`simulate`]: what does `synod sim` print, and does what it found show itself again?
 //! - [`explore`]: the simulation by hand: undo, searches and files; does each mistake of the museum do its harm?
+//! - [`lessons`]: the unscripted race, the glossary in the shell, and who gets the tour and the explorer.
 //! - [`http_server`]: hostile bytes, few descriptors and a stop under load, met by a real node.
 //! - [`trace_commands`]: is what happened kept, joined in causal order, drawn, explained and saved?
 //! - [`pictures`]: are recorded runs drawn and explained as before, and is every sentence about a random run true?
@@ -128,6 +129,8 @@ mod identity;
 mod json;
 #[cfg(feature = "slow-tests")]
 mod leaderless;
+#[cfg(feature = "slow-tests")]
+mod lessons;
 #[cfg(feature = "slow-tests")]
 mod limits;
 #[cfg(feature = "slow-tests")]

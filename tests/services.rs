@@ -97,7 +97,10 @@ fn keys_are_set_compared_listed_and_deleted() {
     assert_eq!(objects[4]["fault_code"], 116);
     assert!(objects[4]["error"].as_str().unwrap().contains("has version 2, not 1"), "{}", objects[4]);
     assert!(objects[7]["error"].as_str().unwrap().contains("key 'nope' not found"), "{}", objects[7]);
-    assert_eq!(objects[8]["entries"], serde_json::json!([{ "key": "color", "value": "green", "version": 2 }]));
+    assert_eq!(
+        objects[8]["entries"],
+        serde_json::json!([{ "key": "color", "value": "green", "typed_value": "green", "version": 2 }])
+    );
     assert_eq!((&objects[9]["found"], &objects[10]["found"]), (&true.into(), &false.into()));
     let keys: Vec<&str> =
         objects[11]["entries"].as_array().unwrap().iter().map(|entry| entry["key"].as_str().unwrap()).collect();

@@ -139,12 +139,12 @@ fn status_is_a_table_of_what_each_node_knows() {
     let sandbox = Sandbox::new();
     let [p0, p3] = [0, 3].map(|node| sandbox.port(node));
     let mut session = sandbox.shell().session();
-    let mut lines = session.tell("status", "5 of 5 nodes are up; 2 more may fail.");
+    let mut lines = session.tell("status --log", "5 of 5 nodes are up; 2 more may fail.");
     session.tell(&format!("set value \"two words\" on {p0}"), &format!("Node {p0} responded: "));
     // The files say when all have heard of the decision.
     sandbox.until_files_say("two words");
     session.tell(&format!("crash {p3}"), &format!("Node {p3} was killed."));
-    lines.extend(session.tell("show", "4 of 5 nodes are up; 1 more may fail."));
+    lines.extend(session.tell("show --log", "4 of 5 nodes are up; 1 more may fail."));
     session.tell(&format!("start {p3}"), &format!("Node {p3} is up again."));
     session.leave();
     let cells = |line: &str| -> Vec<String> {
@@ -254,9 +254,7 @@ fn usage_errors_end_with_2_and_say_where_and_how() {
     for args in [&["--nodes", "0"][..], &["--nodes", "10"], &["--base-port", "65534"], &["-c", "status", "-f", "x"]] {
         Shell::bare().with(args).run("").ended_with(2);
     }
-    let ran = Shell::bare().with(["leader"]).run("");
-    ran.ended_with(2);
-    ran.complains(&["synod -c 'leader"]);
+    sandbox.shell().with(["get"]).run("").ended_with(2);
     let ran = sandbox.shell().with(["-f", "/no/such/file"]).run("");
     ran.ended_with(2);
     ran.complains(&["/no/such/file"]);

@@ -59,7 +59,7 @@ pub(super) fn connect(args: &ConnectArgs) -> Result<Caller, Failed> {
     Ok(Caller::new(&Connection::open(args)?)?)
 }
 
-/// Tells the user of data that is not copied.
+/// Reports data that is not copied.
 pub(super) fn report_left_out(what: &str) {
     _ = writeln!(output::stderr(), "left out: {what}");
 }

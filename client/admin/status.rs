@@ -25,6 +25,10 @@ pub(crate) struct StatusArgs {
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "1", value_parser = to_pause)]
     pub(crate) watch: Option<f64>,
 
+    /// Show the replicated log even in a lab whose store is empty.
+    #[arg(long)]
+    pub(crate) log: bool,
+
     /// The output format.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub(crate) output: Output,
@@ -54,7 +58,7 @@ pub(crate) fn run(args: &StatusArgs) -> Status {
         if args.watch.is_some() && clears {
             lab.console.raw(CLEAR);
         }
-        let status = lab.run(&command::lab::status::command());
+        let status = lab.run(&command::lab::status::command(args.log));
         let Some(pause) = args.watch.filter(|_| status != Status::Unwritten) else { return status };
         let until = Instant::now() + Duration::from_secs_f64(pause);
         while Instant::now() < until {

@@ -107,8 +107,6 @@ fn mistakes_exit_with_2_and_say_what_is_wrong() {
         ("--connect h:+80", "up to 65535"),
         ("-c status -f script", "cannot be used with"),
         ("--output xml", "possible values: text, json"),
-        ("restart", "'restart' is a shell command"),
-        ("SET value 5 on 8000", "synod -c 'SET ...'"),
         ("nonsense", "unrecognized subcommand"),
         ("--nodes 3 up", "--nodes is a shell option"),
         ("-c status serve --id 1 --cluster c", "--command is a shell option"),
@@ -180,6 +178,12 @@ fn arguments_in_the_guide_and_the_readme_exist() {
         // A line that ends in a backslash goes on in the next one.
         for line in text.replace("\\\n", " ").lines().filter(|line| line.starts_with("$ ")) {
             let Some((_, words)) = line.split_once("synod ") else { continue };
+            let first = words.split(' ').next().unwrap_or_default();
+            if program.find_subcommand(first).is_none() && crate::repl::command::table::find(first).is_some() {
+                let args = parse(words.split(['#', '<', '>', '|']).next().unwrap().trim()).unwrap();
+                assert!(crate::repl::command::table::parse_subcommand(&args.shell.words).is_ok(), "{line}");
+                continue;
+            }
             let mut command = &program;
             for (at, word) in words.split_whitespace().take_while(|word| !word.starts_with('#')).enumerate() {
                 match (command.find_subcommand(word), word.strip_prefix("--")) {

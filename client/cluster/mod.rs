@@ -275,6 +275,11 @@ impl Cluster {
         self.socket.as_ref().map(|(_, address)| address.as_str())
     }
 
+    /// The origin of a node's web pages.
+    pub(crate) fn site(&self, member: &Member) -> String {
+        format!("{}://{}", if self.calling.authorities.is_some() { "https" } else { "http" }, member.address)
+    }
+
     fn member_at(&self, port: Port, address: &str) -> Member {
         let socket = self.socket.as_ref().filter(|(behind, _)| *behind == port);
         let called = socket.map_or(address, |(_, socket)| socket.as_str());

@@ -1,6 +1,6 @@
 //! A client that stops waiting for a hung node.
 //!
-//! A stopped process still accepts connections, so only time tells. While a call is pending, the node is pinged with a
+//! A stopped process still accepts connections, so only a timeout reveals it. While a call is pending, the node is pinged with a
 //! method that needs neither its disk nor its peers. A node that responds to pings gets the whole timeout. One that does
 //! not counts as hung until it does, so it delays only the first call.
 

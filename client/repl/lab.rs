@@ -226,7 +226,21 @@ impl Lab {
         !self.script_on_stdin && !self.console.is_json()
     }
 
-    /// Shows a prompt, and reads a line; `None` at Ctrl-C and at the end of the input.
+    /// Asks until the answer is the number of a choice, and returns its index.
+    pub(super) fn choose(&mut self, question: &str, choices: &[impl AsRef<str>]) -> Option<usize> {
+        self.console.say(question);
+        for (choice, number) in choices.iter().zip(1..) {
+            self.console.say(format!("  {number}. {}", choice.as_ref()));
+        }
+        loop {
+            let number = self.ask(&format!("Your answer (1 to {})? ", choices.len()))?.parse::<usize>();
+            if let Some(number) = number.ok().filter(|number| (1..=choices.len()).contains(number)) {
+                return Some(number - 1);
+            }
+        }
+    }
+
+    /// Shows a prompt, and reads a line; `None` for `q`, at Ctrl-C and at the end of the input.
     pub(super) fn ask(&mut self, prompt: &str) -> Option<String> {
         self.console.raw(prompt);
         let line = self.read_line();
@@ -234,7 +248,7 @@ impl Lab {
         if line.is_none() || !io::stdin().is_terminal() {
             self.console.raw("\n");
         }
-        line
+        line.filter(|typed| !typed.eq_ignore_ascii_case("q"))
     }
 
     /// Reads byte by byte, so that the lines behind this one are left for the shell's prompt.

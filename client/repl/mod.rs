@@ -98,7 +98,7 @@ pub(crate) fn run(args: &ShellArgs) -> Status {
     };
     if matches!(source, Source::Terminal) {
         let greeting = greeting(&lab.cluster, context.as_ref().map(|context| &*context.value));
-        lab.console.say(greeting);
+        greeting.into_iter().for_each(|line| lab.console.say(line));
     }
     shell::run(source, &mut lab, args.keep_going, history_file(), &interrupted)
 }
@@ -118,19 +118,25 @@ pub(crate) fn help(topic: &str) -> Status {
     output::print(&text, "")
 }
 
-fn greeting(cluster: &Cluster, context: Option<&str>) -> String {
+fn greeting(cluster: &Cluster, context: Option<&str>) -> Vec<String> {
     let ports: Vec<String> = cluster.ports().iter().map(ToString::to_string).collect();
     let whose = match context {
         _ if cluster.is_own() => "started".to_owned(),
         Some(context) => format!("of context '{context}' already running"),
         None => "already running".to_owned(),
     };
-    format!(
+    let mut lines = vec![format!(
         "Synod: {} nodes {whose} on ports {}. Type help, or try: set value 5 on {}",
         ports.len(),
         ports.join(" "),
         ports.first().map_or("8000", String::as_str)
-    )
+    )];
+    let page = cluster.candidates(None).next().map(|(_, member)| cluster.site(member));
+    lines.extend(page.map(|site| format!("Web page: {site}/   New to Paxos? Type tutorial")));
+    let usual = std::path::absolute("data").ok();
+    let data = cluster.data().filter(|data| std::path::absolute(data).ok() != usual);
+    lines.extend(data.map(|data| format!("Data directory: {}", data.display())));
+    lines
 }
 
 /// The history file, if there is a prompt and a home directory.

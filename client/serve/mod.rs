@@ -137,7 +137,8 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         paxos,
         strong,
     };
-    let node = Node::start(settings, listener).map_err(|error| failure(&error))?;
+    let node = Node::start_with_lessons(settings, listener, lab.then(crate::lessons::Pages::for_lab))
+        .map_err(|error| failure(&error))?;
     running::run(args, &node, reloadable.as_ref(), &requests).map_err(|error| failure(&error))
 }
 

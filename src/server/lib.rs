@@ -16,4 +16,4 @@ mod web;
 
 use synod_base::sync;
 #[doc(hidden)]
-pub use web::assets::{ICON, STYLE};
+pub use web::{drawing, site, wants_html, with_security_headers};

@@ -170,7 +170,7 @@ const UNLISTED: [(Space, &str, &str); 4] = [
     (Space::Index, "index.set", "index.get"),
 ];
 /// The members whose numbers are data. All other numbers are log positions, times and ports, which differ by cluster.
-const DATA: [&str; 8] = ["code", "count", "value", "version", "items", "posts", "deliveries", "position"];
+const DATA: [&str; 9] = ["code", "deleted", "count", "value", "version", "items", "posts", "deliveries", "position"];
 
 struct Line {
     /// `root`, `hidden`, or the rules.
@@ -316,7 +316,9 @@ impl Cluster {
         let mut state = Vec::new();
         let mut add =
             |space, rows: Vec<(String, Json)>| state.extend(rows.into_iter().map(|(name, row)| (space, name, row)));
-        add(Space::Kv, rows(&read("kv.list", json!([""]))["entries"], "key"));
+        let mut keys = rows(&read("kv.list", json!([""]))["entries"], "key");
+        keys.iter_mut().for_each(|(_, row)| row["expires_in_ms"] = json!(row["expires_in_ms"].is_number()));
+        add(Space::Kv, keys);
         add(Space::Files, rows(&read("files.list", json!([])), "name"));
         add(Space::Instance, rows(&read("status", json!([]))["instances"], "instance"));
         let mut locks = rows(&read("lock.list", json!([])), "name");

@@ -41,10 +41,10 @@ async function freePorts(count) {
 }
 
 export class Cluster {
-  static async start(count) {
+  static async start(count, firstPort) {
     for (let tried = 0; tried < TRIES; tried += 1) {
       const cluster = new Cluster();
-      cluster.ports = await freePorts(count);
+      cluster.ports = firstPort ? Array.from({ length: count }, (_, at) => firstPort + at) : await freePorts(count);
       cluster.data = await mkdtemp(join(tmpdir(), 'synod-browser-'));
       cluster.process = spawn(
         process.env.SYNOD,

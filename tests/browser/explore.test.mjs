@@ -15,7 +15,10 @@ let page;
 const idle = () => page.locator('main[aria-busy="false"]').waitFor();
 const texts = (selector) => page.locator(selector).allTextContents();
 const says = async (selector, pattern) => assert.match(await page.locator(selector).textContent(), pattern);
-const decided = () => texts('#nodes dd:last-child');
+const decided = () => page.locator('.node:not(.is-down) .knows').evaluateAll(
+  (rows) => rows.map((row) => (row.textContent ? `'${row.lastChild.textContent}'` : 'none')),
+);
+const unfold = () => page.locator('details').evaluateAll((all) => all.forEach((details) => { details.open = true; }));
 
 async function shoot(name) {
   await page.evaluate(() => scrollTo(0, 0));
@@ -31,6 +34,8 @@ async function inspect(name) {
 /** Clicks the buttons with these names. */
 async function press(...names) {
   for (const name of names) {
+    const [, target] = name.match(/^\w+ (800.*)/) ?? [];
+    if (target) await page.click(`[data-flight="${target}"], [data-node="${target}"]`);
     await page.locator(`button[aria-label="${name}"], button:text-is("${name}")`).click();
     await idle();
   }
@@ -70,6 +75,7 @@ function explore(name, options, run) {
       await page.clock.install();
       await page.goto(url);
       await idle();
+      await unfold();
       await run();
       assert.deepEqual(complaints.filter((text) => !/status of 400/.test(text)), []);
     } finally {
@@ -80,18 +86,20 @@ function explore(name, options, run) {
 
 async function messagesAndNodes() {
   await press('Call', 'Drop 8000 8001 Prepare 1.8000');
-  await says('#flights-title', /: 3/);
+  await says('.message', /^3 messages/);
   await press('Duplicate 8000 8002 Prepare 1.8000', 'Delay 8000 8004 Prepare 1.8000', 'Deliver 8000 8002 Prepare 1.8000 #2');
   await says('#effects', /8002 sends Promise/);
   await press('Interrupt 8000 8003 Prepare 1.8000');
   await says('[data-node="8003"]', /down/);
   await press('Restart 8003', 'Deliver all');
-  assert.deepEqual(await texts('#nodes dd:first-of-type'), ['1.8000', 'none', '1.8000', 'none', 'none']);
-  assert.deepEqual(await texts('#flights p'), ['8000→8004 Prepare(1.8000), delayed']);
+  assert.deepEqual(await texts('.node dl > :first-child dd'), ['1.8000', 'none', '1.8000', 'none', 'none']);
+  assert.deepEqual(await texts('.flight'), ['Prepare 1.8000 from 8000 to 8004, delayed']);
   await page.selectOption('#other', '8001');
   await press('Cut', 'Crash 8003', 'Timeout 8000', 'Deliver 8000 8002 Prepare 2.8000');
-  assert.equal(await page.locator('#network .is-cut').count(), 1);
-  assert.deepEqual(await texts('#network .token text'), ['4', '3', '2', '1']);
+  assert.equal(await page.locator('#network .severed').count(), 1);
+  assert.equal(await page.locator('.flight').count(), 4);
+  assert.equal(await page.locator('#actions button').count(), 0);
+  await page.locator('.flight').first().click();
 }
 
 async function timeAndBranches() {
@@ -111,11 +119,12 @@ async function searchAndMuseum(name) {
   await press('Find');
   await playToEnd();
   await says('#sentence', /receives Reject/);
-  await press('Museum');
+  await page.getByRole('link', { name: 'Museum' }).click();
+  await page.locator('.exhibits').last().waitFor();
   await inspect(`${name}-museum`);
-  await page.click('[data-exhibit="broken-promise"]');
+  await page.getByRole('link', { name: 'A broken promise' }).click();
   await idle();
-  await says('#exhibit', /Paxos Made Simple/);
+  await says('#background', /Paxos Made Simple/);
   await page.fill('#position', '12');
   await idle();
   await says('#checked', /violates.*8000 has learned 'red', and 8002 has learned 'blue'/);
@@ -126,11 +135,11 @@ async function searchAndMuseum(name) {
 
 async function keyboardAndPlay() {
   await press('Call');
-  await page.locator('#network .token').last().click();
+  await page.locator('.flight').first().dblclick();
   await idle();
   await says('#sentence', /8001 receives Prepare/);
-  await page.locator('#flights button').first().focus();
-  for (const key of ['Enter', 'Enter', 'ArrowLeft', 'ArrowLeft', 'ArrowRight']) {
+  await page.locator('.flight').first().focus();
+  for (const key of ['Enter', 'Escape', 'Enter', 'Enter', 'Enter', 'Enter', 'ArrowLeft', 'ArrowLeft', 'ArrowRight']) {
     await page.keyboard.press(key);
     await idle();
   }
@@ -187,11 +196,11 @@ describe('synod explore', () => {
   }
 
   explore('the other protocols', {}, async () => {
-    const expected = { bully: /leads/, log: /v1/, eventual: /'red'/, register: /1\.8000/, overlay: /x=1/, tpc: /160/ };
+    const expected = { bully: /★ leader/, log: /v1/, eventual: /'red'/, register: /1\.8000/, overlay: /x=1/, tpc: /160/ };
     for (const [protocol, pattern] of Object.entries(expected)) {
       await begin(protocol, 5);
       await press('Call', 'Run 500 ms', 'Tick 100 ms', 'Call');
-      await says('#nodes', pattern);
+      await says('ol.nodes', pattern);
       await shoot(protocol);
     }
   });
@@ -206,7 +215,7 @@ describe('synod explore', () => {
     await page.selectOption('#goal', 'two-leaders');
     await press('Find');
     await playToEnd();
-    assert.equal(await page.locator('#nodes .is-leads').count(), 2);
+    assert.equal(await page.locator('.leader').count(), 2);
     await says('#checked', /invariants hold/);
   });
 

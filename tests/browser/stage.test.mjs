@@ -130,7 +130,60 @@ describe('the stage at each size', () => {
   }
 });
 
+/** What the visible parts of the page say at each step. */
+const moments = (page) => page.locator('#position').evaluate((slider) => [...Array(Number(slider.max)).keys()].map((value) => {
+  Object.assign(slider, { value }).dispatchEvent(new Event('input'));
+  const all = (selector, root = document) => [...root.querySelectorAll(selector)].filter((part) => part.checkVisibility());
+  const texts = (selector, root) => all(selector, root).map((part) => part.textContent);
+  return {
+    cards: all('.node').map((node) => [...texts('dd', node), texts('.knows .value', node)[0] ?? 'none']),
+    rows: all('#acceptors tbody tr').map((row) => texts('td', row)),
+    chosen: texts('.chosen .value')[0],
+    verdicts: texts('.about').filter((text) => text.includes('chosen')),
+    ballots: texts('#xray dt'),
+    held: [texts('.facts li:not(.chosen)'), texts('#faults li').filter((text) => text.startsWith('Held'))],
+    headings: texts('.moment h3'),
+    marked: document.querySelector('#run .now').dataset.step,
+    ending: texts('#ending').join(),
+    outOfPlace: texts('.current, .leader'),
+  };
+}));
+
 describe('the races', () => {
+  check('all panels agree at every step of every race, and its end names the winners', () => onStage({}, async (page) => {
+    const [a, b] = cluster.ports;
+    await press(page, 'Restart');
+    await shows(page, 'No value is chosen yet.');
+    for (const [name, ending] of [
+      ['Single proposer', `A's ballot 1.${a} won, with A's value red.`],
+      ['A wins', `A's ballot 1.${a} won, with A's value red.`],
+      ['B wins', `B's ballot 2.${b} won, with A's value red.`],
+      ['BB wins', `B's ballot 2.${b} won, with B's value blue.`],
+      ['Livelock', `A's ballot 11.${a} won, with A's value red.`],
+    ]) {
+      await race(page, name);
+      const all = await moments(page);
+      assert.ok(all.length > 5, name);
+      for (const [at, moment] of all.entries()) {
+        const { cards, chosen, held: [held] } = moment;
+        assert.deepEqual({ ...moment, ballots: new Set(moment.ballots) }, {
+          cards,
+          rows: cards,
+          chosen,
+          verdicts: Array(2).fill(chosen ? `'${chosen}' is chosen.` : 'No value is chosen yet.'),
+          ballots: new Set(cards.flatMap((cells) => cells.slice(0, 2)).filter((ballot) => ballot !== 'none')),
+          held: [held, held],
+          headings: Array(3).fill(`At step ${at + 1}`),
+          marked: `${at}`,
+          ending: at + 1 === all.length ? ending : '',
+          outOfPlace: [],
+        });
+      }
+      await slide(page, Math.floor(all.length / 2));
+      await page.screenshot({ path: join(WORK, `moment-${name}.png`), fullPage: true, animations: 'disabled' });
+    }
+  }));
+
   check('a race on a decided instance resets it, and says so', () => onStage({}, async (page) => {
     await race(page, 'B wins');
     await race(page, 'BB wins');
@@ -225,8 +278,10 @@ describe('faults on the stage', () => {
 
   check('an election is played, and the page of another node crashes this one', () => onStage({}, async (page) => {
     await cluster.isReady();
-    await shows(page, '★ leader');
+    await page.locator('.leader').waitFor({ state: 'attached' });
+    assert.doesNotMatch(await page.locator('main').innerText(), /★/);
     await page.getByRole('link', { name: 'Last election or write' }).click();
+    await page.locator('.leader:visible').waitFor();
     await page.getByRole('button', { name: 'Hold an election here' }).click();
     await until('the election', async () => await find(page, 'Election') >= 0);
     await page.getByRole('link', { name: 'Crash…' }).click();

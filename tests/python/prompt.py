@@ -131,7 +131,11 @@ try:
         shell.type("status\r")
         shell.until("5 of 5 nodes are up")
     # A call that waits shows that, and Ctrl-C ends it with what is known.
-    shell.type(f"pause {PORT}\r")
+    majority = range(int(PORT), int(PORT) + 3)
+    for port in majority:
+        shell.type(f"pause {port}\r")
+        shell.until(f"Node {port} ")
+        shell.until("\x1b[?2004h")
     for line, known in [(f"set value 7 on {PORT}", "may still take effect"), ("put k 1", "at most once; check with 'outcome ")]:
         shell.type(line + "\r")
         shell.until("Ctrl-C to cancel")
@@ -139,7 +143,10 @@ try:
         shell.until("outcome unknown: interrupted")
         shell.until(known)
         shell.until("\x1b[?2004h")
-    shell.type(f"resume {PORT}\r")
+    for port in majority:
+        shell.type(f"resume {port}\r")
+        shell.until(f"Node {port} ")
+        shell.until("\x1b[?2004h")
     # A wrong line is an answer, and not the end.
     shell.type("nonsense\r")
     shell.until("unknown command 'nonsense'")
@@ -159,8 +166,21 @@ finally:
 shell = Shell(NO_COLOR="1")
 try:
     shell.until("Type help")
+    shell.until(f"Web page: http://127.0.0.1:{PORT}/")
+    shell.until(f"Data directory: {DATA}")
     shell.type("history\r")
     shell.until("  nonsense")
+    shell.type("tutorial\r")
+    for scene, right in enumerate("23123121", 1):
+        shell.until(f"Scene {scene} of 8")
+        shell.until("Your answer (1 to 3)? ")
+        shell.type("1\r")
+        seen = shell.until("Press Enter to continue.")
+        assert ("Right." if right == "1" else "Not quite.") in seen, seen
+        assert ("The nodes disagree" in seen) == (scene in (2, 4, 5)), seen
+        shell.type("\r")
+    shell.until(f"race {PORT} ")
+    shell.until("\x1b[?2004h")
     shell.type(f"set value six on {PORT}\r")
     assert "\x1b[32m" not in shell.until("'six' has been updated"), "colour"
     shell.type("exit\r")

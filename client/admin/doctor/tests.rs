@@ -34,6 +34,7 @@ fn healthy() -> Observation {
 fn node(number: u32) -> Node {
     let log = StrongStatus {
         instance_limit: Some(10),
+        has_data: None,
         leader: Some(id(3)),
         epoch: None,
         state: "following".to_owned(),

@@ -12,6 +12,7 @@ use super::{
 pub(crate) const COMMANDS: &[&Definition] = &[
     // The nodes, and the agreement that the races are about.
     &lab::set::COMMAND,
+    &races::race::COMMAND,
     &races::a_wins::COMMAND,
     &races::b_wins::COMMAND,
     &races::bb_wins::COMMAND,
@@ -27,6 +28,8 @@ pub(crate) const COMMANDS: &[&Definition] = &[
     &traces::xray::COMMAND,
     &traces::trace::COMMAND,
     &traces::happened_before::COMMAND,
+    &traces::tutorial::COMMAND,
+    &traces::explore::COMMAND,
     &traces::museum::COMMAND,
     // What breaks.
     &failures::partition::COMMAND,
@@ -136,7 +139,8 @@ pub(crate) fn unknown_command(word: &str) -> UsageError {
 }
 
 /// What other programs call a command.
-const SYNONYMS: [(&str, &str); 10] = [
+const SYNONYMS: [(&str, &str); 11] = [
+    ("tour", "tutorial"),
     ("reset", "restart"),
     ("kill", "crash"),
     ("stop", "crash"),

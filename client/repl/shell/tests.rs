@@ -376,7 +376,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_a_script(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
-        let lines = bytes.split(|&byte| byte == b'\n').count();
+        let lines = bytes.split(|byte| b"\r\n".contains(byte)).count();
         // Its own sleeps would be the only slow thing in it.
         prop_assume!(!bytes.to_ascii_lowercase().windows(5).any(|window| window == b"sleep"));
         let (_, log) = run_script(bytes, true);

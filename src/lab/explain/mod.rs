@@ -12,6 +12,7 @@ pub mod board;
 pub mod counterfactual;
 pub mod entry;
 pub mod leader;
+pub mod outcome;
 pub mod questions;
 pub mod single;
 pub mod story;

@@ -98,6 +98,11 @@ mod tests {
         let mut expire = Command { request: None, time_ms: 0, author: 1, action: Action::Expire }.encode();
         raise(&mut expire);
         let unset = applied(&expire).0.snapshot();
+        let command = |instances, keys| {
+            let mut bytes = command(instances, keys);
+            raise(&mut bytes);
+            bytes
+        };
         for (instances, keys) in [(0, Some(7)), (MAX_INSTANCES + 1, None), (5, Some(0))] {
             let (services, reply) = applied(&command(instances, keys));
             assert!(matches!(reply, Reply::Refused(Refusal::BadLimit { .. })), "{reply:?}");

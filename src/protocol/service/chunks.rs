@@ -99,7 +99,10 @@ pub fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -
     let length = u64::from(u32::from_le_bytes(length));
     from.take(length).read_to_end(rows)?;
     let hash = u64::from_le_bytes(hash);
-    if rows.len() as u64 != length || hash != chained(now.hash, rows) {
+    if rows.len() as u64 != length {
+        return Err(damaged("truncated, or its length is corrupt"));
+    }
+    if hash != chained(now.hash, rows) {
         return Err(damaged("checksum mismatch"));
     }
     Ok(FilePosition { end: now.end + (HEAD_BYTES + rows.len()) as u64, hash })

@@ -418,6 +418,15 @@ impl Services {
         self.instance_limit().unwrap_or(crate::paxos::limit::DEFAULT_INSTANCES as u64)
     }
 
+    /// Whether clients have stored anything.
+    pub(crate) fn has_data(&self) -> bool {
+        self.keys() > 0
+            || self.can_expire()
+            || !self.board_newest(1).is_empty()
+            || !self.queue_names("", 1).entries.is_empty()
+            || !self.files_list().is_empty()
+    }
+
     /// The log time.
     #[must_use]
     pub fn time_ms(&self) -> u64 {

@@ -46,6 +46,9 @@ pub struct StrongStatus {
     /// The limit on Paxos instances. Absent before version 0.2.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_limit: Option<u64>,
+    /// Whether there is any key, file, post, lock, session or queue. Absent before version 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_data: Option<bool>,
 }
 
 impl StrongStatus {
@@ -70,6 +73,7 @@ impl StrongStatus {
             waiting: strong.waiting() as u64,
             kv: strong.services().kv_usage(),
             instance_limit: Some(strong.services().instance_limit_or_default()),
+            has_data: Some(strong.services().has_data()),
         }
     }
 }

@@ -109,6 +109,20 @@ pub fn chapter(name: &str) -> Option<&'static Chapter> {
     CHAPTERS.iter().find(|chapter| chapter.name.eq_ignore_ascii_case(name))
 }
 
+/// The glossary's spelling and definition of a term, which may be in any case and in the plural.
+#[must_use]
+pub fn term(name: &str) -> Option<(&'static str, &'static str)> {
+    let name = name.to_lowercase();
+    let plural = |term: &str| term.strip_suffix('y').map_or_else(|| format!("{term}s"), |stem| format!("{stem}ies"));
+    terms().find(|(term, _)| term.eq_ignore_ascii_case(&name) || plural(term).eq_ignore_ascii_case(&name))
+}
+
+/// The rows of the glossary. Definitions are in Markdown.
+pub fn terms() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let lines = chapter("glossary").into_iter().flat_map(|glossary| glossary.markdown.lines());
+    lines.filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |")?.split_once(" | ")).skip(1)
+}
+
 impl Chapter {
     /// The title, with which the text begins.
     #[must_use]

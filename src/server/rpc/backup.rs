@@ -133,7 +133,7 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
             )),
         });
     }
-    let Page { rows, next } = Page::merge(&pages);
+    let Page { rows, next, .. } = Page::merge(&pages);
     Ok(LeaderlessChunk { rows: encode(&rows), next: next.map(|name| encode(&Cursor { after: Some(name), late })) })
 }
 

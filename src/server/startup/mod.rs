@@ -134,7 +134,17 @@ impl Node {
     ///
     /// # Errors
     /// The settings contradict each other, the state cannot be read, or the system refuses a thread.
-    pub fn start(mut settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
+    pub fn start(settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
+        Self::start_with_lessons(settings, listener, None)
+    }
+
+    /// Like [`Node::start`], with further pages.
+    #[doc(hidden)]
+    pub fn start_with_lessons(
+        mut settings: Settings,
+        listener: TcpListener,
+        lessons: Option<Box<dyn crate::site::Lessons>>,
+    ) -> Result<Self, NodeError> {
         let io = |doing| move |source| NodeError::Io { doing, source };
         let address = listener.local_addr().map_err(io("reading the bound address"))?;
         let Settings { id, open_metrics, .. } = settings;
@@ -151,7 +161,8 @@ impl Node {
         };
         let (handle, driver) = assemble(settings, address, platform)?;
         let inputs = Arc::clone(&handle.inputs);
-        let web = Arc::new(Web::new(handle.clone(), &calling, open_metrics).map_err(io("preparing the web pages"))?);
+        let web =
+            Arc::new(Web::new(handle.clone(), &calling, open_metrics, lessons).map_err(io("preparing the web pages"))?);
         let driver = thread::Builder::new()
             .name(format!("{id} driver"))
             .spawn(move || inputs.run(driver))

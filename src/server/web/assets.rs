@@ -13,27 +13,24 @@ struct Asset {
     body: &'static str,
 }
 
-/// The style sheet of all pages, including the explorer's.
-pub const STYLE: &str = include_str!("assets/style.css");
-/// The icon of all pages, as SVG.
-pub const ICON: &str = include_str!("assets/icon.svg");
-
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 static DIAGRAM_STYLE: LazyLock<String> = LazyLock::new(svg::stylesheet);
 
-static ASSETS: LazyLock<[Asset; 9]> = LazyLock::new(|| {
+static ASSETS: LazyLock<[Asset; 11]> = LazyLock::new(|| {
     [
         Asset { path: "/assets/diagram.css", content_type: CSS, body: &DIAGRAM_STYLE },
-        Asset { path: "/assets/style.css", content_type: CSS, body: STYLE },
+        Asset { path: "/assets/style.css", content_type: CSS, body: include_str!("assets/style.css") },
         Asset { path: "/assets/stage.css", content_type: CSS, body: include_str!("assets/stage.css") },
         Asset { path: "/assets/page.js", content_type: SCRIPT, body: include_str!("assets/page.js") },
         Asset { path: "/assets/live.js", content_type: SCRIPT, body: include_str!("assets/live.js") },
         Asset { path: "/assets/stage.js", content_type: SCRIPT, body: include_str!("assets/stage.js") },
+        Asset { path: "/assets/drawing.js", content_type: SCRIPT, body: include_str!("assets/drawing.js") },
+        Asset { path: "/assets/welcome.js", content_type: SCRIPT, body: include_str!("assets/welcome.js") },
         Asset { path: "/assets/quiz.js", content_type: SCRIPT, body: include_str!("assets/quiz.js") },
         Asset { path: "/assets/cutting.js", content_type: SCRIPT, body: include_str!("assets/cutting.js") },
-        Asset { path: "/assets/icon.svg", content_type: "image/svg+xml", body: ICON },
+        Asset { path: "/assets/icon.svg", content_type: "image/svg+xml", body: include_str!("assets/icon.svg") },
     ]
 });
 

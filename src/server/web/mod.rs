@@ -7,7 +7,8 @@
 //! | `GET /` | the stage for the administrator of a lab, the dashboard otherwise |
 //! | `GET /stage` | the [`stage`]; `instance=NAME` or `show=replication` chooses the run, `step=N` a step of it |
 //! | `GET /run` | that run alone; 204 if its version is `after` |
-//! | `GET /dashboard`, `/boards`, `/keys`, `/files`, `/locks`, `/services`, `/overlays` | the other pages |
+//! | `GET /dashboard`, `/boards`, `/keys`, `/files`, `/locks`, `/services`, `/overlays` | the store's pages |
+//! | `GET /tour`, `/explore`, `/museum` | the [`Lessons`], for the administrators of a lab |
 //! | `GET /board` | the replicated board, as a page or as JSON |
 //! | `POST /board` | a new post: `entry` |
 //! | `POST /board/<id>/` | changes a post (`entry`, `delete` is 0) or deletes it (`delete` is 1) |
@@ -46,8 +47,9 @@
 //! post appears twice.
 
 mod actions;
-pub(crate) mod assets;
+mod assets;
 mod csrf;
+pub mod drawing;
 mod form;
 mod guide;
 mod health;
@@ -58,6 +60,7 @@ mod metrics;
 mod nodes;
 mod page;
 mod panels;
+pub mod site;
 mod stage;
 mod trace_feed;
 mod view;
@@ -79,6 +82,7 @@ use self::live_view::LiveView;
 use self::nodes::{Caller, Nodes};
 use self::page::{PAGES, Page};
 use self::panels::Panel;
+use self::site::{Lessons, Site};
 use self::stage::Selection;
 use self::stage::run::Runs;
 use self::stage::tracer::Topic;
@@ -110,6 +114,7 @@ pub(crate) struct Web {
     token: Token,
     /// Whether callers without credentials may read the metrics.
     open_metrics: bool,
+    lessons: Option<Box<dyn Lessons>>,
 }
 
 impl http::Service for Web {
@@ -134,7 +139,10 @@ impl http::Service for Web {
     }
 
     fn takes(&self, path: &str) -> bool {
-        is_for_calls(path) || method_of(path).is_some() || actions::Route::of(path).is_some()
+        is_for_calls(path)
+            || method_of(path).is_some()
+            || actions::Route::of(path).is_some()
+            || self.lessons.as_ref().is_some_and(|lessons| lessons.accepts_post(path))
     }
 
     fn refusal_form(&self, path: &str) -> RefusalForm {
@@ -182,6 +190,8 @@ impl Web {
         } else if caller.known.rules.is_some() {
             // Parts of it are kept, and shown to several users.
             refusal(request, 403, "This page shows all data, so users with access rules cannot open it; use the API.")
+        } else if let Some(reply) = self.lessons_for(&caller).and_then(|lessons| lessons.respond(request)) {
+            reply
         } else if request.method == Method::Post {
             actions::answer(self, request, &caller)
         } else {
@@ -192,14 +202,23 @@ impl Web {
 
     /// # Errors
     /// The system gives no random numbers.
-    pub(crate) fn new(handle: Arc<Handle>, calling: &Calling, open_metrics: bool) -> io::Result<Self> {
+    pub(crate) fn new(
+        handle: Arc<Handle>,
+        calling: &Calling,
+        open_metrics: bool,
+        lessons: Option<Box<dyn Lessons>>,
+    ) -> io::Result<Self> {
         let random = |_| io::Error::other("cannot get random numbers from the system");
         let (token, boot_id) = (Token::random().map_err(random)?, getrandom::u64().map_err(random)?);
         let service = Arc::new(Service::new(Arc::clone(&handle)));
         let nodes = Arc::new(Nodes::new(handle, Arc::clone(&service), calling));
         let live_view = LiveView::new(Arc::clone(&nodes), token.as_str().to_owned(), format!("{boot_id:016x}"));
         let (runs, race_lock) = (Mutex::new(Runs::new()), Mutex::default());
-        Ok(Self { service, nodes, live_view: Arc::new(live_view), runs, race_lock, token, open_metrics })
+        Ok(Self { service, nodes, live_view: Arc::new(live_view), runs, race_lock, token, open_metrics, lessons })
+    }
+
+    fn lessons_for(&self, caller: &Caller) -> Option<&dyn Lessons> {
+        self.lessons.as_deref().filter(|_| caller.known.grant.includes(Role::Admin))
     }
 
     fn show(&self, request: &Request<'_>, caller: &Caller) -> Reply {
@@ -228,8 +247,7 @@ impl Web {
             path if is_rpc2(path) => html::reply(200, methods::page(&self.nodes.handle)),
             path => self
                 .panel(path, caller, &query)
-                .or_else(|| assets::asset(request))
-                .or_else(|| guide::page(path).map(|page| html::reply(200, page)))
+                .or_else(|| site::static_content(request))
                 .unwrap_or_else(|| refusal(request, 404, NOT_FOUND)),
         }
     }
@@ -254,8 +272,9 @@ impl Web {
         match self.live_view.snapshot(caller, instance.clone()) {
             Ok(view) => {
                 let token = self.token.as_str();
+                let site = if self.lessons_for(caller).is_some() { Site::Lab } else { Site::Node };
                 let context =
-                    page::Context { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant };
+                    page::Context { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant, site };
                 html::reply(200, page::live(page, selection.as_ref(), &view, &context))
             }
             Err(fault) => refusal(request, status_of(&fault), &fault.string),
@@ -376,7 +395,8 @@ fn denial(denied: Denied, is_tls: bool, form: RefusalForm) -> Reply {
 }
 
 /// Adds the security headers of every answer to a browser.
-fn with_security_headers(reply: Reply) -> Reply {
+#[must_use]
+pub fn with_security_headers(reply: Reply) -> Reply {
     let reply =
         if reply.header("Cache-Control").is_some() { reply } else { reply.with_header("Cache-Control", "no-store") };
     reply
@@ -403,7 +423,8 @@ fn json(status: u16, value: &impl serde::Serialize) -> Reply {
 }
 
 /// Whether the client accepts HTML, as a browser does for a page.
-fn wants_html(request: &Request<'_>) -> bool {
+#[must_use]
+pub fn wants_html(request: &Request<'_>) -> bool {
     accepts(request, "text/html")
 }
 

@@ -6,6 +6,7 @@ use synod_protocol::types::Instance;
 use super::assets::VERSION;
 use super::html::{document, static_page};
 use super::panels::{self, Panel};
+use super::site::{Site, styles};
 use super::stage::{self, Selection};
 use super::view::View;
 use crate::rpc::access::Grant;
@@ -45,31 +46,31 @@ pub(super) struct Context<'a> {
     pub(super) token: &'a str,
     /// The roles of the user.
     pub(super) grant: Grant,
+    pub(super) site: Site,
 }
 
 /// A live page, with the stage at its top if `selection` is given.
 pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, context: &Context<'_>) -> Markup {
     let node = view.here.node;
     let head = html! {
-        link rel="stylesheet" href={ "/assets/diagram.css?" (*VERSION) };
-        link rel="stylesheet" href={ "/assets/stage.css?" (*VERSION) };
+        (styles())
         script type="module" src={ "/assets/page.js?" (*VERSION) } {}
+    };
+    let badges = html! {
+        p class="mode" { (if view.is_lab() { "lab" } else { "production" }) }
+        p id="live" class="live" role="status" { noscript { a href=(page.path) { "Reload" } } }
     };
     let body = html! {
         body data-after=(context.after) data-pinned=(context.pinned.map_or("", Instance::as_str)) {
-            a class="skip" href="#main" { "Skip the navigation" }
-            header class="top" {
-                h1 { "Synod " span { "node " (node) } }
-                p class="mode" { (if view.is_lab() { "lab" } else { "production" }) }
-                p id="live" class="live" role="status" { noscript { a href=(page.path) { "Reload" } } }
-                nav aria-label="Pages" {
-                    @for Page { path, title, .. } in &PAGES {
-                        a href=(path) aria-current=(if *path == page.path { "page" } else { "false" }) { (title) }
-                    }
-                    a href="/guide" { "Guide" }
-                }
-            }
+            (context.site.header(&format!("node {node}"), if page.path == STAGE { STAGE } else { DASHBOARD }, badges))
             main id="main" {
+                @if page.path != STAGE {
+                    nav aria-label="Store" {
+                        @for Page { path, title, .. } in PAGES.iter().filter(|page| page.path != STAGE) {
+                            a href=(path) aria-current=(if *path == page.path { "page" } else { "false" }) { (title) }
+                        }
+                    }
+                }
                 @if let Some(selection) = selection {
                     (stage::draw(selection, view, context))
                 } @else if page.path == STAGE {
@@ -77,7 +78,7 @@ pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, 
                 }
                 @for row in page.rows {
                     div class="row" {
-                        @for panel in *row { (panels::section(*panel, view, context.token, context.grant)) }
+                        @for panel in *row { (panels::section(*panel, view, context, selection)) }
                     }
                 }
             }

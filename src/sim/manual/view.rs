@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use synod_lab::diagram::{Picture, Scope};
+use synod_lab::steps::Cells;
 use synod_lab::trace::{Event, Header, Kind, Trace};
 use synod_protocol::types::{Instance, NodeId};
 use synod_protocol::values::shown;
@@ -62,6 +63,10 @@ pub struct NodeView {
     pub status: &'static str,
     /// Its state, as names and values; empty while it is down.
     pub cells: Vec<(&'static str, String)>,
+    /// Its state as the drawing of a cluster takes it.
+    pub acceptor: Cells,
+    /// Paxos: the last value that a client has asked it to propose.
+    pub wants: Option<String>,
 }
 
 /// A message in flight.
@@ -174,7 +179,22 @@ impl Session {
             Some(_) => "up",
         };
         let cells = host.map(|host| cells(self.setup().protocol, host, instance)).unwrap_or_default();
-        NodeView { id: node.number(), status, cells }
+        let state = host.and_then(|host| host.paxos().remembered(&instance.cloned().unwrap_or_default()).cloned());
+        let state = state.unwrap_or_default();
+        let acceptor = Cells {
+            node: node.number(),
+            promised: state.promised.map(|ballot| ballot.to_string()),
+            accepted_ballot: state.accepted.as_ref().map(|(ballot, _)| ballot.to_string()),
+            accepted_value: state.accepted.map(|(_, value)| shown(&value)),
+            decided: state.decided.map(|(_, value)| shown(&value)),
+            down: host.is_none(),
+            leads: status == "leads",
+        };
+        let wants = self.state.calls.iter().rev().find_map(|(called, request)| match request {
+            Request::Propose(value) if *called == node => Some(value.clone()),
+            _ => None,
+        });
+        NodeView { id: node.number(), status, cells, acceptor, wants }
     }
 
     fn step(&self, position: usize) -> StepView {

@@ -17,7 +17,7 @@ use crate::value::typed;
 type Answer = (Port, Result<NodeStatus, CallError>);
 
 pub(crate) const COMMAND: Definition = Definition {
-    usage: "status",
+    usage: "status [--log]",
     aliases: &["show"],
     summary: "show the state of each node",
     help: "\
@@ -34,20 +34,23 @@ The second table shows the replicated log: each node's view of the leader and
 epoch, the highest index it knows to be committed, the highest it has applied,
 and whether it votes. A node with wiped or corrupt state does not vote until
 its peers have repaired it. A warning follows if the key-value store is close
-to a limit: see 'limits'.
+to a limit: see 'limits'. A lab shows this table only while the store has data,
+or with --log.
 
-Example:
-  status",
-    parse: |_| Ok(command()),
+Examples:
+  status
+  status --log",
+    parse: |words| Ok(command(words.takes("--log"))),
+    complete: |typed| typed.first(&["--log"]),
     ..Definition::COMMON
 };
 
 /// The command, understood: `synod status` is the same.
-pub(crate) fn command() -> Command {
-    Command::new("status", (), status)
+pub(crate) fn command(with_log: bool) -> Command {
+    Command::new(if with_log { "status --log" } else { "status" }, with_log, status)
 }
 
-fn status(lab: &mut Lab, (): &()) -> Ended {
+fn status(lab: &mut Lab, with_log: &bool) -> Ended {
     let statuses = lab.statuses();
     let (mut more, mut nodes, mut rows) = (0, Vec::new(), Vec::new());
     for (port, status) in &statuses {
@@ -67,7 +70,7 @@ fn status(lab: &mut Lab, (): &()) -> Ended {
     }
     lab.console.put("nodes", json!(nodes));
     lab.console.table(["node", "state", "promised", "accepted", "learned", "generation"], &[2, 5], rows, "");
-    show_logs(&mut lab.console, &statuses);
+    show_logs(&mut lab.console, &statuses, *with_log);
     tell_of_nodes(lab, &statuses);
     if let Some(id) = lab.cluster.id() {
         lab.console.put("cluster_id", json!(id));
@@ -174,7 +177,7 @@ fn log_as_json(log: &StrongStatus) -> Json {
 }
 
 /// A table of each node's log, and the sentences about nodes that may not vote.
-fn show_logs(console: &mut Console, statuses: &[Answer]) {
+fn show_logs(console: &mut Console, statuses: &[Answer], is_asked_for: bool) {
     let logs: Vec<(Port, Option<&StrongStatus>)> = statuses
         .iter()
         .map(|(port, status)| (*port, status.as_ref().ok().and_then(|status| status.log.as_ref())))
@@ -199,7 +202,12 @@ fn show_logs(console: &mut Console, statuses: &[Answer]) {
         ]
     });
     let header = ["replica", "leader", "epoch", "election", "committed", "applied", "voting"];
-    console.table(header, &[2, 4, 5], rows, "");
+    let is_in_use = |status: &NodeStatus| {
+        status.mode != "lab" || status.log.as_ref().is_some_and(|log| log.has_data != Some(false) || !log.votes)
+    };
+    if is_asked_for || statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(is_in_use)) {
+        console.table(header, &[2, 4, 5], rows, "");
+    }
     // All nodes keep the same; the newest is the one that has applied most.
     let newest = logs.iter().filter_map(|(_, log)| *log).max_by_key(|log| log.applied);
     if let Some(alarm) = newest.and_then(|log| log.kv.alarm()) {

@@ -5,6 +5,7 @@ pub(super) mod b_wins;
 pub(super) mod bb_wins;
 pub(super) mod livelock;
 mod playback;
+pub(super) mod race;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -42,11 +43,7 @@ struct Request {
 
 /// `<p1> <p2> <v1> <v2>`, and the options in any order.
 fn parse(words: &mut Arguments<'_>, case: Case) -> Result<Command, UsageError> {
-    let ports @ [first, second] = [words.port("first port")?, words.port("second port")?];
-    if first == second {
-        return Err(words.error(&format!("a race needs two different nodes, but both ports are {first}")));
-    }
-    let values = [words.value("first value")?, words.value("second value")?];
+    let (ports @ [first, second], values) = proposals(words)?;
     let (mut playback, mut diagram, mut length) = (Playback::default(), false, None);
     while let Some(word) = words.peek() {
         let lacks_rounds = matches!(case, Case::Livelock(_)) && length.is_none();
@@ -79,6 +76,15 @@ fn parse(words: &mut Arguments<'_>, case: Case) -> Result<Command, UsageError> {
     let spelling = format!("{name} {first} {second} {v1} {v2}{count}{playback}{picture}");
     let case = length.map_or(case, Case::Livelock);
     Ok(Command::new(spelling, Request { case, ports, values, playback, diagram }, run).beginning_a_run())
+}
+
+fn proposals(words: &mut Arguments<'_>) -> Result<([Port; 2], [Literal; 2]), UsageError> {
+    let ports @ [first, second] = [words.port("first port")?, words.port("second port")?];
+    if first == second {
+        return Err(words.error(&format!("a race needs two different nodes, but both ports are {first}")));
+    }
+    let values = [words.value("first value")?, words.value("second value")?];
+    Ok((ports, values))
 }
 
 fn rounds(words: &mut Arguments<'_>) -> Result<Rounds, UsageError> {

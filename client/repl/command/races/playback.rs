@@ -77,24 +77,17 @@ impl Playback {
     /// Waits for the next step; `None` if the user has had enough.
     fn wait(&self, lab: &mut Lab) -> Option<()> {
         if self.step {
-            return reply(lab, "").map(drop);
+            return lab.ask("").map(drop);
         }
         lab.console.say("");
         (!lab.console.is_reader_gone() && pause(self.pace.unwrap_or_default(), &lab.interrupted)).then_some(())
     }
 }
 
-/// Asks until the answer is one of the choices, and returns whether it is the right one.
+/// Asks a question, and returns whether the answer was right.
 fn ask(lab: &mut Lab, question: &Question) -> Option<bool> {
     let Question { text, choices, right, explanation } = question;
-    lab.console.say(text);
-    choices.iter().zip(1..).for_each(|(choice, number)| lab.console.say(format!("  {number}. {choice}")));
-    let is_right = loop {
-        let number = reply(lab, &format!("Your answer (1 to {})? ", choices.len()))?.parse::<usize>();
-        if let Some(number) = number.ok().filter(|number| (1..=choices.len()).contains(number)) {
-            break number == right + 1;
-        }
-    };
+    let is_right = lab.choose(text, choices)? == *right;
     if is_right {
         lab.console.say_good(format!("Correct. {explanation}"));
     } else {
@@ -102,10 +95,6 @@ fn ask(lab: &mut Lab, question: &Question) -> Option<bool> {
     }
     lab.console.say("");
     Some(is_right)
-}
-
-fn reply(lab: &mut Lab, prompt: &str) -> Option<String> {
-    lab.ask(prompt).filter(|typed| !typed.eq_ignore_ascii_case("q"))
 }
 
 /// Sleeps; `false` if Ctrl-C came before the end.

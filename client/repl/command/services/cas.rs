@@ -9,7 +9,7 @@ pub(crate) const COMMAND: Definition = Definition {
 Compare-and-set: writes the value only if the key still has the given version.
 Version 0 means that the key must not exist. If another client wrote first, the
 command fails and reports the current version. This prevents lost updates when
-two clients read, modify and write the same key. The options are those of 'put'.
+two clients read, modify and write the same key. It has the options of 'put'.
 
 Examples:
   cas color 0 blue

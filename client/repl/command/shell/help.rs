@@ -8,17 +8,18 @@ use crate::repl::command::table::{COMMANDS, all_names, find, unknown_command};
 use crate::repl::command::{Arguments, Command, Definition, Port, Typed, UsageError, Work};
 
 pub(crate) const COMMAND: Definition = Definition {
-    usage: "help [command|group|chapter]",
+    usage: "help [command|chapter|term]",
     aliases: &["?"],
     summary: "list the commands, or explain one",
     help: "\
-Also shows a chapter of the guide; 'help guide' lists them. Every node serves
-the guide at /guide.
+Also lists a group of commands, defines a term of the glossary, or shows a
+chapter of the guide; 'help guide' lists them. Every node serves it at /guide.
 
 Examples:
   help
   help B_wins
   help failures
+  help ballot
   help all
   help races",
     parse,
@@ -28,6 +29,7 @@ Examples:
             .map(|(_, name)| name.to_owned())
             .chain(GROUPS.map(|(name, _)| name.to_owned()))
             .chain(chapters)
+            .chain(guide::terms().map(|(term, _)| term.to_owned()).filter(|term| find(term).is_none()))
             .chain(["guide".to_owned()]);
         if typed.words.len() == 1 { topics.collect() } else { Vec::new() }
     },
@@ -49,6 +51,13 @@ const GROUPS: [(&str, &str); 8] = [
 /// A topic may be the whole beginning of a command, as in `help set value`. If a command and a chapter have one name,
 /// the command is meant.
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let topic = words.words.rest().trim();
+    if find(topic).is_none()
+        && guide::chapter(topic).is_none()
+        && let Some(command) = define(words)
+    {
+        return Ok(command);
+    }
     let Some(word) = words.words.next() else {
         return Ok(Command::of_shell("help", Work::Help(overview())));
     };
@@ -65,6 +74,20 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         words.words.next();
     }
     Ok(Command::of_shell(format!("help {topic}"), work))
+}
+
+/// If the rest of the line is a term of the glossary, takes it, and returns the command that prints its definition.
+pub(crate) fn define(words: &mut Arguments<'_>) -> Option<Command> {
+    let (term, _) = guide::term(words.words.rest().trim().trim_matches('"'))?;
+    words.words.finish();
+    let text = definition(term) + "'help glossary' lists all terms; 'tutorial' teaches Paxos in five minutes.\n";
+    Some(Command::of_shell(format!("{} {term}", words.definition.name()), Work::Say(text)))
+}
+
+/// The glossary's entry, ending in a line feed; empty if there is none.
+fn definition(name: &str) -> String {
+    let Some((term, text)) = guide::term(name) else { return String::new() };
+    wrap(&format!("{term}: {}", text.replace(['`', '*'], "")), 79).join("\n") + "\n"
 }
 
 /// The names of the commands, and their aliases once something is typed that only they could mean.
@@ -134,8 +157,10 @@ pub(crate) fn details(command: &Definition) -> String {
     let width = command.forms.iter().map(|(form, _)| form.len()).max().unwrap_or(0);
     let row = |(form, what): &(&str, &str)| format!("  {form:width$}  {what}\n");
     let rows: String = command.forms.iter().map(row).collect();
+    let term =
+        Some(definition(command.name())).filter(|term| !term.is_empty()).map_or_else(String::new, |term| term + "\n");
     let gap = if rows.is_empty() { "" } else { "\n" };
-    format!("{}\n  {}\n{aliases}\n{rows}{gap}{}\n", command.usage, command.summary, command.help)
+    format!("{}\n  {}\n{aliases}\n{term}{rows}{gap}{}\n", command.usage, command.summary, command.help)
 }
 
 const INTRODUCTION: &str = "\
@@ -145,9 +170,9 @@ chosen and never changes. A replicated log adds keys, files, boards and locks.
 ";
 
 const CONCLUSION: &str = "\
-'help <name>' explains a command, a group or a chapter; 'help all' lists all.
-Start with 'set value 5 on 8000' and 'explain'; then try a race and
-'diagram'. Or 'put color blue', 'leader', 'crash' that node, and 'get color'.
+'help <name>' explains a command, group, chapter or term; 'help all' lists all.
+Start with 'tutorial', or with 'set value 5 on 8000', 'explain' and 'diagram'.
+Each node has a web page, such as http://127.0.0.1:8000/ in a local lab.
 ";
 
 const SPELLING: &str = "\

@@ -47,7 +47,7 @@ fn values_and_races() {
             ("A_wins 8000 8001 1 2 3", "unexpected argument '3' for 'A_wins'; a value with spaces needs quotes"),
             (
                 "A_wins 1 2 a b --picture",
-                "unexpected argument '--picture' for 'A_wins'; a value with spaces needs quotes",
+                "unknown or misplaced option '--picture' (see 'help A_wins'); if it is data, put '--' before it",
             ),
         ],
     );
@@ -146,7 +146,10 @@ fn nodes_and_links() {
 fn trace_cache() {
     check_errors(
         "explain [question]",
-        &[("explain why", "expected one of roles, adopt, ballots, majority, livelock, got 'why'")],
+        &[(
+            "explain why",
+            "expected one of roles, adopt, ballots, majority, livelock, or a term from 'help glossary', got 'why'",
+        )],
     );
     check_errors(
         "diagram [all] [file]",
@@ -212,7 +215,7 @@ fn files_and_board() {
             ("board modify 1", r#"the text is missing; use "" for the empty string"#),
             ("board delete -1", "the post ID must be a number such as 3, not '-1'"),
             ("board delete 18446744073709551616", "the post ID must be a number such as 3, not '18446744073709551616'"),
-            ("board show all", "unexpected argument 'all' for 'board'"),
+            ("board show all", "expected 'on'"),
         ],
     );
 }
@@ -324,7 +327,7 @@ fn the_shell_itself() {
             ("sleep NaN", "expected seconds from 0 to 86400, such as 2 or 0.5, got 'NaN'"),
         ],
     );
-    check_errors("help [command|group|chapter]", &[("help exit now", "unexpected argument 'now' for 'help'")]);
+    check_errors("help [command|chapter|term]", &[("help exit now", "unexpected argument 'now' for 'help'")]);
 }
 
 #[test]
@@ -348,7 +351,7 @@ fn unknown_commands_get_the_nearest() {
         ),
         ("statsu", "unknown command 'statsu'", "did you mean 'status'? usage: status"),
         ("qiut", "unknown command 'qiut'", "did you mean 'exit'? usage: exit"),
-        ("help hlep", "unknown command 'hlep'", "did you mean 'help'? usage: help [command|group|chapter]"),
+        ("help hlep", "unknown command 'hlep'", "did you mean 'help'? usage: help [command|chapter|term]"),
         ("x", "unknown command 'x'", "'help' lists the commands"),
         ("🦀", "unknown command '🦀'", "'help' lists the commands"),
         ("establishment", "unknown command 'establishment'", "'help' lists the commands"),

@@ -10,6 +10,7 @@ use synod::lab::explain::{self, leader, wrap};
 use synod::lab::trace::Trace;
 
 use super::{from, from_file};
+use crate::repl::command::shell::help::define;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Lab, Status, UsageError, and, shown};
 use crate::screen;
 
@@ -30,13 +31,14 @@ what it had to recover. For the eventual board: which updates to an entry were
 concurrent, and which timestamp won.
 
 Name a topic to have it explained with your last run as the example: roles,
-adopt, ballots, majority or livelock.
+adopt, ballots, majority or livelock. Any other term of the glossary is defined.
 
 Add '--from FILE' at the end to explain a saved trace.
 
 Examples:
   explain
   explain adopt
+  explain quorum
   explain --from run.jsonl",
     parse,
     complete: |typed| typed.first(&Question::ALL.map(|(word, _)| word)),
@@ -44,6 +46,10 @@ Examples:
 };
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let is_question = Question::ALL.iter().any(|(name, _)| words.peek().is_some_and(|word| word.is(name)));
+    if !is_question && let Some(command) = define(words) {
+        return Ok(command);
+    }
     let question = match words.peek() {
         Some(word) if !word.raw.starts_with("--") => {
             words.words.next();
@@ -61,7 +67,11 @@ fn question(words: &Arguments<'_>, text: &str) -> Result<Question, UsageError> {
     let found = Question::ALL.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
     found.map(|(_, question)| *question).ok_or_else(|| {
         let known: Vec<&str> = Question::ALL.iter().map(|(word, _)| *word).collect();
-        words.error(&format!("expected one of {}, got '{}'", known.join(", "), shown(text)))
+        words.error(&format!(
+            "expected one of {}, or a term from 'help glossary', got '{}'",
+            known.join(", "),
+            shown(text)
+        ))
     })
 }
 

@@ -2,9 +2,11 @@
 
 pub(super) mod diagram;
 pub(super) mod explain;
+pub(super) mod explore;
 pub(super) mod happened_before;
 pub(crate) mod museum;
 pub(super) mod trace;
+pub(super) mod tutorial;
 pub(super) mod xray;
 
 use std::io;

@@ -17,7 +17,7 @@ a short counterexample: the steps, a diagram, the cause, and the rule from the
 paper.
 
 The run is simulated and does not affect your nodes. To modify it step by step
-in a browser, use 'synod explore --museum NAME'.
+in a browser, use 'explore NAME'.
 
 Examples:
   museum

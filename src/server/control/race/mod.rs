@@ -179,7 +179,8 @@ impl Race {
     /// A proposer or a majority is down, or a link is broken: then nothing was done. Or the race was interrupted, or a node failed during it.
     pub fn play(&self, nodes: &impl Nodes, observer: &mut dyn Observer) -> Result<Played, Error> {
         let acceptors = self.acceptors(nodes)?;
-        check_network(nodes)?;
+        check_links(nodes)?;
+        check_gates(nodes)?;
         reset_if_used(nodes, self.proposers[0], &voting_statuses(nodes, &acceptors)?, observer)?;
         let mut schedule = Schedule::begin(nodes, observer, self.running(), &acceptors)?;
         let chosen = cases::play(self, &acceptors, &mut schedule)?;
@@ -200,6 +201,16 @@ impl Race {
             down: acceptors.down.clone(),
             trace,
         })
+    }
+
+    /// Prepares the instance `default` for a caller that runs the two proposers itself. Links may be faulty.
+    ///
+    /// # Errors
+    /// A proposer or a majority is down, or a node holds messages.
+    pub fn prepare(&self, nodes: &impl Nodes, observer: &mut dyn Observer) -> Result<(), Error> {
+        let acceptors = self.acceptors(nodes)?;
+        check_gates(nodes)?;
+        reset_if_used(nodes, self.proposers[0], &voting_statuses(nodes, &acceptors)?, observer)
     }
 
     /// The proposers that take part.
@@ -256,7 +267,7 @@ impl Acceptors {
     }
 }
 
-fn check_network(nodes: &impl Nodes) -> Result<(), Error> {
+fn check_links(nodes: &impl Nodes) -> Result<(), Error> {
     let links: BTreeMap<NodeId, Vec<LinkRow>> = call_all(nodes, "lab.link.list", &())?;
     if let Some((from, link)) = links.iter().find_map(|(from, links)| Some((from, links.first()?))) {
         let text = format!(
@@ -266,6 +277,10 @@ fn check_network(nodes: &impl Nodes) -> Result<(), Error> {
         );
         return Err(Error::Refused(text));
     }
+    Ok(())
+}
+
+fn check_gates(nodes: &impl Nodes) -> Result<(), Error> {
     let gates: BTreeMap<NodeId, Vec<GateRow>> = call_all(nodes, "lab.gate.list", &())?;
     let Some((node, _)) = gates.iter().find(|(_, gates)| !gates.is_empty()) else { return Ok(()) };
     Err(Error::Refused(format!("node {node} is holding messages ('hold' or another race); run 'restart' first")))

@@ -44,7 +44,7 @@ export class Quiz {
       const [result, verdict] = ['p', 'strong'].map((name) => document.createElement(name));
       result.className = `why verdict ${isRight ? 'good' : 'bad'}`;
       verdict.textContent = isRight ? 'Right.' : `No, the answer is: ${right.textContent}.`;
-      result.append(verdict, ' ', question.dataset.explanation);
+      result.append(verdict, ' ', ...question.querySelector('.explanation').childNodes);
       onAnswer(result);
     });
   }

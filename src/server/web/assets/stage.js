@@ -1,13 +1,14 @@
 // The player of the stage. The server draws a frame for each step of the run; this script chooses the visible one, and
 // moves its envelopes. The position after the last step is the present.
 
+import { travel } from './drawing.js';
 import { Quiz } from './quiz.js';
+import { offerTour } from './welcome.js';
 
 const POLL_MS = 400;
 // At normal speed a step lasts this long. A turning point lasts longer, the more there is to read.
 const STEP_MS = 1000;
 const LETTER_MS = 8;
-const TRAVEL_MS = 700;
 const KEYS = { ArrowLeft: 'back', ArrowRight: 'step', p: 'play' };
 
 const byId = (id) => document.getElementById(id);
@@ -33,6 +34,7 @@ export class Stage {
     this.show((Number.parseInt(this.query.get('step'), 10) || Infinity) - 1);
     this.listen();
     byId('player').hidden = false;
+    offerTour();
     this.poll();
   }
 
@@ -116,6 +118,12 @@ export class Stage {
     const past = byId('past');
     past.replaceChildren(...(this.isNow ? [] : [this.frames[this.position].content.cloneNode(true)]));
     past.querySelector('.question')?.remove();
+    for (const panel of document.querySelectorAll('[data-moment]')) {
+      panel.replaceChildren(...past.querySelector(`[data-for="${panel.dataset.moment}"]`)?.childNodes ?? []);
+    }
+    past.querySelectorAll('[data-for]').forEach((part) => part.remove());
+    const ending = this.position + 1 < this.frames.length ? null : this.run.querySelector('[data-ending]');
+    byId('ending').replaceChildren(...ending?.cloneNode(true).childNodes ?? []);
     // The words of a step may give away the answer to the question that follows it.
     const next = this.position + 1;
     if (this.quiz.asks(next) && this.frames[next]?.content.querySelector('.question')) past.querySelector('.why').replaceChildren();
@@ -125,7 +133,7 @@ export class Stage {
     this.setPlaying(this.isPlaying && !this.isNow);
     this.mark();
     fit();
-    if (!matchMedia('(prefers-reduced-motion: reduce)').matches) past.querySelectorAll('.wire').forEach((wire) => this.travel(wire));
+    travel(past, { speed: this.speed });
   }
 
   /** Marks the position in the player and in the diagram. */
@@ -141,13 +149,6 @@ export class Stage {
     const [canvas, row] = ['.canvas', '.now'].map((selector) => this.run.querySelector(selector));
     // Only the diagram scrolls. scrollIntoView would move the stage out of sight.
     if (row) canvas.scrollTop += row.getBoundingClientRect().top - canvas.getBoundingClientRect().top - canvas.clientHeight / 3;
-  }
-
-  travel(wire) {
-    const envelope = wire.querySelector('.envelope');
-    envelope.style.offsetPath = `path("${wire.querySelector('.arc').getAttribute('d')}")`;
-    const end = wire.classList.contains('arrives') ? '100%' : '50%';
-    envelope.animate({ offsetDistance: ['0%', end], opacity: [1, 1] }, { duration: TRAVEL_MS / this.speed, easing: 'ease-in-out' });
   }
 
   // Following the nodes.

@@ -4,16 +4,19 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use synod_lab::steps::Cells;
 use synod_protocol::types::Ballot;
 use synod_protocol::values::shown;
 
+use super::super::drawing::ballot;
 use super::super::html::{icon, post_form};
+use super::super::stage::frame::cells_now;
 use super::super::view::View;
 use super::short;
-use crate::api::InstanceRow;
 
 pub(super) fn draw(view: &View, token: &str) -> Markup {
     let chosen = chosen(view);
+    let chosen_ballot = chosen.as_ref().map(|(ballot, _)| ballot.as_str());
     let rows = html! {
         @for (node, status) in view.acceptors() {
             tr data-key=(node) {
@@ -21,7 +24,7 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
                 @match status.map(|status| view.row(status)) {
                     None => td colspan="4" class="down" { (icon("✕")) " down" },
                     Some(None) => td colspan="4" class="empty" { "nothing yet" },
-                    Some(Some(row)) => (cells(row, chosen.as_ref().map(|(ballot, _)| ballot.as_str()))),
+                    Some(Some(row)) => (columns(&cells_now(view, node), row.proposing_ballot, chosen_ballot)),
                 }
             }
         }
@@ -31,14 +34,22 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
     };
     html! {
         (instance_picker(view))
-        p class="about" {
+        p class="about current" {
             "Instance " strong { bdi { (view.current) } }
-            @if let Some((ballot, value)) = &chosen {
-                ": a majority accepted " strong { bdi { (short(value)) } } " in " (ballot) ", so it is chosen."
+            @if let Some((number, value)) = &chosen {
+                ": a majority accepted " strong { bdi { (short(value)) } } " in " (ballot(number)) ", so it is chosen."
             } @else {
                 ": no proposal is known to be accepted by a majority."
             }
         }
+        div class="current" { (table(rows)) }
+        @if view.acceptor_ids().contains(&view.here.node) { (propose_form(view, token)) }
+    }
+}
+
+/// The table around the acceptors' rows.
+pub(in crate::web) fn table(rows: Markup) -> Markup {
+    html! {
         div class="scroll" role="region" aria-label="Acceptors of one instance" tabindex="0" {
             table class="acceptors" {
                 caption class="sr" { "State of each acceptor" }
@@ -54,23 +65,22 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
                 tbody { (rows) }
             }
         }
-        @if view.acceptor_ids().contains(&view.here.node) { (propose_form(view, token)) }
     }
 }
 
-fn cells(row: &InstanceRow, chosen: Option<&str>) -> Markup {
-    let ballot = |ballot: Option<Ballot>| ballot.map_or_else(|| "none".to_owned(), |ballot| ballot.to_string());
-    let value = |value: &Option<_>| value.as_ref().map_or_else(|| "none".to_owned(), |value| short(&shown(value)));
-    let accepted = ballot(row.accepted_ballot);
-    let class = if chosen == Some(accepted.as_str()) { "quorum" } else { "" };
+/// One acceptor's columns. `running` is the ballot that it proposes, and `chosen` the one that a majority accepted.
+pub(in crate::web) fn columns(cells: &Cells, running: Option<Ballot>, chosen: Option<&str>) -> Markup {
+    let number = |text: &Option<String>| ballot(text.as_deref().unwrap_or("none"));
+    let value = |text: &Option<String>| short(text.as_deref().unwrap_or("none"));
+    let class = if chosen.is_some() && chosen == cells.accepted_ballot.as_deref() { "quorum" } else { "" };
     html! {
         td {
-            (ballot(row.promised_ballot))
-            @if let Some(running) = row.proposing_ballot { " " small { "proposing " (running) } }
+            (number(&cells.promised))
+            @if let Some(running) = running { " " small { "proposing " (ballot(&running.to_string())) } }
         }
-        td class=(class) { (accepted) }
-        td class=(class) { bdi { (value(&row.accepted_value)) } }
-        td { bdi { (value(&row.value)) } }
+        td class=(class) { (number(&cells.accepted_ballot)) }
+        td class=(class) { bdi { (value(&cells.accepted_value)) } }
+        td { bdi { (value(&cells.decided)) } }
     }
 }
 

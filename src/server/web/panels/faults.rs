@@ -25,15 +25,15 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
     html! {
         div class="verdict-line" {
             @if failing.is_empty() {
-                p class="verdict" { strong { (icon("●")) " All links are healthy." } }
+                p class="verdict current" { strong { (icon("●")) " All links are healthy." } }
             } @else {
-                p class="verdict bad" { strong { (icon("✕")) " Faulty links: " (failing.len()) } }
+                p class="verdict bad current" { strong { (icon("✕")) " Faulty links: " (failing.len()) } }
             }
             (post_form("heal", "/lab", token, buttons))
         }
         (partition_form(view, token))
         (link_form(view, token))
-        @if !failing.is_empty() { (links(&failing)) }
+        @if !failing.is_empty() { div class="current" { (links(&failing)) } }
     }
 }
 

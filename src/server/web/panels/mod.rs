@@ -1,6 +1,6 @@
 //! Panels: the live parts of the page. Each is rendered from a [`View`], identically for all users.
 
-mod acceptors;
+pub(super) mod acceptors;
 mod boards;
 mod cluster;
 mod faults;
@@ -11,9 +11,9 @@ mod xray;
 use maud::{Markup, html};
 use synod_protocol::method::Role;
 
-use super::stage;
+use super::page::Context;
+use super::stage::{self, Selection};
 use super::view::View;
-use crate::rpc::access::Grant;
 
 /// A part of the page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -121,8 +121,9 @@ impl Panel {
     }
 }
 
-/// A panel under its heading, if this node has it and the user may see it.
-pub(super) fn section(panel: Panel, view: &View, token: &str, grant: Grant) -> Markup {
+/// A panel under its heading, if this node has it and the user may see it. Beside the stage, it has a place
+/// for its state at the selected step, which hides its elements of the class `current`.
+pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selection: Option<&Selection<'_>>) -> Markup {
     let exists = match panel {
         Panel::Eventual => view.eventual.is_some(),
         Panel::Faults => view.is_lab(),
@@ -130,11 +131,12 @@ pub(super) fn section(panel: Panel, view: &View, token: &str, grant: Grant) -> M
     };
     let (id, title, hint) = panel.labels();
     html! {
-        @if exists && grant.includes(panel.role()) {
+        @if exists && context.grant.includes(panel.role()) {
             section id=(id) aria-labelledby={ (id) "-title" } {
                 h2 id={ (id) "-title" } { (title) }
                 @if !hint.is_empty() { p class="hint" { (hint) } }
-                (container(panel, view, token))
+                @if let Some(selection) = selection { div class="moment" data-moment=(id) { (selection.moment(panel)) } }
+                (container(panel, view, context.token))
             }
         }
     }

@@ -3,12 +3,14 @@
 use maud::{Markup, html};
 use synod_lab::explain::list;
 
+use super::super::drawing::prose;
 use super::super::html::icon;
 use super::super::view::View;
 
 pub(super) fn draw(view: &View) -> Markup {
     let xray = view.observed().xray();
-    html! {
+    let nodes: Vec<u32> = view.observed().nodes().collect();
+    let findings = html! {
         @for side in &xray.sides {
             h3 { (xray.heading(side)) }
             dl class="findings" {
@@ -26,7 +28,8 @@ pub(super) fn draw(view: &View) -> Markup {
         @if !xray.down.is_empty() { h3 class="down" { "Down: " (list(&xray.down)) } }
         div class="spoiler" {
             h3 { "Instance " bdi { (view.current) } }
-            p class="about" { (xray.instance.what) " " (xray.instance.why) }
+            p class="about" { (xray.instance.what) " " (prose(&xray.instance.why, &nodes)) }
         }
-    }
+    };
+    html! { div class="current" { (findings) } }
 }

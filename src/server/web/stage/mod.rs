@@ -5,6 +5,7 @@
 //! the visible one. The position after the last step shows the current state, as a live panel.
 
 pub(super) mod frame;
+mod moment;
 pub(super) mod run;
 pub(super) mod tracer;
 
@@ -16,6 +17,7 @@ use self::tracer::Topic;
 use super::html::post_form;
 use super::page::Context;
 use super::panels::{self, Panel};
+use super::site::{Site, TOUR};
 use super::view::View;
 use crate::control::race::Case;
 
@@ -27,6 +29,14 @@ pub(super) struct Selection<'a> {
     pub(super) step: Option<usize>,
 }
 
+impl Selection<'_> {
+    /// A panel at the selected step; empty for the present.
+    pub(super) fn moment(&self, panel: Panel) -> Markup {
+        let draw = |at: usize| Some(moment::draw(panel, self.run.steps.get(at)?, at, self.topic));
+        self.step.and_then(draw).unwrap_or_default()
+    }
+}
+
 /// The stage, and the diagram and the x-ray under it.
 pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>) -> Markup {
     let step = selection.step.filter(|&step| step < selection.run.frames.len());
@@ -35,9 +45,18 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
         (Topic::Replication, "/stage?show=replication", "Last election or write"),
     ];
     html! {
-        section id="stage" aria-labelledby="stage-title" {
+        @if context.site == Site::Lab {
+            aside id="welcome" aria-label="Guided tour" hidden {
+                p { b { "New to Paxos? " } "Eight short scenes show what it is for, and why it works." }
+                a class="button" href=(TOUR) { "Take the five-minute tour" }
+                button class="plain" { "Not now" }
+            }
+        }
+        section id="stage" class=[(selection.topic == Topic::Paxos).then_some("leaderless")] aria-labelledby="stage-title" {
             h2 id="stage-title" class="sr" { "Stage" }
             @if view.is_lab() { (race_form(view, context.token)) }
+            p id="ending" { @if step.is_none_or(|step| step + 1 == selection.run.frames.len()) { (selection.run.ending) } }
+            p class="purpose" { "Paxos makes these servers agree on one value, even if some crash and messages get lost." }
             div id="past" { @if let Some(step) = step { (selection.run.frames[step]) } }
             (panels::container(Panel::Stage, view, context.token))
             @if view.is_lab() { (panels::container(Panel::Controls, view, context.token)) }
@@ -56,7 +75,7 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
                 }
                 (selection.run.draw(step))
             }
-            (panels::section(Panel::Xray, view, context.token, context.grant))
+            (panels::section(Panel::Xray, view, context, Some(selection)))
         }
     }
 }
@@ -78,14 +97,17 @@ fn race_form(view: &View, token: &str) -> Markup {
         }
         span class="cases" {
             @for case in Case::ALL {
-                @let (label, hint) = match case {
-                    Case::Single => ("Single proposer", "A proposes alone, without resetting the instance"),
-                    Case::AWins => ("A wins", "Resets 'default'. A's value is chosen before B begins"),
-                    Case::BWins => ("B wins", "Resets 'default'. A's value is not chosen, but B sees it"),
-                    Case::BBWins => ("BB wins", "Resets 'default'. A's value is not chosen, and B does not see it"),
-                    Case::Livelock(_) => ("Livelock", "Resets 'default'. A and B pre-empt each other repeatedly"),
+                @let (label, description) = match case {
+                    Case::Single => ("Single proposer", "A proposes alone"),
+                    Case::AWins => ("A wins", "A finishes before B starts"),
+                    Case::BWins => ("B wins", "B overtakes, with A's value"),
+                    Case::BBWins => ("BB wins", "B overtakes, with B's value"),
+                    Case::Livelock(_) => ("Livelock", "Each keeps overtaking"),
                 };
-                button name="case" value=(case.name()) title=(hint) { (label) }
+                span class="case" {
+                    button name="case" value=(case.name()) aria-describedby={ "about-" (case.name()) } { (label) }
+                    small id={ "about-" (case.name()) } { (description) }
+                }
             }
         }
     };

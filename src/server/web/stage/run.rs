@@ -7,13 +7,15 @@ use std::time::{Duration, Instant};
 
 use maud::{Markup, PreEscaped, html};
 use synod_lab::diagram::{Picture, Scope, svg};
-use synod_lab::steps;
+use synod_lab::explain::outcome::Outcome;
+use synod_lab::steps::{self, Step};
 use synod_lab::trace::{Event, Kind, Trace};
 use synod_protocol::types::Instance;
 
+use super::super::drawing::{ballot, divide_ballots, prose, value};
 use super::super::nodes::{Caller, Nodes};
-use super::frame;
 use super::tracer::{Topic, Tracer};
+use super::{frame, moment};
 use crate::control::race::trace_in;
 
 /// The maximum age of the events. All open stages share them.
@@ -42,8 +44,10 @@ pub(in crate::web) struct Run {
     is_open: bool,
     picture: Picture,
     pub(super) frames: Vec<Markup>,
-    /// The sentence of each step.
-    sentences: Vec<String>,
+    pub(super) steps: Vec<Step>,
+    topic: Topic,
+    /// Whose ballot and whose value won.
+    pub(super) ending: Markup,
 }
 
 impl Runs {
@@ -83,6 +87,7 @@ impl Runs {
         // Which of two proposers seems to be the first may change, but the name of their race does not.
         let race =
             trace.events.iter().filter(|event| is_race_mark(event)).filter_map(|mark| mark.about.note.clone()).min();
+        let is_race = race.is_some();
         let id = race.map_or_else(|| fingerprint(first.map(|event| (event.node, &event.clock))), fingerprint);
         end_before_faults(&mut trace.events);
         arrange_race(&mut trace);
@@ -90,18 +95,18 @@ impl Runs {
         let events = Vec::from_iter(trace.events.iter().map(|event| (event.node, event.kind, &event.clock)));
         let version = fingerprint((&id, &trace.header.nodes, events));
         let known = self.cache.remove(&topic).filter(|run| run.version == version);
-        let run = known.unwrap_or_else(|| Arc::new(Run::of(&trace, topic, id, version)));
+        let run = known.unwrap_or_else(|| Arc::new(Run::of(&trace, topic, id, version, is_race)));
         self.cache.insert(topic, Arc::clone(&run));
         run
     }
 }
 
 impl Run {
-    fn of(trace: &Trace, topic: Topic, id: String, version: String) -> Self {
+    fn of(trace: &Trace, topic: Topic, id: String, version: String, is_race: bool) -> Self {
         let mut pending = PendingProposals::default();
         trace.events.iter().for_each(|event| _ = pending.follow(event));
         let is_open = !pending.0.is_empty();
-        let picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
+        let mut picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
         let steps = steps::of(trace, &picture);
         let (mut frames, mut wanted) = (Vec::new(), BTreeMap::new());
         for (at, (step, row)) in steps.iter().zip(&picture.rows).enumerate() {
@@ -110,8 +115,9 @@ impl Run {
             wanted.extend(proposals.filter_map(|event| event.node.zip(event.about.value.as_deref())));
             frames.push(frame::of_step(&steps, at, row, &wanted, topic));
         }
-        let sentences = steps.iter().map(|step| format!("{} {}", step.what, step.why)).collect();
-        Self { id, version, is_open, picture, frames, sentences }
+        divide_ballots(&mut picture);
+        let ending = Outcome::of(trace).map(|outcome| ending(&outcome, is_race)).unwrap_or_default();
+        Self { id, version, is_open, picture, frames, steps, topic, ending }
     }
 
     /// The diagram with one step marked, the same as text, and the frames as templates for the script.
@@ -130,9 +136,21 @@ impl Run {
                     }
                     details class="events spoiler" {
                         summary { "Text version" }
-                        ol { @for sentence in &self.sentences { li { (sentence) } } }
+                        ol {
+                            @for Step { what, why, .. } in &self.steps {
+                                li { (prose(&format!("{what} {why}"), &self.picture.nodes)) }
+                            }
+                        }
                     }
-                    @for frame in &self.frames { template { (frame) } }
+                    p data-ending hidden { (self.ending) }
+                    @for (at, (frame, step)) in self.frames.iter().zip(&self.steps).enumerate() {
+                        template {
+                            (frame)
+                            @for panel in moment::PANELS {
+                                div data-for=(panel.name()) { (moment::draw(panel, step, at, self.topic)) }
+                            }
+                        }
+                    }
                 }
             }
         }
@@ -142,6 +160,19 @@ impl Run {
         let svg = svg::embedded(&self.picture);
         let Some(row) = marked else { return svg };
         svg.replace(&format!("class=\"r\" data-step=\"{row}\""), &format!("class=\"r now\" data-step=\"{row}\""))
+    }
+}
+
+/// In a race, the proposers are called A and B, as on its button.
+fn ending(outcome: &Outcome, is_race: bool) -> Markup {
+    let name = |node: u32| match outcome.proposers.iter().position(|proposer| *proposer == node) {
+        Some(at @ (0 | 1)) if is_race => ["A", "B"][at].to_owned(),
+        _ => node.to_string(),
+    };
+    let (round, owner) = outcome.ballot;
+    html! {
+        (name(owner)) "'s ballot " (ballot(&format!("{round}.{owner}"))) " won, with "
+        (name(outcome.origin)) "'s value " (value(&outcome.value)) "."
     }
 }
 

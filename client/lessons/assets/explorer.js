@@ -1,21 +1,13 @@
-// The page of `synod explore`. The program has the run; this script posts actions and draws the answers.
+// The explorer's page. The program has the run; this script posts actions and draws the answers.
 
-import { drawRing, tone } from './ring.js';
+import { drawNetwork } from './selection.js';
 
 /** How long Play shows a step. */
 const PACE_MS = 1200;
-/** What can happen to a message: the verb of the choice, the button, and its explanation. */
-const HANDLINGS = [
-  ['deliver', 'Deliver', 'It arrives now'],
-  ['drop', 'Drop', 'It is lost'],
-  ['double', 'Duplicate', 'A second copy is put in flight'],
-  ['delay', 'Delay', '"Deliver all" and "Run" leave it in flight'],
-  ['interrupt', 'Interrupt', 'It arrives, and its receiver crashes before its disk has synced'],
-];
 
 const $ = (id) => document.getElementById(id);
 const main = document.querySelector('main');
-const exhibits = await (await fetch('/museum')).json();
+const exhibits = await (await fetch(`${location.origin}/museum`)).json();
 
 let view;
 let queue = Promise.resolve();
@@ -46,8 +38,8 @@ function act(task) {
 }
 
 async function post(action, details = {}) {
-  const reply = await fetch('/act', { method: 'POST', body: JSON.stringify({ action, ...details }) }).catch(() => {
-    throw new Error('synod explore is not responding. Restart it and open the address that it prints.');
+  const reply = await fetch(`${location.origin}/explore/act`, { method: 'POST', body: JSON.stringify({ action, ...details }) }).catch(() => {
+    throw new Error('Synod is not responding. Restart it and open the address that it prints.');
   });
   if (!reply.ok) throw new Error(`Nothing was changed: ${await reply.text()}`);
   const answer = await reply.json();
@@ -87,14 +79,14 @@ function element(name, attributes, ...children) {
 }
 
 /** Replaces the items of a list. The keyboard's focus stays at its place, or as near as possible. */
-function fill(list, items, fallback) {
+function fill(list, items) {
   const row = [...list.children].findIndex((item) => item.contains(document.activeElement));
   const buttons = (at) => [...list.children[at]?.querySelectorAll('button') ?? []];
   const column = buttons(row).indexOf(document.activeElement);
   list.replaceChildren(...items);
   if (row < 0) return;
   const near = buttons(Math.min(row, items.length - 1));
-  [near[column], ...near, fallback].find((target) => target && !target.disabled)?.focus({ preventScroll: true });
+  [near[column], ...near].find((target) => target && !target.disabled)?.focus({ preventScroll: true });
 }
 
 /** Gives a menu its options, as values and texts. */
@@ -105,21 +97,18 @@ function offer(select, options) {
 function draw(answer) {
   const before = view;
   ({ view } = answer);
-  // Heartbeats come last, or they would hide the messages that matter.
-  view.flights.sort((one, other) => one.routine - other.routine);
   const setup = (of) => `${of?.protocol} ${of?.nodes.length} ${of?.mistake}`;
   const isSameCluster = setup(before) === setup(view);
   if (!isSameCluster) drawSetup();
   if (!isSameCluster || String(before?.requests) !== String(view.requests)) drawArgument();
   $('error').textContent = '';
-  $('heal').disabled = view.cuts.length === 0;
+  $('heal').hidden = view.cuts.length === 0;
+  $('settle').disabled = view.flights.every(({ delayed }) => delayed);
   drawOffer(answer);
-  drawSteps();
+  drawSteps(answer);
   drawInvariants();
-  fill($('nodes'), view.nodes.map((node, at) => nodeCard(node, isSameCluster ? before.nodes[at] : node)));
-  drawFlights();
-  drawRing($('network'), view);
   // The program has escaped all texts in these.
+  drawNetwork(answer.scene);
   $('lanes').innerHTML = answer.lanes;
   $('picture').innerHTML = answer.picture;
   $('sheet').scrollTop = 0;
@@ -138,6 +127,7 @@ function drawSetup() {
   offer($('goal'), view.goals);
   const exhibit = exhibits.find(({ name }) => name === view.mistake);
   $('exhibit').hidden = !exhibit;
+  $('background').hidden = !exhibit;
   for (const part of ['title', 'mistake', 'explanation', 'paper']) $(`exhibit-${part}`).textContent = exhibit?.[part];
 }
 
@@ -160,7 +150,7 @@ function drawOffer({ notes, way }) {
   $('follow').hidden = way.length === 0;
 }
 
-function drawSteps() {
+function drawSteps({ sentences, effects }) {
   const { position, length, steps, instance } = view;
   $('undo').disabled = position === 0;
   $('redo').disabled = position === length;
@@ -171,11 +161,12 @@ function drawSteps() {
   const about = instance && instance !== 'default' ? `, instance ${instance}` : '';
   $('where').textContent = `Step ${position} of ${length}, at ${view.ticks * 10} ms${about}`;
   const now = steps.find((step) => step.position === position);
-  $('sentence').textContent = now.sentence;
-  $('effects').textContent = position === 0 && length > 0 ? 'Or press Play or Redo to see this run.' : now.effects.join(' ');
+  $('sentence').innerHTML = sentences[steps.indexOf(now)];
+  $('effects').innerHTML = position === 0 && length > 0 ? 'Or press Play or Redo to see this run.' : effects;
   fill($('steps'), steps.map((step, at) => element('li', { value: step.position },
     element('button', { 'data-position': step.position, 'aria-current': step === now && 'step' },
-      step.sentence, step.broken && steps[at - 1]?.broken === false ? element('b', {}, ' ✗\u00a0violation') : ''),
+      Object.assign(element('span', {}), { innerHTML: sentences[at] }),
+      step.broken && steps[at - 1]?.broken === false ? element('b', {}, ' ✗\u00a0violation') : ''),
     ...step.alternatives.map(([choice, sentence]) =>
       element('button', { 'data-position': step.position - 1, 'data-choice': choice }, `Other branch: ${sentence}`)))));
   $('steps').scrollTop = $('steps').querySelector('[aria-current]').offsetTop - $('steps').clientHeight / 2;
@@ -196,39 +187,6 @@ function drawInvariants() {
   }));
 }
 
-function nodeCard({ id, status, cells }, before) {
-  const button = (text, title, disabled) => element('button',
-    { 'data-choice': `${text.toLowerCase()} ${id}`, 'aria-label': `${text} ${id}`, title, disabled }, text);
-  return element('li', { class: `is-${status}`, 'data-node': id },
-    element('p', {}, element('strong', {}, id), ' ', element('span', {}, status)),
-    element('dl', {}, ...cells.flatMap(([name, value], at) => [
-      element('dt', {}, name),
-      element('dd', { class: value === 'none' && 'is-none' },
-        before.cells[at]?.[1] === value ? value : element('mark', {}, value)),
-    ])),
-    element('div', { class: 'line' },
-      button('Crash', 'It loses its volatile state and unsynced writes', status === 'down'),
-      button('Restart', 'It restarts from its persistent state', false),
-      button('Timeout', 'Only its clock runs, until it sends something', status === 'down')));
-}
-
-function drawFlights() {
-  const { flights } = view;
-  $('flights-title').textContent = `In flight: ${flights.length}`;
-  $('quiet').hidden = flights.length > 0;
-  $('settle').disabled = flights.every(({ delayed }) => delayed);
-  fill($('flights'), flights.map((flight, at) => element('li', { class: tone(flight) },
-    element('span', { class: 'number' }, at + 1),
-    element('p', {}, element('small', {}, `${flight.from}→${flight.to} `), flight.text, flight.delayed ? ', delayed' : ''),
-    element('div', { class: 'line' }, ...HANDLINGS.map(([verb, text, title]) => element('button', {
-      'data-choice': `${verb} ${flight.name}`,
-      'aria-label': `${text} ${flight.name}`,
-      class: verb === 'deliver' && 'first',
-      disabled: verb === 'delay' && flight.delayed,
-      title,
-    }, text))))), $('flights-title'));
-}
-
 // What the reader does.
 
 function on(id, type, task) {
@@ -239,11 +197,9 @@ function on(id, type, task) {
 }
 
 document.addEventListener('click', ({ target }) => {
-  const data = target.closest('[data-position], [data-choice], [data-exhibit]')?.dataset;
+  const data = target.closest('[data-position], [data-choice]')?.dataset;
   if (!data) return;
-  $('museum').close();
   act(async () => {
-    if (data.exhibit) await post('exhibit', { name: data.exhibit });
     if (data.position) await go(Number(data.position));
     if (data.choice) await post('choose', { choice: data.choice });
   });
@@ -251,7 +207,7 @@ document.addEventListener('click', ({ target }) => {
 
 document.addEventListener('keydown', ({ key, target, altKey, metaKey }) => {
   const by = { ArrowLeft: -1, ArrowRight: 1 }[key];
-  if (by && !altKey && !metaKey && !target.closest('input, select, dialog, #sheet')) act(() => go(view.position + by));
+  if (by && !altKey && !metaKey && !target.closest('input, select, #sheet')) act(() => go(view.position + by));
 });
 
 on('undo', 'click', () => go(view.position - 1));
@@ -280,11 +236,11 @@ $('play').addEventListener('click', () => (player ? pause() : act(async () => {
   play();
 })));
 $('open').addEventListener('click', () => $('file').click());
-$('visit').addEventListener('click', () => $('museum').showModal());
 $('protocol').addEventListener('change', drawMistakes);
 $('verb').addEventListener('change', drawArgument);
 
-$('exhibits').append(...exhibits.map(({ name, title, protocol, mistake }) => element('li', {},
-  element('button', { 'data-exhibit': name },
-    element('small', {}, $('protocol').querySelector(`[value="${protocol}"]`).text), element('strong', {}, title), mistake))));
+const exhibit = new URLSearchParams(location.search).get('exhibit');
+// A reload must not discard the steps taken since.
+if (exhibit) history.replaceState(null, '', location.href.split('?')[0]);
 act(() => post('look'));
+if (exhibit) act(() => post('exhibit', { name: exhibit }));

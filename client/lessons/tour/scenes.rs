@@ -1,0 +1,223 @@
+//! The text and the runs of the tour.
+
+use synod::sim::Protocol;
+
+use super::{Scene, Step, Suggestion};
+
+const RED: &str = "propose 8000 red";
+const BLUE: &str = "propose 8002 blue";
+const PREPARE_RED: &str = "deliver 8000 8001 Prepare 1.8000; deliver 8001 8000 Promise 1.8000";
+const PREPARE_BLUE: &str = "deliver 8002 8001 Prepare 1.8002; deliver 8001 8002 Promise 1.8002";
+const ACCEPT_RED: &str =
+    "deliver 8000 8000 Accept 1.8000; deliver 8000 8001 Accept 1.8000; deliver 8001 8000 Accepted 1.8000";
+const ACCEPT_BLUE: &str =
+    "deliver 8002 8002 Accept 1.8002; deliver 8002 8001 Accept 1.8002; deliver 8001 8002 Accepted 1.8002";
+
+const fn step(caption: &'static str, undrawn: &'static [&'static str], drawn: &'static str) -> Step {
+    Step { caption, corrects: false, undrawn, drawn }
+}
+
+const fn corrected(caption: &'static str, undrawn: &'static [&'static str], drawn: &'static str) -> Step {
+    Step { caption, corrects: true, undrawn, drawn }
+}
+
+pub(crate) static SCENES: [Scene; 8] = [
+    Scene {
+        title: "The problem",
+        protocol: Protocol::Paxos,
+        mistake: None,
+        shows_ballots: false,
+        text: "Three servers, called nodes, must agree on one value. One client sends red to 8000. At the same \
+               moment, another sends blue to 8002. No node is in charge, any node may crash, and messages may be \
+               late or lost.",
+        question: "Which results must the two clients get?",
+        choices: &[
+            "Each gets its own value",
+            "Both get the same value; either will do",
+            "Both get the value that was sent first",
+        ],
+        right: 1,
+        steps: &[
+            step("Two clients want different values", &[RED, BLUE], ""),
+            step(
+                "The nodes exchange messages",
+                &[],
+                "deliver 8000 8001 Prepare 1.8000; deliver 8002 8001 Prepare 1.8002",
+            ),
+            step("All three learn the same value", &["settle"], ""),
+        ],
+        lesson: "This is consensus: one of the proposed values is chosen, and it never changes. Without a shared \
+                 clock, no node can tell which came first. The next scenes build Paxos, one rule at a time.",
+    },
+    Scene {
+        title: "First come, first served",
+        protocol: Protocol::Paxos,
+        mistake: Some("majority-minus-one"),
+        shows_ballots: false,
+        text: "Try the simplest rule: a node accepts the first value that reaches it, and that settles the matter. \
+               Red has just reached 8000, and blue has reached 8002. The network between them is slow.",
+        question: "What will the two nodes return to their clients?",
+        choices: &["Both return red", "Both return blue", "One returns red, the other blue"],
+        right: 2,
+        steps: &[
+            step(
+                "The messages are still on their way",
+                &[RED, BLUE],
+                "delay 8000 8001 Accept 1.8000; delay 8002 8001 Accept 1.8002",
+            ),
+            step("For 8000, red came first", &["deliver 8000 8000 Accept 1.8000"], ""),
+            step("For 8002, blue came first", &["deliver 8002 8002 Accept 1.8002"], ""),
+        ],
+        lesson: "Each node sees its own order of events, so each has a different first value. No node may decide \
+                 alone.",
+    },
+    Scene {
+        title: "Majorities",
+        protocol: Protocol::Paxos,
+        mistake: None,
+        shows_ballots: false,
+        text: "New rule: a value is chosen only when a majority accepts it, here two nodes of three. The network has \
+               cut 8002 off, and again two clients want red and blue.",
+        question: "Which value can be chosen now?",
+        choices: &["Only red", "Both, one on each side", "Neither, until all three are connected"],
+        right: 0,
+        steps: &[
+            step("8002 is cut off", &["cut 8002", RED, BLUE], ""),
+            step("Two of three accept red; 8002 must wait", &[PREPARE_RED], ACCEPT_RED),
+            step("The network heals, and 8002 learns red", &["settle; heal; run 200"], ""),
+        ],
+        lesson: "Any two majorities share a node, so two groups cannot decide apart. But a vote can split, or a \
+                 voter crash, with no majority for any value. So nodes must be able to vote again.",
+    },
+    Scene {
+        title: "Ballots and promises",
+        protocol: Protocol::Paxos,
+        mistake: Some("broken-promise"),
+        shows_ballots: true,
+        text: "Each attempt gets a ballot: a round, and the proposer's node to break ties. A proposer first sends \
+               Prepare, and a majority promises to reject lower ballots. Then it sends Accept. 8001 has promised \
+               1.8002, but it has a bug: it ignores its promises.",
+        question: "A late Accept for red arrives, with the lower ballot 1.8000. What follows?",
+        choices: &["No harm: blue simply replaces red", "Both red and blue get a majority", "No value gets a majority"],
+        right: 1,
+        steps: &[
+            step(
+                "8001 promises blue's ballot; red's Accept is late",
+                &[RED, PREPARE_RED, BLUE],
+                "delay 8000 8001 Accept 1.8000; deliver 8002 8001 Prepare 1.8002; deliver 8001 8002 Promise 1.8002",
+            ),
+            step("8001 breaks its promise: red is chosen", &[], ACCEPT_RED),
+            step("8001 accepts blue, which is chosen too", &[], ACCEPT_BLUE),
+            corrected("Without the bug, 8001 rejects red", &[], "deliver 8001 8000 Reject 1.8000"),
+        ],
+        lesson: "A promise shuts out older attempts. Once a majority has promised a ballot, no lower ballot can gain \
+                 any more of their votes.",
+    },
+    Scene {
+        title: "Adopt the earlier value",
+        protocol: Protocol::Paxos,
+        mistake: Some("value-not-adopted"),
+        shows_ballots: true,
+        text: "Red is chosen, but 8002 does not know. It starts a higher ballot for blue. The promise of 8001 \
+               carries a report: it has already accepted red.",
+        question: "Which value must 8002 send in its Accept?",
+        choices: &[
+            "Blue: its ballot is higher",
+            "Blue: one report is not a majority",
+            "Red, although its client wants blue",
+        ],
+        right: 2,
+        steps: &[
+            step("8001 promises, and reports red", &[RED, PREPARE_RED, ACCEPT_RED, BLUE], PREPARE_BLUE),
+            step("A faulty 8002 sends blue: two values are chosen", &[], ACCEPT_BLUE),
+            corrected("A correct 8002 sends red", &[], ""),
+        ],
+        lesson: "One report may be the only trace of a chosen value. So a proposer adopts the reported value with \
+                 the highest ballot, and uses its own only if there is none. Here 8002's ballot wins, with 8000's \
+                 value.",
+    },
+    Scene {
+        title: "A crash",
+        protocol: Protocol::Paxos,
+        mistake: None,
+        shows_ballots: true,
+        text: "Red is chosen, and only 8000 knows it. Then 8000 fails permanently, and 8001 loses power too. A client \
+               sends blue to 8002.",
+        question: "8001 restarts. Which value will 8002 learn?",
+        choices: &["Red", "Blue: no running node knew the result", "None, until 8000 returns"],
+        right: 0,
+        steps: &[
+            step(
+                "Both nodes that accepted red are down",
+                &[RED, PREPARE_RED, ACCEPT_RED, "crash 8000; crash 8001", BLUE],
+                "",
+            ),
+            step("8001 reads its vote from disk", &["restart 8001"], ""),
+            step("Its promise reports red", &[], PREPARE_BLUE),
+            step("8002 adopts red, and finishes the job", &[ACCEPT_BLUE], "deliver 8002 8001 Commit 1.8002"),
+        ],
+        lesson: "A node writes each promise and vote to disk before it responds. So any majority can carry on, and \
+                 it finds what was chosen.",
+    },
+    Scene {
+        title: "Livelock and back-off",
+        protocol: Protocol::Paxos,
+        mistake: None,
+        shows_ballots: true,
+        text: "8001 has promised the higher ballot of 8002, so it rejects the Accept from 8000. A rejected proposer \
+               tries again in a higher round.",
+        question: "What can happen if both always retry at once?",
+        choices: &["Two values are chosen", "No value is ever chosen", "The higher node always wins"],
+        right: 1,
+        steps: &[
+            step(
+                "8001 rejects the Accept from 8000",
+                &[RED, PREPARE_RED, BLUE, PREPARE_BLUE, "deliver 8000 8001 Accept 1.8000"],
+                "deliver 8001 8000 Reject 1.8000",
+            ),
+            step(
+                "8000 starts round 2, so 8002 is rejected",
+                &["timeout 8000; deliver 8000 8001 Prepare 2.8000; deliver 8001 8000 Promise 2.8000"],
+                "deliver 8002 8001 Accept 1.8002; deliver 8001 8002 Reject 1.8002",
+            ),
+            step(
+                "8002 starts round 3, so 8000 is rejected",
+                &["timeout 8002; deliver 8002 8001 Prepare 3.8002; deliver 8001 8002 Promise 3.8002"],
+                "deliver 8000 8001 Accept 2.8000; deliver 8001 8000 Reject 2.8000",
+            ),
+            step("8000 waits a while, and 8002 finishes", &["drop 8000 8000 Accept 2.8000; settle"], ""),
+        ],
+        lesson: "This is a livelock: nothing goes wrong, but nothing gets done. So a rejected proposer waits for a \
+                 random time, and soon one of them gets through.",
+    },
+    Scene {
+        title: "From one value to a log",
+        protocol: Protocol::Log,
+        mistake: None,
+        shows_ballots: true,
+        text: "A real service must agree on a sequence of commands: a log, with one run of Paxos per entry. The \
+               nodes have elected a leader, and promised its ballot for all future entries.",
+        question: "How many round trips does the next entry need?",
+        choices: &["One: Accept", "Two: Prepare, then Accept", "None: the leader decides alone"],
+        right: 0,
+        steps: &[
+            step("Two entries are chosen; 8002 leads", &["write 8002; run 20"], ""),
+            step(
+                "The leader sends Accept for entry 3",
+                &["write 8002"],
+                "deliver 8002 8000 log.accept 1.8002; deliver 8002 8001 log.accept 1.8002",
+            ),
+            step("One response makes a majority", &[], "deliver 8001 8002 log.accepted 1.8002"),
+            step("Every node applies the same entries in order", &["run 20"], ""),
+        ],
+        lesson: "This is Multi-Paxos. Prepare runs once per leader, and a single proposer cannot livelock. Synod's \
+                 keys, files and locks are built on this log.",
+    },
+];
+
+pub(crate) static NEXT: [Suggestion; 4] = [
+    Suggestion { text: "Race two proposers on real servers", command: "race 8000 8001 red blue", path: "/stage" },
+    Suggestion { text: "Deliver and lose messages yourself", command: "explore", path: "/explore" },
+    Suggestion { text: "See more ways to get it wrong", command: "museum", path: "/museum" },
+    Suggestion { text: "Read the whole protocol on one page", command: "help races", path: "/guide/races" },
+];

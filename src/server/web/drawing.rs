@@ -1,0 +1,236 @@
+//! The drawing of a cluster that the stage, the tour, the explorer and the museum share: a row of nodes, with their
+//! messages as arcs above them. Its styles are in `assets/stage.css`.
+
+use maud::{Markup, Render, html};
+use synod_lab::diagram::Picture;
+use synod_lab::steps::Cells;
+
+use super::panels::short;
+
+/// The size of the area above the nodes, in its own units.
+const WIDTH: f64 = 1000.0;
+const HEIGHT: f64 = 140.0;
+/// The colours of values; the style sheet has a class for each.
+const COLOURS: [&str; 6] = ["red", "blue", "green", "orange", "purple", "teal"];
+
+/// A cluster at one moment.
+#[derive(Debug, Default)]
+pub struct Scene<'a> {
+    /// The kind of message that gives the scene its colour, such as `prepare`.
+    pub tone: &'a str,
+    /// The headline.
+    pub label: &'a str,
+    /// The messages and links.
+    pub wires: Vec<Wire>,
+    /// The nodes, from left to right.
+    pub cards: Vec<Card<'a>>,
+    /// For each node, the messages that wait in front of it.
+    pub inboxes: Option<Vec<Markup>>,
+}
+
+impl Render for Scene<'_> {
+    fn render(&self) -> Markup {
+        let nodes: Vec<u32> = self.cards.iter().map(|card| card.cells.node).collect();
+        html! {
+            div class="scene" data-tone=(self.tone) {
+                p class="message" { bdi { (prose(self.label, &nodes)) } }
+                svg class="wires" viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } aria-hidden="true" {
+                    @for wire in &self.wires { (wire.draw(&nodes)) }
+                }
+                @if let Some(inboxes) = &self.inboxes {
+                    div class="nodes inboxes" { @for inbox in inboxes { div class="inbox" { (inbox) } } }
+                }
+                ol class="nodes" { @for card in &self.cards { (card) } }
+            }
+        }
+    }
+}
+
+/// An arc between two nodes. It ends in an arrowhead, or has a sign where the message stops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Wire {
+    /// The sender.
+    pub from: u32,
+    /// The receiver.
+    pub to: u32,
+    /// `arrives`, `lost` or `held` for a message; `idle` or `severed` for a link.
+    pub fate: &'static str,
+    /// Overrides [`Scene::tone`].
+    pub tone: Option<&'static str>,
+}
+
+impl Wire {
+    fn draw(&self, nodes: &[u32]) -> Markup {
+        let centre = |node| nodes.iter().position(|&known| known == node).map(|at| at as f64 + 0.5);
+        let Some((from, to)) = centre(self.from).zip(centre(self.to)).filter(|_| self.from != self.to) else {
+            return Markup::default();
+        };
+        let (column, span) = (WIDTH / nodes.len() as f64, to - from);
+        // Longer arcs are higher and end further out, so that the arcs of one node do not cross.
+        let inset = column * span.signum() * (0.5 * (1.0 - span.abs() / nodes.len() as f64) - 0.2);
+        let (start, end) = ((from * column + inset).round(), (to * column - inset).round());
+        let foot = HEIGHT - 16.0;
+        let rise = foot * (0.2 + 0.85 * span.abs() / nodes.len() as f64);
+        // A cubic curve reaches three quarters of the height of its control points.
+        let (control, tip) = ((foot - rise / 0.75).round(), HEIGHT - 8.0);
+        let path = format!("M{start} {HEIGHT}V{foot}C{start} {control} {end} {control} {end} {foot}V{tip}");
+        let (x, y) = (start.midpoint(end), (foot - rise).round());
+        let sign = if self.fate == "held" { "m-4-6v12m8-12v12" } else { "m-5-5l10 10m0-10l-10 10" };
+        html! {
+            g class={ "wire " (self.fate) } data-tone=[self.tone] data-link={ (self.from) " " (self.to) } {
+                path class="arc" d=(path) {}
+                @match self.fate {
+                    "idle" => path d=(format!("M{end} {foot}V{HEIGHT}")) {},
+                    "arrives" => path class="head" d=(format!("M{end} {HEIGHT}l-9-17h18z")) {},
+                    _ => g class="sign" { circle cx=(x) cy=(y) r="14" {} path d=(format!("M{x} {y}{sign}")) {} },
+                }
+                path class="envelope" d="M-17-12h34v24h-34zl17 14 17-14" {}
+            }
+        }
+    }
+}
+
+/// One node of the row.
+#[derive(Debug, Default)]
+pub struct Card<'a> {
+    /// Its state.
+    pub cells: Cells,
+    /// A further CSS class.
+    pub class: &'static str,
+    /// What a fault means for it.
+    pub note: &'static str,
+    /// The value that a client has asked it to propose.
+    pub wants: Option<&'a str>,
+    /// The rows under its name.
+    pub fields: Vec<Field>,
+    /// Whether it has a row for the learned value.
+    pub is_acceptor: bool,
+    /// Whether its name is a button.
+    pub is_selectable: bool,
+}
+
+/// A row of a [`Card`].
+#[derive(Debug)]
+pub struct Field {
+    /// The label.
+    pub name: &'static str,
+    /// The content, if there is any.
+    pub content: Option<Markup>,
+    /// Whether the last step changed it.
+    pub is_changed: bool,
+}
+
+impl Render for Card<'_> {
+    fn render(&self) -> Markup {
+        let Self { cells, class, note, .. } = self;
+        let name = html! {
+            b { (cells.node) } " "
+            span {
+                @match self.wants {
+                    _ if cells.down => "✕ down",
+                    Some(text) => { "wants " (value(text)) },
+                    None if !note.is_empty() => em { (note) },
+                    None => "up",
+                }
+                @if cells.leads { strong class="leader" { " ★ leader" } }
+            }
+        };
+        let none = html! { span class="none" { @if cells.down { "?" } @else { "none" } } };
+        html! {
+            li class={ "node " (class) " " @if cells.down { "is-down" } } data-key=(cells.node) {
+                @if self.is_selectable {
+                    button class="name" data-node=(cells.node) aria-pressed="false" { (name) }
+                } @else {
+                    p class="name" { (name) }
+                }
+                @if !self.fields.is_empty() {
+                    dl class=[(!self.is_acceptor).then_some("texts")] {
+                        @for Field { name, content, is_changed } in &self.fields {
+                            div class=(if *is_changed { "changed" } else { "" }) {
+                                dt { (name) }
+                                dd { (content.as_ref().unwrap_or(&none)) }
+                            }
+                        }
+                    }
+                }
+                @if self.is_acceptor {
+                    p class="knows" { @if let Some(text) = &cells.decided { "✓ learned " (value(text)) } }
+                }
+            }
+        }
+    }
+}
+
+/// The persistent state of an acceptor, compared with that of a step earlier.
+#[must_use]
+pub fn acceptor_fields(now: &Cells, before: &Cells) -> Vec<Field> {
+    let field = |name, draw: fn(&str) -> Markup, now: &Option<String>, before: &Option<String>| Field {
+        name,
+        content: now.as_deref().map(draw),
+        is_changed: now != before,
+    };
+    vec![
+        field("promised", ballot, &now.promised, &before.promised),
+        field("accepted ballot", ballot, &now.accepted_ballot, &before.accepted_ballot),
+        field("accepted value", value, &now.accepted_value, &before.accepted_value),
+    ]
+}
+
+/// A value in its colour. A value that names a colour gets that one.
+#[must_use]
+pub fn value(text: &str) -> Markup {
+    let named = COLOURS.iter().position(|colour| colour.eq_ignore_ascii_case(text));
+    let colour = COLOURS[named.unwrap_or_else(|| text.bytes().map(usize::from).sum::<usize>() % COLOURS.len())];
+    html! { bdi class={ "value " (colour) } title=(short(text)) { (short(text)) } }
+}
+
+/// A ballot as two compartments, round and node. Copied text keeps the dot, as the shell and the API write it.
+#[must_use]
+pub fn ballot(text: &str) -> Markup {
+    let Some((round, node)) = text.split_once('.') else { return html! { (text) } };
+    html! {
+        span class="ballot" title={ "round " (round) ", node " (node) } {
+            span class="round" { (round) } span class="sr" { "." } span class="owner" { (node) }
+        }
+    }
+}
+
+/// A sentence in which the ballots of these nodes are drawn as such.
+#[must_use]
+pub fn prose(text: &str, nodes: &[u32]) -> Markup {
+    html! {
+        @for (found, rest) in split_ballots(text, nodes) { @if let Some(found) = found { (ballot(found)) } (rest) }
+    }
+}
+
+/// Writes the ballots of a diagram as `round|node`, to match [`ballot`].
+pub fn divide_ballots(picture: &mut Picture) {
+    for row in &mut picture.rows {
+        let words = split_ballots(&row.label, &picture.nodes);
+        row.label = words.map(|(ballot, rest)| ballot.unwrap_or_default().replace('.', "|") + rest).collect();
+    }
+}
+
+/// Splits a text into words, and each word into the ballot that it starts with and the rest.
+fn split_ballots<'a>(text: &'a str, nodes: &[u32]) -> impl Iterator<Item = (Option<&'a str>, &'a str)> {
+    text.split_inclusive([' ', '(']).map(move |word| {
+        let start = word.trim_end_matches([' ', ',', '.', ':', ';', ')', '?']);
+        let is_ballot = start.split_once('.').is_some_and(|(round, node)| {
+            round.parse::<u64>().is_ok() && nodes.iter().any(|known| known.to_string() == node)
+        });
+        if is_ballot { (Some(start), &word[start.len()..]) } else { (None, word) }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_ballots_of_known_nodes_are_found() {
+        let text = "Accept(1.8000, '2.8000') after 0.5 s, in 12.8001.";
+        let found: Vec<_> = split_ballots(text, &[8000, 8001]).filter_map(|(ballot, _)| ballot).collect();
+        assert_eq!(found, ["1.8000", "12.8001"]);
+        assert_eq!(prose("<b> 1.2", &[]).into_string(), "&lt;b&gt; 1.2");
+    }
+}

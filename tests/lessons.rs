@@ -1,0 +1,82 @@
+//! A student's first minutes in the shell. `tests/browser` covers the pages, and `python/prompt.py` the tutorial.
+
+use serde_json::Value as Json;
+use synod::lab::explain::outcome::Outcome;
+use synod::lab::trace::Trace;
+
+use crate::support::nodes::Nodes;
+use crate::support::shell::Shell;
+
+fn output(nodes: &Nodes, commands: &[&str]) -> String {
+    Shell::connect(nodes.ports.first()).commands(commands).good().join("\n")
+}
+
+#[test]
+fn the_textbook_races_are_recognised() {
+    // The indexes of the proposers whose ballot and whose value win.
+    for (name, winner, origin) in [("A_wins", 0, 0), ("B_wins", 1, 0), ("BB_wins", 1, 1)] {
+        let outcome = outcome_of(name);
+        assert_eq!(outcome.case.name(), name);
+        assert_eq!([outcome.ballot.1, outcome.origin], [winner, origin].map(|at| outcome.proposers[at]), "{name}");
+    }
+    assert_eq!(outcome_of("livelock").case.name(), "livelock");
+}
+
+fn outcome_of(name: &str) -> Outcome {
+    let text = std::fs::read_to_string(format!("{}/tests/traces/{name}.jsonl", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    Outcome::of(&Trace::read(&text).unwrap()).unwrap()
+}
+
+#[test]
+fn a_real_race_reports_every_run_and_the_last_can_be_explained() {
+    let mut nodes = Nodes::lab(5);
+    let race = format!("race {} {} red blue", nodes.ports.at(0), nodes.ports.at(1));
+    let ran = Shell::connect(nodes.ports.first()).with(["--output", "json"]).commands([format!("{race} --times 12")]);
+    let report: Json = serde_json::from_str(ran.good()[0]).unwrap();
+    let runs = report["runs"].as_array().unwrap();
+    assert!(runs.len() == 12 && runs.iter().all(|run| run["case"].is_string()), "{report}");
+    nodes.all_learn("default", runs[11]["value"].as_str().unwrap());
+    nodes.kill(4);
+    let text = output(&nodes, &[&format!("{race} --times=3"), "explain", "diagram"]);
+    let counts = text.lines().filter(|line| line.ends_with('█')).map(|line| line.rsplit(' ').nth(1).unwrap());
+    assert_eq!(counts.map(|count| count.parse::<u32>().unwrap()).sum::<u32>(), 3 * 3, "{text}");
+    assert!(
+        text.contains(&format!("'{}' is chosen", nodes.learned(0, "default"))) && text.contains("Prepare"),
+        "{text}"
+    );
+    Shell::connect(nodes.ports.first()).commands([format!("{race} --times 0")]).ended_with(2);
+}
+
+#[test]
+fn help_and_explain_know_every_term() {
+    let nodes = Nodes::lab(1);
+    for (term, _) in synod::guide::terms() {
+        assert!(output(&nodes, &[&format!("help {}", term.to_lowercase())]).contains(&format!("{term}: ")), "{term}");
+    }
+    assert!(output(&nodes, &["explain fencing tokens"]).starts_with("fencing token: An increasing number"));
+}
+
+#[test]
+fn status_shows_the_log_once_it_is_used() {
+    let nodes = Nodes::lab(3);
+    assert!(output(&nodes, &["status --log"]).contains("epoch"));
+    for write in ["put k v", "create f", "board post p", "lock l", "queue put q 1"] {
+        output(&nodes, &["restart --all", "leader"]);
+        crate::support::until_so("a status without the log", || !output(&nodes, &["status"]).contains("epoch"));
+        assert!(output(&nodes, &[write, "status"]).contains("election"), "{write}");
+    }
+}
+
+#[test]
+fn only_a_lab_serves_the_lessons() {
+    let (lab, production) = (Nodes::lab(1), Nodes::service(1));
+    for path in ["/tour", "/tour?scene=2&answer=3", "/explore", "/museum"] {
+        assert!(lab.client(0).get(path).is_ok() && production.client(0).get(path).is_err(), "{path}");
+    }
+    for query in ["scene=0", "scene=10", "scene=x", "answer=4"] {
+        assert!(lab.client(0).get(&format!("/tour?{query}")).is_err(), "{query}");
+    }
+    let expected = format!("http://127.0.0.1:{}/explore?exhibit=broken-promise", lab.ports.first());
+    assert!(output(&lab, &["explore broken-promise"]).contains(&expected));
+    Shell::connect(production.ports.first()).commands(["explore"]).complains(&["synod explore"]);
+}
