@@ -47,6 +47,12 @@ fn directories_of_e129a8c_open_whole() {
     directories_open_whole("e129a8c", 8);
 }
 
+/// The same for version 8 of the log commands.
+#[test]
+fn directories_of_b6b64eb_open_whole() {
+    directories_open_whole("b6b64eb", 8);
+}
+
 fn directories_open_whole(release: &str, format: i64) {
     let is_migrated = format < synod_store::FORMAT;
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
@@ -137,31 +143,53 @@ fn a_saved_trace_of_each_release_is_drawn() {
 
 #[test]
 fn a_backup_of_fa7ad32_restores_whole() {
+    backup_restores_whole("fa7ad32", &[]);
+}
+
+#[test]
+fn a_backup_of_format_2_restores_whole() {
+    backup_restores_whole("b6b64eb", &["decided", "register.read", "board.eventual.list"]);
+}
+
+/// `leaderless` has the methods that read the state outside the log, if the backup includes that.
+fn backup_restores_whole(release: &str, leaderless: &[&str]) {
     let mut nodes = Nodes::service(1);
     nodes.kill(0);
     fs::remove_dir_all(nodes.data_of(0)).unwrap();
     let mut restore = Command::new(SYNOD);
-    restore.arg("restore").arg(file("fa7ad32", "snapshot.backup")).arg("--data").arg(nodes.data_of(0));
+    restore.arg("restore").arg(file(release, "snapshot.backup")).arg("--data").arg(nodes.data_of(0));
     Ran::of(&mut restore, "").ended_with(0);
     nodes.start(0);
     // A backup holds the replicated state, and a restore releases all locks.
     let is_in_backup = |method: &str| {
         ["kv.list", "kv.limits", "files.read", "files.list", "files.history", "board.strong.list", "service.list"]
             .contains(&method)
+            || leaderless.contains(&method)
     };
-    Recorded::read("fa7ad32", "snapshot").replay(nodes.client(0), is_in_backup);
+    Recorded::read(release, "snapshot").replay(nodes.client(0), is_in_backup);
 }
 
 #[test]
 fn an_export_of_fa7ad32_imports_whole() {
-    let (nodes, export) = (Nodes::service(1), file("fa7ad32", "snapshot.export"));
+    export_imports_whole("fa7ad32");
+}
+
+#[test]
+fn an_export_of_format_2_imports_whole() {
+    export_imports_whole("b6b64eb");
+}
+
+fn export_imports_whole(release: &str) {
+    let (nodes, export) = (Nodes::service(1), file(release, "snapshot.export"));
     let synod = |action: &str| {
         let mut command = Command::new(SYNOD);
         command.args([action, "--connect", &address_of(nodes.ports.at(0))]);
         command
     };
     Ran::of(synod("import").arg(&export), "").ended_with(0);
-    assert_eq!(Ran::of(&mut synod("export"), "").stdout, fs::read_to_string(export).unwrap());
+    // TTLs run on.
+    let masked = |text: &str| regex::Regex::new(r#""ttl_ms":[0-9]+"#).unwrap().replace_all(text, "ttl").into_owned();
+    assert_eq!(masked(&Ran::of(&mut synod("export"), "").stdout), masked(&fs::read_to_string(export).unwrap()));
 }
 
 #[test]

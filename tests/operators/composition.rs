@@ -21,12 +21,13 @@ fn values_come_back_byte_for_byte() {
     for bytes in [&all[..], b"", b"5", b" a\r\nb\r\n\n", "\u{feff}é\u{fffe}".as_bytes(), &[b'<'; 400_000]] {
         work.write("value", bytes);
         work.run(
-            "synod put a < value; synod put b - < value; synod -c 'put c --from value'
+            "synod put a --from=- < value; synod put b - < value; synod -c 'put c --from value'
              for key in a b c; do synod get --raw $key | cmp value -; done
-             synod register write r < value; synod register read --raw r | cmp value -",
+             synod register write r - < value; synod register read --raw r | cmp value -",
         )
         .good();
     }
+    assert_eq!(work.last_line("printf piped | synod put a; synod get a"), "piped");
     work.fails("synod put a < /dev/zero", 2, "larger than");
     work.fails("echo 'put a --from -' | synod", 2, "holds the script");
 }
