@@ -41,10 +41,23 @@ fn a_real_race_reports_every_run_and_the_last_can_be_explained() {
     let counts = text.lines().filter(|line| line.ends_with('█')).map(|line| line.rsplit(' ').nth(1).unwrap());
     assert_eq!(counts.map(|count| count.parse::<u32>().unwrap()).sum::<u32>(), 3 * 3, "{text}");
     assert!(
-        text.contains(&format!("'{}' is chosen", nodes.learned(0, "default"))) && text.contains("Prepare"),
+        text.contains(&format!("So '{}' is the value", nodes.learned(0, "default"))) && text.contains("Prepare"),
         "{text}"
     );
     Shell::connect(nodes.ports.first()).commands([format!("{race} --times 0")]).ended_with(2);
+}
+
+#[test]
+fn late_messages_do_not_count_in_the_next_run_and_a_partition_is_refused() {
+    let nodes = Nodes::lab(5);
+    let [a, b, c, d] = [0, 1, 2, 3].map(|node| nodes.ports.at(node));
+    output(&nodes, &[&format!("delay 300ms {b} -> {c}"), &format!("delay 200ms {b} -> {d}")]);
+    let races: Vec<String> = (0..15).flat_map(|n| [format!("race {a} {b} a{n}x b{n}x"), "diagram".into()]).collect();
+    let ran = Shell::connect(a).with(["--output", "json"]).commands(races);
+    for (run, diagram) in ran.good().into_iter().skip(1).step_by(2).enumerate() {
+        assert!((0..run).all(|earlier| !diagram.contains(&format!("b{earlier}x"))), "{diagram}");
+    }
+    Shell::connect(a).commands([format!("cut {d} <-> all"), format!("race {a} {b} 1 2")]).complains(&["'heal'"]);
 }
 
 #[test]

@@ -501,8 +501,8 @@ fn the_run_is_the_last_proposal_of_any_node_until_a_restart() {
     run("", "Nothing has happened yet");
     nodes.propose(1, "<i>first", "default");
     nodes.propose(2, "second", "other");
-    assert!(!run("", "learned <bdi>second").contains("&gt;first"));
-    let first = run("instance=default", "learned <bdi>&lt;i&gt;first");
+    assert!(!run("", "learns that 'second'").contains("&gt;first"));
+    let first = run("instance=default", "learns that '&lt;i&gt;first");
     assert!(!first.contains("<i>") && !first.contains("dht."), "{first}");
     until_so("an unchanged run not to be sent again", || {
         let whole = run("", "data-version");

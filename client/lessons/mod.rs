@@ -1,7 +1,8 @@
 //! The tour, the explorer and the museum: the pages that run on the simulator.
 //!
 //! A lab node serves them beside its stage, and `synod explore` serves them alone. Their mutants are enabled only on the
-//! calling thread while it computes a simulated step, so they never affect the node itself.
+//! calling thread while it computes a simulated step, so they never affect the node itself. Actions carry
+//! no CSRF token: as for calls, the HTTP server rejects a POST from another origin.
 //!
 //! | route | purpose |
 //! |---|---|
@@ -14,6 +15,8 @@ mod explorer;
 mod museum;
 mod picture;
 pub(crate) mod tour;
+
+use std::time::Duration;
 
 pub(crate) use explorer::Explorer;
 use maud::{Markup, PreEscaped, html};
@@ -28,6 +31,8 @@ use synod_server::{wants_html, with_security_headers};
 
 const ACT: &str = "/explore/act";
 const RUN: &str = "/explore/run";
+/// How long a request may occupy a thread of the HTTP server while it waits for the explorer.
+const MAX_WAIT: Duration = Duration::from_secs(10);
 const JSON: &str = "application/json";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -54,7 +59,7 @@ impl Pages {
             EXPLORER => Ok(page("explorer", Some("explorer"), PreEscaped(include_str!("assets/explorer.html").into()))),
             MUSEUM if wants_html(request) => Ok(page("museum", None, museum::draw())),
             MUSEUM => Ok(ok(JSON, &json!(EXHIBITS).to_string())),
-            ACT => self.with_explorer(|explorer| {
+            ACT if request.method.as_str() == "POST" => self.with_explorer(|explorer| {
                 explorer.act(serde_json::from_slice(request.body).map_err(|why| format!("invalid action: {why}"))?)?;
                 Ok(ok(JSON, &explorer.json()))
             }),
@@ -70,7 +75,10 @@ impl Pages {
 
     fn with_explorer(&self, work: impl FnOnce(&mut Explorer) -> Result<Reply, String>) -> Result<Reply, String> {
         let setup = Setup::new(Protocol::Paxos, 3)?;
-        work(self.explorer.lock().get_or_insert_with(|| Explorer::new(Session::new(setup))))
+        let Some(mut explorer) = self.explorer.try_lock_for(MAX_WAIT) else {
+            return Ok(Reply::line(503, "the explorer is busy with an earlier action; try again later"));
+        };
+        work(explorer.get_or_insert_with(|| Explorer::new(Session::new(setup))))
     }
 }
 

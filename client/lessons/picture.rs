@@ -39,7 +39,8 @@ fn fields(node: &NodeView, before: &NodeView, ids: &[u32]) -> Vec<Field> {
             ("entries", Ok(length @ 1..=MAX_BOXES)) => html! {
                 @for index in 1..=length { span.slot.committed[Some(index) <= committed] { (index) } }
             },
-            _ => prose(text, ids),
+            ("promised" | "epoch", _) => prose(text, ids),
+            _ => html! { (text) },
         };
         Field { name, content: (text != "none").then_some(content), is_changed: !before.cells.contains(cell) }
     };

@@ -26,7 +26,8 @@ try {
     const hundredths = await page.locator('#past .turning-point').count() ? '170' : '80';
     frames.push('-delay', step + 1 === steps ? '400' : hundredths, path);
   }
-  execFileSync('convert', [...frames, '+dither', '-colors', '64', '-loop', '0', '-layers', 'Optimize', 'tests/traces/race.gif']);
+  const options = '+dither +remap -loop 0 -layers Optimize'.split(' ');
+  execFileSync('convert', [...frames, ...options, 'tests/traces/race.gif']);
 } finally {
   await browser.close();
   await cluster.stop();

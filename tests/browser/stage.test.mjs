@@ -155,7 +155,7 @@ describe('the races', () => {
     await press(page, 'Restart');
     await shows(page, 'No value is chosen yet.');
     for (const [name, ending] of [
-      ['Single proposer', `A's ballot 1.${a} won, with A's value red.`],
+      ['Single proposer', `${a}'s ballot 1.${a} won, with ${a}'s value red.`],
       ['A wins', `A's ballot 1.${a} won, with A's value red.`],
       ['B wins', `B's ballot 2.${b} won, with A's value red.`],
       ['BB wins', `B's ballot 2.${b} won, with B's value blue.`],

@@ -63,6 +63,7 @@ fn draw_scene(scene: &Scene, number: usize, answer: Option<usize>) -> Result<Mar
                 div class="picture" hidden[at + 1 < frames.len()] { (draw_frame(scene, frame, before)) }
             }
             div class="caption" {
+                p class="note" { (prose(scene.question, &nodes)) }
                 p.verdict.bad[!is_right] {
                     strong { @if is_right { "Right. " } @else { "Not quite. " } } (scene.choices[scene.right]) "."
                 }
@@ -81,11 +82,17 @@ fn draw_scene(scene: &Scene, number: usize, answer: Option<usize>) -> Result<Mar
 
 fn draw_frame(scene: &Scene, frame: &Frame, before: &Frame) -> Markup {
     let messages = frame.drawn.iter().filter_map(|choice| {
-        let Choice::Message(handling, name) = choice else { return None };
-        let fate = if *handling == Handling::Delay { "held" } else { "arrives" };
-        Some(Wire { from: name.from.number(), to: name.to.number(), fate, tone: Some(picture::tone(&name.label)) })
+        let Choice::Message(Handling::Deliver, name) = choice else { return None };
+        Some(Wire {
+            from: name.from.number(),
+            to: name.to.number(),
+            fate: "arrives",
+            tone: Some(picture::tone(&name.label)),
+        })
     });
-    let mut wires: Vec<Wire> = picture::cuts(&frame.view).into_iter().chain(messages).collect();
+    let held = frame.view.flights.iter().filter(|flight| flight.delayed);
+    let held = held.map(|it| Wire { from: it.from, to: it.to, fate: "held", tone: Some(picture::tone(&it.text)) });
+    let mut wires: Vec<Wire> = picture::cuts(&frame.view).into_iter().chain(held).chain(messages).collect();
     if wires.is_empty() {
         let nodes = picture::ids(&frame.view);
         for (at, &from) in nodes.iter().enumerate() {
@@ -94,7 +101,10 @@ fn draw_frame(scene: &Scene, frame: &Frame, before: &Frame) -> Markup {
     }
     let mut cards = picture::cards(&frame.view, &before.view);
     for card in &mut cards {
-        card.fields.retain(|field| scene.shows_ballots || field.name == "accepted value");
+        card.fields.retain(|field| match field.name {
+            "promised" | "accepted ballot" => scene.shows_ballots,
+            name => ["accepted value", "entries"].contains(&name),
+        });
     }
     let is_broken = frame.view.conflict.is_some();
     let tone = if is_broken { "reject" } else { "" };
@@ -106,12 +116,13 @@ fn draw_frame(scene: &Scene, frame: &Frame, before: &Frame) -> Markup {
 
 fn ending(site: Site) -> Markup {
     html! {
-        p { "That is all of Paxos:" }
+        p { "That is Paxos. A proposer takes three steps:" }
         ol class="rules" {
             li { b { "Prepare. " } "Pick a new ballot, and get promises from a majority." }
             li { b { "Adopt. " } "Take the reported value with the highest ballot, or your own if there is none." }
             li { b { "Accept. " } "Once a majority accepts that ballot, its value is chosen and final." }
         }
+        p class="about" { "Every node keeps its promises, reports its last vote, and writes both to disk first." }
         ul class="exhibits" {
             @for next in NEXT.iter().filter(|next| site == Site::Lab || next.path != "/stage") {
                 li { a href=(next.path) { strong { (next.text) } small { "In the shell: " code { (next.command) } } } }

@@ -69,15 +69,15 @@ pub(crate) static SCENES: [Scene; 8] = [
             step("For 8002, blue came first", &["deliver 8002 8002 Accept 1.8002"], ""),
         ],
         lesson: "Each node sees its own order of events, so each has a different first value. No node may decide \
-                 alone.",
+                 alone. Here the real code had a bug that takes one vote for enough.",
     },
     Scene {
         title: "Majorities",
         protocol: Protocol::Paxos,
         mistake: None,
         shows_ballots: false,
-        text: "New rule: a value is chosen only when a majority accepts it, here two nodes of three. The network has \
-               cut 8002 off, and again two clients want red and blue.",
+        text: "New rule: accepting a value is only a vote, and a value is chosen when a majority has voted for it, \
+               here two nodes of three. The network has cut 8002 off, and again two clients want red and blue.",
         question: "Which value can be chosen now?",
         choices: &["Only red", "Both, one on each side", "Neither, until all three are connected"],
         right: 0,
@@ -86,19 +86,23 @@ pub(crate) static SCENES: [Scene; 8] = [
             step("Two of three accept red; 8002 must wait", &[PREPARE_RED], ACCEPT_RED),
             step("The network heals, and 8002 learns red", &["settle; heal; run 200"], ""),
         ],
-        lesson: "Any two majorities share a node, so two groups cannot decide apart. But a vote can split, or a \
-                 voter crash, with no majority for any value. So nodes must be able to vote again.",
+        lesson: "Any two majorities share a node. If each node votes once, only one value can win. But three values \
+                 can split the vote, or the deciding node can crash. So nodes must be able to vote again, safely.",
     },
     Scene {
         title: "Ballots and promises",
         protocol: Protocol::Paxos,
         mistake: Some("broken-promise"),
         shows_ballots: true,
-        text: "Each attempt gets a ballot: a round, and the proposer's node to break ties. A proposer first sends \
-               Prepare, and a majority promises to reject lower ballots. Then it sends Accept. 8001 has promised \
-               1.8002, but it has a bug: it ignores its promises.",
+        text: "A node that wants a value, a proposer, numbers each attempt with a ballot: 1.8002 is round 1 of node \
+               8002. The higher round wins, then the higher node. First it sends Prepare, and a majority promises to \
+               reject lower ballots. Then it sends Accept. But 8001 has a bug: it ignores its promises.",
         question: "A late Accept for red arrives, with the lower ballot 1.8000. What follows?",
-        choices: &["No harm: blue simply replaces red", "Both red and blue get a majority", "No value gets a majority"],
+        choices: &[
+            "No harm: blue simply replaces red",
+            "With this bug, both values are chosen",
+            "No value gets a majority",
+        ],
         right: 1,
         steps: &[
             step(
@@ -110,8 +114,8 @@ pub(crate) static SCENES: [Scene; 8] = [
             step("8001 accepts blue, which is chosen too", &[], ACCEPT_BLUE),
             corrected("Without the bug, 8001 rejects red", &[], "deliver 8001 8000 Reject 1.8000"),
         ],
-        lesson: "A promise shuts out older attempts. Once a majority has promised a ballot, no lower ballot can gain \
-                 any more of their votes.",
+        lesson: "A node that has promised a ballot must accept no lower one. That shuts out older attempts, however \
+                 late their messages are.",
     },
     Scene {
         title: "Adopt the earlier value",
@@ -166,8 +170,12 @@ pub(crate) static SCENES: [Scene; 8] = [
         shows_ballots: true,
         text: "8001 has promised the higher ballot of 8002, so it rejects the Accept from 8000. A rejected proposer \
                tries again in a higher round.",
-        question: "What can happen if both always retry at once?",
-        choices: &["Two values are chosen", "No value is ever chosen", "The higher node always wins"],
+        question: "What can happen if both always retry immediately?",
+        choices: &[
+            "Two values are chosen",
+            "Unless one pauses, they can block each other forever",
+            "The higher node always wins",
+        ],
         right: 1,
         steps: &[
             step(
@@ -207,7 +215,7 @@ pub(crate) static SCENES: [Scene; 8] = [
                 &["write 8002"],
                 "deliver 8002 8000 log.accept 1.8002; deliver 8002 8001 log.accept 1.8002",
             ),
-            step("One response makes a majority", &[], "deliver 8001 8002 log.accepted 1.8002"),
+            step("With its own vote, one response is a majority", &[], "deliver 8001 8002 log.accepted 1.8002"),
             step("Every node applies the same entries in order", &["run 20"], ""),
         ],
         lesson: "This is Multi-Paxos. Prepare runs once per leader, and a single proposer cannot livelock. Synod's \

@@ -23,9 +23,9 @@ pub struct Outcome {
 /// The textbook cases. A is the proposer with the lower ballot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Case {
-    /// A's value was chosen without interference.
+    /// A's ballot reached a majority first.
     AlreadyChosen,
-    /// B began before A's value was chosen, saw it, and adopted it.
+    /// B pre-empted A, saw its value, and adopted it.
     Adopted,
     /// B pre-empted A without seeing its value.
     Unseen,
@@ -61,13 +61,10 @@ impl Outcome {
         let (winner, origin) = (chosen.ballot.1, source.proposer());
         let has_lost =
             |is_winner| ballots().any(|it| it.number < chosen.ballot && (it.proposer() == winner) == is_winner);
-        let adopts_early = |it: &Ballot| {
-            it.proposer() != origin && it.begun < chosen.at && matches!(story.reason(it), Reason::Adopted(_))
-        };
         let case = match (has_lost(true), has_lost(false)) {
             (true, true) => Case::Duel,
             (_, true) if origin == winner => Case::Unseen,
-            _ if ballots().any(adopts_early) => Case::Adopted,
+            (_, true) => Case::Adopted,
             _ => Case::AlreadyChosen,
         };
         let mut proposers = Vec::new();

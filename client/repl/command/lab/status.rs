@@ -17,7 +17,7 @@ use crate::value::typed;
 type Answer = (Port, Result<NodeStatus, CallError>);
 
 pub(crate) const COMMAND: Definition = Definition {
-    usage: "status [--log]",
+    usage: "status",
     aliases: &["show"],
     summary: "show the state of each node",
     help: "\

@@ -1,12 +1,13 @@
 //! `race`: two proposers in parallel threads, with nothing to order their messages.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Barrier;
 
 use serde_json::json;
 use synod::api::Proposed;
 use synod::control::race::{Case, Race};
 use synod::lab::explain::outcome::Outcome;
+use synod::lab::trace::{Kind, Trace};
 use synod::protocol::types::Value;
 use synod::protocol::values::shown;
 
@@ -109,7 +110,8 @@ fn run_once(lab: &mut Lab, ports: [Port; 2], values: &[Value; 2]) -> Result<Run,
     let (first, second) = (first?, second?);
     let statuses = lab.statuses_of_acceptors().into_iter().filter_map(|(_, status)| status.ok());
     let learned = statuses.flat_map(|status| status.instances).filter_map(|row| row.value);
-    let outcome = lab.last_trace().ok().as_ref().and_then(Outcome::of);
+    lab.trace_cache.race = lab.last_trace().ok().map(without_earlier_messages);
+    let outcome = lab.trace_cache.race.as_ref().and_then(Outcome::of);
     if learned.chain([second.value]).any(|value| value != first.value)
         || outcome.as_ref().is_some_and(|outcome| outcome.has_conflict)
     {
@@ -118,6 +120,14 @@ fn run_once(lab: &mut Lab, ports: [Port; 2], values: &[Value; 2]) -> Result<Run,
     let earliest = first.ballot.min(second.ballot);
     let ballot = outcome.as_ref().map_or((earliest.round, earliest.node.number()), |outcome| outcome.ballot);
     Ok(Run { value: first.value, ballot, outcome })
+}
+
+/// Late messages of the previous run have the same ballots. The nodes ignore them, but their traces show the receipts.
+fn without_earlier_messages(mut trace: Trace) -> Trace {
+    let sends = trace.events.iter().filter(|event| event.kind == Kind::Send);
+    let sent: BTreeSet<String> = sends.filter_map(|event| event.message.clone()).collect();
+    trace.events.retain(|event| event.message.as_ref().is_none_or(|id| sent.contains(id)));
+    trace
 }
 
 fn report(console: &mut Console, runs: &[Run]) {
@@ -135,6 +145,7 @@ fn report(console: &mut Console, runs: &[Run]) {
         histogram(console, "winning ballot", runs.iter().map(ballot).collect());
         histogram(console, "textbook case", runs.iter().map(case_text).collect());
     }
+    console.tell("In the name of a case, A is the proposer with the lower ballot.");
     let which = if runs.len() > 1 { format!(" in each of {} runs", runs.len()) } else { String::new() };
     console.tell(format!("Checked{which}: both proposers returned one value, and no node learned another."));
     let as_json = |run: &Run| {

@@ -31,7 +31,7 @@ what it had to recover. For the eventual board: which updates to an entry were
 concurrent, and which timestamp won.
 
 Name a topic to have it explained with your last run as the example: roles,
-adopt, ballots, majority or livelock. Any other term of the glossary is defined.
+adopt, ballots, majority or livelock. Other glossary terms are defined.
 
 Add '--from FILE' at the end to explain a saved trace.
 

@@ -31,7 +31,8 @@ Examples:
 fn run(lab: &mut Lab, exhibit: &Option<&'static str>) -> Ended {
     let found = lab.cluster.candidates(None).find(|(_, member)| member.service.get(EXPLORER).is_ok());
     let site = found.map(|(_, member)| lab.cluster.site(member));
-    let site = site.ok_or_else(|| Failed::refused("no lab node serves the explorer; run 'synod explore' instead"))?;
+    let site =
+        site.ok_or_else(|| Failed::refused("this needs a lab, and an administrator; run 'synod explore' instead"))?;
     let url = format!("{site}{EXPLORER}{}", exhibit.map(|name| format!("?exhibit={name}")).unwrap_or_default());
     lab.console.say(format!("Open {url} in a browser."));
     lab.console.put("url", json!(url));

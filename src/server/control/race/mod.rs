@@ -179,8 +179,7 @@ impl Race {
     /// A proposer or a majority is down, or a link is broken: then nothing was done. Or the race was interrupted, or a node failed during it.
     pub fn play(&self, nodes: &impl Nodes, observer: &mut dyn Observer) -> Result<Played, Error> {
         let acceptors = self.acceptors(nodes)?;
-        check_links(nodes)?;
-        check_gates(nodes)?;
+        check_network(nodes, |_| true)?;
         reset_if_used(nodes, self.proposers[0], &voting_statuses(nodes, &acceptors)?, observer)?;
         let mut schedule = Schedule::begin(nodes, observer, self.running(), &acceptors)?;
         let chosen = cases::play(self, &acceptors, &mut schedule)?;
@@ -203,13 +202,14 @@ impl Race {
         })
     }
 
-    /// Prepares the instance `default` for a caller that runs the two proposers itself. Links may be faulty.
+    /// Prepares the instance `default` for a caller that runs the two proposers itself. Links may be delayed.
     ///
     /// # Errors
-    /// A proposer or a majority is down, or a node holds messages.
+    /// A proposer or a majority is down, or messages are held or lost.
     pub fn prepare(&self, nodes: &impl Nodes, observer: &mut dyn Observer) -> Result<(), Error> {
         let acceptors = self.acceptors(nodes)?;
-        check_gates(nodes)?;
+        // A reset must reach every node.
+        check_network(nodes, |link| link.cut || link.drop_percent.is_some())?;
         reset_if_used(nodes, self.proposers[0], &voting_statuses(nodes, &acceptors)?, observer)
     }
 
@@ -267,9 +267,11 @@ impl Acceptors {
     }
 }
 
-fn check_links(nodes: &impl Nodes) -> Result<(), Error> {
+fn check_network(nodes: &impl Nodes, disturbs: fn(&LinkRow) -> bool) -> Result<(), Error> {
     let links: BTreeMap<NodeId, Vec<LinkRow>> = call_all(nodes, "lab.link.list", &())?;
-    if let Some((from, link)) = links.iter().find_map(|(from, links)| Some((from, links.first()?))) {
+    if let Some((from, link)) =
+        links.iter().find_map(|(from, links)| Some((from, links.iter().find(|link| disturbs(link))?)))
+    {
         let text = format!(
             "a race needs healthy links, but {from} → {} is faulty ({}); run 'heal' first",
             link.to,
@@ -277,10 +279,6 @@ fn check_links(nodes: &impl Nodes) -> Result<(), Error> {
         );
         return Err(Error::Refused(text));
     }
-    Ok(())
-}
-
-fn check_gates(nodes: &impl Nodes) -> Result<(), Error> {
     let gates: BTreeMap<NodeId, Vec<GateRow>> = call_all(nodes, "lab.gate.list", &())?;
     let Some((node, _)) = gates.iter().find(|(_, gates)| !gates.is_empty()) else { return Ok(()) };
     Err(Error::Refused(format!("node {node} is holding messages ('hold' or another race); run 'restart' first")))

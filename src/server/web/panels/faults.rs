@@ -27,7 +27,7 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
             @if failing.is_empty() {
                 p class="verdict current" { strong { (icon("●")) " All links are healthy." } }
             } @else {
-                p class="verdict bad current" { strong { (icon("✕")) " Faulty links: " (failing.len()) } }
+                p class="verdict bad" { strong { (icon("✕")) " Faulty links: " (failing.len()) } " (now)" }
             }
             (post_form("heal", "/lab", token, buttons))
         }

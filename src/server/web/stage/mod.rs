@@ -105,7 +105,8 @@ fn race_form(view: &View, token: &str) -> Markup {
                     Case::Livelock(_) => ("Livelock", "Each keeps overtaking"),
                 };
                 span class="case" {
-                    button name="case" value=(case.name()) aria-describedby={ "about-" (case.name()) } { (label) }
+                    button name="case" value=(case.name()) aria-describedby={ "about-" (case.name()) }
+                        title=[(case != Case::Single).then_some("Resets the instance 'default'")] { (label) }
                     small id={ "about-" (case.name()) } { (description) }
                 }
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use synod_lab::diagram::Delivery;
 use synod_lab::explain::list;
 use synod_lab::steps::{Cells, Step};
 
@@ -31,6 +32,9 @@ pub(super) fn draw(panel: Panel, step: &Step, at: usize, topic: Topic) -> Markup
             _ => {
                 ul class="about" {
                     @if !down.is_empty() { li { "Down: " (list(&down)) } }
+                    @for lost in step.messages.iter().filter(|message| message.fate == Delivery::Lost) {
+                        li { "A message from " (lost.from) " to " (lost.to) " is lost." }
+                    }
                     @if step.held.is_empty() { li { "No message is held back." } } @else { (held(&step.held, &all)) }
                 }
                 p class="hint" { "The controls below end the replay, and act on the running cluster." }
