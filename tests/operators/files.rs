@@ -50,7 +50,8 @@ fn every_file_type_is_read_in_every_form() {
         work.wait_for("log", "listens on");
         let ran = work.run(&format!(
             "synod config serve --id 1 --cluster cluster | grep -q 127.0.0.1:{port}
-             synod check history; synod diagram --from trace --client-cert certs/ann.pem; (cd lab; synod grade --rubric)
+             synod check history; synod diagram --from trace --client-cert certs/ann.pem
+             synod grade lab --case nothing 2>&1 | grep -q 'unknown case'
              synod certs node other --address localhost --replace
              for file in export etcd consul; do synod import --client-cert certs/ann.pem $file; done
              SYNOD_SECRET_FILE=secret synod --user ann -f script; synod --client-cert certs/ann.pem < script"

@@ -124,7 +124,7 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
     let late: Vec<u32> = heard.missing(&nodes).iter().map(|node| node.number()).collect();
     if !heard.is_quorum(&acceptors) {
         let mut upgraded = Tally::default();
-        nodes.iter().filter(|node| !outdated.contains(node)).for_each(|node| _ = upgraded.add(node));
+        nodes.iter().filter(|node| !outdated.contains(node)).for_each(|node| upgraded.add(node));
         return Err(match outdated.first().filter(|_| !upgraded.is_quorum(&acceptors)) {
             Some(node) => NOT_NOW.fault(format!("{node} runs an earlier version; nothing was read; upgrade it")),
             None => UNAVAILABLE.fault(format!(

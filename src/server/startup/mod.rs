@@ -39,6 +39,9 @@ use crate::web::{LocalWeb, Web};
 /// How long a stopping node waits for the calls in flight. The longest deadline of a call would keep the shell waiting,
 /// so the clients of unfinished calls learn that the node stopped.
 const GRACE: Duration = Duration::from_secs(2);
+
+/// How long a former leader keeps running, to complete or return the writes that its peers have forwarded to it.
+const DRAIN: Duration = Duration::from_millis(400);
 /// How long a stopping leader waits for the next one, in ticks.
 const RETIRE_TICKS: u64 = 100;
 /// The most connections of the Unix socket: local programs are few.
@@ -213,10 +216,12 @@ impl Node {
         self.driver.lock().as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// If this node leads, it hands the leader's place over, so that the others need no election when it stops. Returns
-    /// when another node leads, or after a moment.
+    /// If this node leads, it transfers leadership, so that the others need no election when it stops. Returns shortly
+    /// after another node leads, or after a timeout.
     pub fn retire(&self) {
-        _ = retire(&self.handle).recv_timeout(GRACE);
+        if retire(&self.handle).recv_timeout(GRACE).is_ok() {
+            thread::sleep(DRAIN);
+        }
     }
 
     /// Stops the node: it takes no new calls, answers those in flight, and writes what was decided. A second call does

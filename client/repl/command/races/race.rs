@@ -118,7 +118,7 @@ fn run_once(lab: &mut Lab, ports: [Port; 2], values: &[Value; 2]) -> Result<Run,
         return Err(Failed::refused("agreement is violated: two values were chosen; 'explain' shows this run"));
     }
     let earliest = first.ballot.min(second.ballot);
-    let ballot = outcome.as_ref().map_or((earliest.round, earliest.node.number()), |outcome| outcome.ballot);
+    let ballot = outcome.as_ref().map_or_else(|| (earliest.round, earliest.node.number()), |outcome| outcome.ballot);
     Ok(Run { value: first.value, ballot, outcome })
 }
 

@@ -29,7 +29,6 @@ Examples:
             .map(|(_, name)| name.to_owned())
             .chain(GROUPS.map(|(name, _)| name.to_owned()))
             .chain(chapters)
-            .chain(guide::terms().map(|(term, _)| term.to_owned()).filter(|term| find(term).is_none()))
             .chain(["guide".to_owned()]);
         if typed.words.len() == 1 { topics.collect() } else { Vec::new() }
     },
