@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use synod_protocol::log::entries::{Command as EntryCommand, Entry};
 use synod_protocol::service::command::Command;
-use synod_protocol::service::reply::Position;
+use synod_protocol::types::{Ballot, NodeId};
 
 use super::rule;
 use crate::check::{Verdict, ensure};
@@ -19,47 +19,63 @@ pub(crate) enum CallId {
 }
 
 #[derive(Default)]
-pub(crate) struct Calls(BTreeMap<CallId, Call>);
+pub(crate) struct Calls {
+    calls: BTreeMap<CallId, Call>,
+    /// The latest round in which each node knows an entry to be committed.
+    rounds: BTreeMap<NodeId, u64>,
+}
 
 #[derive(Default)]
 struct Call {
     sent: u64,
     is_refused: bool,
     is_committed: bool,
-    /// The positions of its entries on any disk, by hash.
-    entries: BTreeMap<u64, Position>,
+    /// The log indexes and epochs of its entries on any disk, by hash.
+    entries: BTreeMap<u64, (u64, Ballot)>,
 }
 
 impl Call {
-    /// How many of its entries can still be chosen: their index is free, and no entry of a later round precedes them.
-    fn open_entries(&self, committed: Position) -> usize {
-        self.entries.values().filter(|at| at.counter > committed.counter && at.epoch >= committed.epoch).count()
+    /// How many of its entries may still be chosen. Those whose index is committed cannot.
+    fn open_entries(&self, committed: u64) -> usize {
+        self.entries.values().filter(|(slot, _)| *slot > committed).count()
     }
 }
 
 impl Calls {
     pub(crate) fn send(&mut self, id: CallId, now: u64) {
-        self.0.insert(id, Call { sent: now, ..Call::default() });
+        self.calls.insert(id, Call { sent: now, ..Call::default() });
     }
 
     pub(crate) fn is_committed(&self, id: CallId) -> bool {
-        self.0.get(&id).is_some_and(|call| call.is_committed)
+        self.calls.get(&id).is_some_and(|call| call.is_committed)
     }
 
     /// The client was told that the call has reached no log.
-    pub(crate) fn refuse(&mut self, id: CallId, committed: Position) -> Verdict {
-        let Some(call) = self.0.get_mut(&id) else { return Ok(()) };
+    pub(crate) fn refuse(&mut self, id: CallId, committed: u64) -> Verdict {
+        let Some(call) = self.calls.get_mut(&id) else { return Ok(()) };
         call.is_refused = true;
         ensure(!call.is_committed && call.open_entries(committed) == 0, rule::TAKEN_BACK, || {
             format!("{id:?} gets a definite fault, but has entries at {:?}", call.entries.values())
         })
     }
 
+    /// A node knows of a committed entry of this round. Only now may it give up its entries of earlier rounds.
+    pub(super) fn supersede(&mut self, node: NodeId, round: u64) {
+        let known = self.rounds.entry(node).or_default();
+        if round > *known {
+            *known = round;
+            for call in self.calls.values_mut() {
+                call.entries.retain(|_, (_, epoch)| epoch.node != node || epoch.round >= round);
+            }
+        }
+    }
+
     /// A disk has this entry.
-    pub(super) fn append(&mut self, entry: &Entry, slot: u64, committed: Position) -> Verdict {
+    pub(super) fn append(&mut self, entry: &Entry, slot: u64, committed: u64) -> Verdict {
         let EntryCommand::Service(command) = &entry.command else { return Ok(()) };
+        let is_superseded = self.rounds.get(&entry.epoch.node).is_some_and(|round| *round > entry.epoch.round);
         let Some((id, call)) = self.find(command) else { return Ok(()) };
-        call.entries.insert(entry.hash, Position { epoch: entry.epoch.round, counter: slot });
+        call.entries.extend((!is_superseded).then_some((entry.hash, (slot, entry.epoch))));
         ensure(call.open_entries(committed) <= 1 || matches!(id, CallId::Request { .. }), rule::TAKEN_BACK, || {
             format!("{id:?} has no request ID, but entries at {:?}", call.entries.values())
         })
@@ -83,7 +99,7 @@ impl Calls {
             },
             None => CallId::Value(number_after(b"value-", command)?),
         };
-        Some((id, self.0.get_mut(&id)?))
+        Some((id, self.calls.get_mut(&id)?))
     }
 }
 

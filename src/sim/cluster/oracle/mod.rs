@@ -257,6 +257,8 @@ impl World {
     pub(super) fn observe_crash(&mut self, at: usize) {
         let view = &mut self.oracle.nodes[at].view;
         (view.leads, view.campaigns, view.is_fetching) = (None, None, false);
+        // Its last turn may have sent messages without being observed.
+        self.oracle.calls.supersede(node_id(at), self.oracle.settled().epoch);
         self.note_abstract_state();
     }
 
@@ -288,6 +290,8 @@ impl World {
             let mut disk = machine.disk.lock();
             (mem::take(&mut disk.written), mem::take(&mut disk.has_refused_write))
         };
+        let known = if has_reloaded { self.oracle.settled() } else { strong(host).services().applied() };
+        self.oracle.calls.supersede(host.id(), known.epoch);
         let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
         node.loads += u64::from(has_reloaded);
         // The messages of a batch that cannot be saved count as lost.
@@ -344,7 +348,7 @@ impl World {
             ) => (*after, entries),
             _ => return Ok(()),
         };
-        let (committed, mut replaces) = (self.oracle.settled(), false);
+        let (committed, mut replaces) = (self.oracle.settled().counter, false);
         for (slot, entry) in (after + 1..).zip(entries) {
             replaces |= self.oracle.nodes[at].hashes.insert(slot, entry.hash).is_some_and(|old| old != entry.hash);
             self.oracle.calls.append(entry, slot, committed)?;
