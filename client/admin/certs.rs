@@ -251,11 +251,16 @@ impl Authority {
         let [path, key_path] = ["pem", "key"].map(|ending| dir.join(format!("{AUTHORITY}.{ending}")));
         let read = |path: &Path| {
             synod_base::text::read_lossy(path)
+                // The parser takes a blank line for the end of headers.
+                .map(|text| text.split_inclusive('\n').filter(|line| !line.trim().is_empty()).collect::<String>())
                 .map_err(|source| CertsError::NoAuthority { path: path.to_owned(), source })
         };
         let (certificate, key) = (read(&path)?, read(&key_path)?);
         let unusable = |path: &Path, what: String| CertsError::Authority { path: path.to_owned(), what };
-        let key = KeyPair::from_pem(&key).map_err(|error| unusable(&key_path, format!("invalid key: {error}")))?;
+        // The parser's message may quote the key.
+        let invalid_key =
+            |_| unusable(&key_path, "invalid key: expected a PKCS#8 private key in PEM format".to_owned());
+        let key = KeyPair::from_pem(&key).map_err(invalid_key)?;
         let damaged = |what: String| unusable(&path, format!("invalid certificate: {what}"));
         let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(|error| damaged(error.to_string()))?;
         let parsed = pem.parse_x509().map_err(|error| damaged(error.to_string()))?;

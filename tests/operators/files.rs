@@ -24,7 +24,8 @@ fn every_file_type_is_read_in_every_form() {
     let (work, ports) = (Workdir::new(), Ports::take(1));
     let (port, root) = (ports.first(), env!("CARGO_MANIFEST_DIR"));
     work.run(&format!(
-        "synod credentials add ann > secret; synod credentials cluster; synod certs init; synod certs client ann
+        "synod credentials add ann | sed -n 1p > secret; synod credentials cluster
+         synod certs init; synod certs client ann
          synod certs node n --address 127.0.0.1; synod lab new lab; mkdir -p .config/synod
          cp '{root}/tests/histories/valid/board_of_many.jsonl' history; cp '{root}/tests/traces/B_wins.jsonl' trace"
     ))
