@@ -319,7 +319,7 @@ sub led {
         my @rows = map { call_on($_, 'bully.status') } 0 .. 2;
         my %leaders = map { ($_->{leader} ? $_->{leader}->value : 'none') => 1 } @rows;
         return 0 if keys %leaders != 1 || $leaders{none} || grep { !$_->{votes}->value } @rows;
-        same(types($_), 'applied:int committed:int eligible:boolean epoch:string hears:array instance_limit:int kv:struct leader:int learner:boolean '
+        same(types($_), 'applied:int committed:int eligible:boolean epoch:string has_data:boolean hears:array instance_limit:int kv:struct leader:int learner:boolean '
                 . 'length:int member:boolean snapshot:int state:string state_hash:string votes:boolean waiting:int') for @rows;
         return 1;
     });

@@ -317,7 +317,7 @@ $led = function (): string {
         }
         $kinds = ['leader' => 'int', 'epoch' => 'string', 'state' => 'string', 'eligible' => 'bool', 'hears' => 'array'];
         $kinds += ['votes' => 'bool', 'length' => 'int', 'committed' => 'int', 'applied' => 'int', 'snapshot' => 'int'];
-        $kinds += ['member' => 'bool', 'learner' => 'bool', 'state_hash' => 'string', 'waiting' => 'int', 'kv' => 'array', 'instance_limit' => 'int'];
+        $kinds += ['member' => 'bool', 'learner' => 'bool', 'state_hash' => 'string', 'waiting' => 'int', 'kv' => 'array', 'instance_limit' => 'int', 'has_data' => 'bool'];
         foreach ($rows as $row) {
             same(array_map('get_debug_type', $row), $kinds);
         }

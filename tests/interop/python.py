@@ -304,7 +304,7 @@ def led():
 
     for row in until("a leader", one_leader):
         kinds = {"leader": int, "epoch": str, "state": str, "eligible": bool, "hears": list, "votes": bool, "length": int}
-        kinds |= {"member": bool, "learner": bool, "committed": int, "applied": int, "snapshot": int, "state_hash": str, "waiting": int, "kv": dict, "instance_limit": int}
+        kinds |= {"member": bool, "learner": bool, "committed": int, "applied": int, "snapshot": int, "state_hash": str, "waiting": int, "kv": dict, "instance_limit": int, "has_data": bool}
         same({name: type(value) for name, value in row.items()}, kinds)
         assert row["leader"] in PORTS and row["epoch"].endswith(f".{row['leader']}"), row
     return "a leader"

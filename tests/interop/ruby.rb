@@ -274,7 +274,7 @@ def led
   kinds = { "leader" => Integer, "epoch" => String, "state" => String, "hears" => Array, "length" => Integer,
             "committed" => Integer, "applied" => Integer, "snapshot" => Integer, "state_hash" => String,
             "waiting" => Integer, "kv" => Hash, "eligible" => TrueClass, "member" => TrueClass,
-            "learner" => FalseClass, "votes" => TrueClass, "instance_limit" => Integer }
+            "learner" => FalseClass, "votes" => TrueClass, "instance_limit" => Integer, "has_data" => FalseClass }
   until_so("a leader") do
     rows = (0..2).map { |node| call_on(node, "bully.status") }
     next false unless rows.map { |row| row["leader"] }.uniq.then { |all| all.size == 1 && all[0] }
