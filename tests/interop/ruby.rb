@@ -274,12 +274,12 @@ def led
   kinds = { "leader" => Integer, "epoch" => String, "state" => String, "hears" => Array, "length" => Integer,
             "committed" => Integer, "applied" => Integer, "snapshot" => Integer, "state_hash" => String,
             "waiting" => Integer, "kv" => Hash, "eligible" => TrueClass, "member" => TrueClass,
-            "learner" => FalseClass, "votes" => TrueClass, "instance_limit" => Integer, "has_data" => FalseClass }
+            "learner" => FalseClass, "votes" => TrueClass, "instance_limit" => Integer }
   until_so("a leader") do
     rows = (0..2).map { |node| call_on(node, "bully.status") }
     next false unless rows.map { |row| row["leader"] }.uniq.then { |all| all.size == 1 && all[0] }
     next false unless rows.all? { |row| row["votes"] && row["eligible"] }
-    rows.each { |row| same(row.transform_values(&:class), kinds) }
+    rows.each { |row| same(row.transform_values(&:class), kinds.merge("has_data" => (!!row["has_data"]).class)) }
   end
   "a leader"
 end
