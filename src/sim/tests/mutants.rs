@@ -20,8 +20,6 @@ const SEEDS: u64 = 3000;
 /// The same of the log's mutants: its runs take longer, and show more.
 const LOG_RANGES: usize = 3;
 const LOG_SEEDS: u64 = 1500;
-/// Keeps one late kill from adding a thousand slow runs without a mutant.
-const MAX_LOG_PREFIX: u64 = 300;
 
 /// And of the overlays'.
 const OVERLAY_RANGES: usize = 3;
@@ -121,15 +119,15 @@ fn table(rows: &[Row]) -> String {
     table.to_string()
 }
 
-/// The unmutated code survives each seed that killed a mutant, and the seeds before it, up to [`MAX_LOG_PREFIX`].
+/// The code as it stands survives whatever killed one of them.
 fn survives_unmutated(rows: &[Row], ranges: &[(Protocol, usize)]) {
-    let mut runs: Vec<(Protocol, usize, u64)> = Vec::new();
-    for (protocol, range) in ranges.iter().flat_map(|&(protocol, count)| (0..count).map(move |at| (protocol, at))) {
+    let most = |protocol: Protocol, range: usize| {
         let its = rows.iter().filter(|row| hunt(row.mutant.finder()).is_some_and(|(whose, _, _)| whose == protocol));
-        let counts: Vec<u64> = its.filter_map(|row| Some(row.seeds.get(range)?.as_ref()?.0)).collect();
-        let is_run = |at: &u64| protocol != Protocol::Log || *at < MAX_LOG_PREFIX || counts.contains(&(at + 1));
-        runs.extend((0..counts.iter().copied().max().unwrap_or(0)).filter(is_run).map(|at| (protocol, range, at)));
-    }
+        its.filter_map(|row| row.seeds.get(range)?.as_ref()).map(|(seeds, _)| *seeds).max().unwrap_or(0)
+    };
+    let ranges = ranges.iter().flat_map(|&(protocol, ranges)| (0..ranges).map(move |range| (protocol, range)));
+    let runs: Vec<(Protocol, usize, u64)> =
+        ranges.flat_map(|(protocol, range)| (0..most(protocol, range)).map(move |at| (protocol, range, at))).collect();
     let found: Vec<String> = runs
         .par_iter()
         .filter_map(|&(protocol, range, at)| {
