@@ -211,7 +211,7 @@ pub fn divide_ballots(picture: &mut Picture) {
     }
 }
 
-/// Splits a text into words, and each word into the ballot that it starts with and the rest.
+/// Splits a string into words, and each word into the ballot that it starts with and the rest.
 fn split_ballots<'a>(text: &'a str, nodes: &[u32]) -> impl Iterator<Item = (Option<&'a str>, &'a str)> {
     text.split_inclusive([' ', '(']).map(move |word| {
         let start = word.trim_end_matches([' ', ',', '.', ':', ';', ')', '?']);

@@ -8,15 +8,15 @@ use synod::protocol::faults::{FORGOTTEN, OTHER_HISTORY};
 use crate::cluster::caller::Caller;
 use crate::repl::command::{Answered, Failed, one_line};
 
-/// Where a watch has come to.
+/// The progress of a watch.
 pub(super) struct Follow {
     caller: Caller,
     pub(super) prefix: String,
-    /// A position, as a text: a node of another history knows that it is none of its own.
+    /// The watch cursor. A node with a different history rejects it.
     pub(super) since: String,
 }
 
-/// What one look at the changes brought.
+/// The result of one poll.
 pub(super) enum Seen {
     Events(Vec<EventRow>),
     /// Some changes were missed, and the watch goes on from now.
