@@ -162,6 +162,16 @@ impl Strong {
         self.calls.len() + self.reads.len()
     }
 
+    /// The waiting commands that their leaders have returned. They would fail with a definite fault.
+    pub fn returned_commands(&self) -> impl Iterator<Item = &[u8]> {
+        self.calls.values().filter(|call| !call.exposed && call.refused.is_some()).filter_map(|call| {
+            match &call.order {
+                Submission::Command(command) => Some(&**command),
+                Submission::Change(_) => None,
+            }
+        })
+    }
+
     /// Ends all calls, because the node is restarted.
     pub(crate) fn abandon(&mut self, out: &mut Out) {
         for (request, _) in std::mem::take(&mut self.calls) {

@@ -76,10 +76,14 @@ impl World {
             probes.push((at, Promise::LogAndAcceptors, self.probe(at, &tasks)));
         }
         // Safety must hold in a cluster that cannot recover, too.
-        let patience = if promise == Promise::Nothing { 2 * SECOND + 10 * self.setup.round() } else { self.patience() };
-        let deadline = self.now + patience;
-        while self.now < deadline && self.missing_progress(core, promise.max(Promise::Log), &probes).is_some() {
-            self.run_until(self.now + POLL)?;
+        let (began, mut patience) = (self.now, 2 * SECOND + 10 * self.setup.round());
+        // The second estimate includes the entries of the calls that were waiting for a leader.
+        for _ in 0..2 {
+            patience = if promise == Promise::Nothing { patience } else { patience.max(self.patience()) };
+            let is_missing = |world: &Self| world.missing_progress(core, promise.max(Promise::Log), &probes).is_some();
+            while self.now < began + patience && is_missing(self) {
+                self.run_until(self.now + POLL)?;
+            }
         }
         // A membership change or the first write may have begun meanwhile. A node that has given up state by itself is no
         // excuse.

@@ -1,5 +1,7 @@
 //! Chooses and injects faults: at random times, and just after a node has entered a targeted state.
 
+use synod_protocol::types::Ballot;
+
 use super::clients::Task;
 use super::corruption::Corruption;
 use super::coverage::Sometimes;
@@ -36,6 +38,7 @@ actions! {
     Partition: "fault: partition",
     Isolate: "fault: isolation",
     Depose: "fault: a busy leader is cut off",
+    Churn: "fault: several leaders in a row are cut off",
     Flaky: "fault: flaky connections",
     Block: "fault: blocked methods",
     Replay: "fault: replayed requests",
@@ -174,6 +177,10 @@ impl World {
             Action::Partition => self.cut(at, &Shape::ALL, lasts),
             Action::Isolate => self.cut(at, &[Shape::Isolated, Shape::Deaf, Shape::Mute, Shape::Halves], lasts),
             Action::Depose => self.depose(),
+            Action::Churn => {
+                self.short_epochs.0 = self.dice.between(2, 5);
+                self.depose();
+            }
             Action::ZoneOutage => self.zone_outage(lasts)?,
             Action::Flaky => self.network.flaky_until[at] = until,
             Action::Block => self.block_random_methods(at, until),
@@ -222,9 +229,24 @@ impl World {
         }
     }
 
-    /// Cuts a busy leader off for little more than an election, so that it returns with entries that must be replaced.
+    /// A follower has accepted its first entry of an epoch. During churn the leader is cut off now, so that entries of
+    /// several epochs compete for the same indexes, as in figure 8 of the Raft paper.
+    pub(super) fn shorten_epoch(&mut self, epoch: Ballot) {
+        let (left, last) = self.short_epochs;
+        if left > 0 && last < Some(epoch) && self.is_fault_phase() {
+            self.short_epochs = (left - 1, Some(epoch));
+            self.cut_leader_off(index(epoch.node));
+        }
+    }
+
     fn depose(&mut self) {
-        let Some(at) = self.oracle.nodes.iter().position(|node| node.view.leads.is_some()) else { return };
+        if let Some(at) = self.oracle.nodes.iter().position(|node| node.view.leads.is_some()) {
+            self.cut_leader_off(at);
+        }
+    }
+
+    /// Cuts a busy leader off for little more than an election, so that it returns with entries that must be replaced.
+    fn cut_leader_off(&mut self, at: usize) {
         let lasts = self.dice.between(300 * MS, 500 * MS) + 10 * self.setup.round();
         self.cut(at, &[Shape::Isolated, Shape::Mute, Shape::Halves], lasts.min(self.fault_phase_end - self.now));
         (0..self.dice.between(1, 40)).for_each(|_| self.visit(at, vec![Task::ProbePut]));

@@ -156,7 +156,7 @@ impl FaultMix {
         let mix = Self::independent(dice, setup);
         let mut mix = if setup.is_themed { mix.themed(dice, setup) } else { mix };
         // Any activity may meet diverging logs.
-        mix.actions.extend(std::iter::repeat_n(Action::Depose, dice.index(3)));
+        mix.actions.extend(std::iter::repeat_n(dice.pick(&[Action::Depose, Action::Churn]), dice.index(3)));
         mix
     }
 

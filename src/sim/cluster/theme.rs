@@ -61,7 +61,7 @@ const REPAIR: Theme = Theme {
     needs_busy_leader: false,
 };
 const DIVERGENCE: Theme = Theme {
-    causes: &[Action::Depose, Action::Transfer, Action::Isolate, Action::Partition],
+    causes: &[Action::Depose, Action::Churn, Action::Transfer, Action::Isolate, Action::Partition],
     states: &[Sometimes::Elected, Sometimes::Deposed, Sometimes::Truncated],
     methods: &["log.accept", "log.accepted"],
     needs_busy_leader: true,

@@ -6,7 +6,7 @@ use std::{io, mem};
 
 use synod_base::clock;
 use synod_protocol::delivery::Arrival;
-use synod_protocol::types::NodeId;
+use synod_protocol::types::{Ballot, NodeId};
 use synod_server::startup::stepped::Job;
 use tempfile::TempDir;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -63,6 +63,8 @@ pub(super) struct World {
     pub(super) fault_phase_end: u64,
     /// How many more faults may be aimed. Without a bound, some mixes would never let a cluster leave the targeted state.
     pub(super) aims_left: u32,
+    /// How many more leaders are cut off before their first commit, and the epoch of the last one.
+    pub(super) short_epochs: (u64, Option<Ballot>),
     pub(super) machines: Vec<Machine>,
     pub(super) network: Network,
     pub(super) echoes: Echoes,
@@ -102,6 +104,7 @@ impl World {
             now: 0,
             faults: FaultMix::draw(&mut dice, &setup),
             fault_phase_end: setup.fault_phase,
+            short_epochs: (0, None),
             aims_left: 0,
             has_old_data: options.data.is_some(),
             machines,

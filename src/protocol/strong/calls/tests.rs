@@ -94,3 +94,16 @@ fn a_repeated_refusal_does_not_count_for_a_later_attempt_at_the_same_leader() {
         assert_eq!(follower.calls[&request].exposed, !is_refused, "{epoch}");
     }
 }
+
+#[test]
+fn a_commit_returns_only_the_calls_of_earlier_rounds() {
+    let (mut strong, mut out) = (Alone::new().strong, Out::default());
+    let rounds = [1, 2, 3];
+    for round in rounds {
+        strong.wait_with(RequestId(round), &[strong.id]);
+        strong.slots.insert(100 + round, (epoch(round, 1), Origin::Local(RequestId(round))));
+    }
+    strong.drop_slots_before_round(2, &mut out);
+    assert_eq!(rounds.map(|round| strong.calls[&RequestId(round)].exposed), [false, true, true]);
+    assert_eq!(strong.returned_commands().count(), 1);
+}

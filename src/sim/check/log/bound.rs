@@ -44,6 +44,7 @@ impl Bound {
                     }
                 }
             }
+            Action::KvDeletePrefix { prefix, .. } if is_now => self.keys.retain(|key, _| !key.starts_with(prefix)),
             Action::SessionClose { session } if is_now => self.end(session.id),
             Action::SessionExpire { id } => self.end(id),
             _ => {}

@@ -46,7 +46,10 @@ impl World {
     fn check_put(&self, key: &Json, value: &Json, options: &Json, revision: u64) -> Verdict {
         let Some(state) = self.state_at(revision) else { return Ok(()) };
         let until = options["ttl_ms"].as_u64().map(|ttl_ms| Lifetime::Until(state.time_ms() + ttl_ms));
-        let (asked, stored) = (options["session"].as_u64().map(Lifetime::Session).or(until), state.kv_life(&tag(key)));
+        let kept =
+            self.state_at(revision - 1).unwrap_or(state).kv_life(&tag(key)).filter(|_| options["keep_ttl"] == true);
+        let asked = options["session"].as_u64().map(Lifetime::Session).or(until).or(kept);
+        let stored = state.kv_life(&tag(key));
         ensure(asked == stored, rule::LIFETIME, || format!("{key} has {stored:?} at {revision}, not {asked:?}"))?;
         let (usage, bytes) = (state.kv_history_usage(), value.as_str().map_or(0, str::len) as u64);
         let is_counted = state.version() < V6 || usage.is_none_or(|it| it.oldest >= revision || it.bytes >= bytes);

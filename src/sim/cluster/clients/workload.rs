@@ -253,7 +253,11 @@ impl Draft<'_> {
                 let sequence = (self.client.sequence + 1).saturating_sub(self.dice.between(0, 3)).max(1);
                 Request::plain("synod.outcome", json!([format!("{}/{sequence}", self.owner), {}]))
             }
-            Task::Ephemeral => self.ephemeral(None),
+            Task::Ephemeral => match (self.dice.between(0, 9), self.ephemeral_key()) {
+                (0, key) => Request::write("kv.delete_prefix", json!([key[..=self.dice.index(2)], {}])),
+                (1 | 2, key) => Request::write("kv.put", json!([key, tag, {"keep_ttl": true}])),
+                _ => self.ephemeral(None),
+            },
             Task::Session => self.session(),
             Task::Lock => self.lock(),
             Task::Queue => self.queue(),
@@ -345,9 +349,13 @@ impl Draft<'_> {
         request.modelled(Op::Watch { prefixes: vec![prefix], since })
     }
 
+    fn ephemeral_key(&mut self) -> String {
+        format!("e{}", self.dice.between(0, 5))
+    }
+
     /// Writes a key that ends with a session or a TTL, by itself or in a transaction.
     fn ephemeral(&mut self, session: Option<(u64, u64)>) -> Request {
-        let key = format!("e{}", self.dice.between(0, 5));
+        let key = self.ephemeral_key();
         let mut lifetime = session.map_or_else(|| json!({"ttl_ms": self.ttl_ms()}), |(id, _)| json!({"session": id}));
         if self.dice.one_in(2) {
             return Request { session, ..Request::write("kv.put", json!([key, self.tag, lifetime])) };

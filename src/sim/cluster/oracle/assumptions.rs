@@ -3,7 +3,8 @@
 
 use synod_protocol::Message;
 use synod_protocol::host::{Host, Sender};
-use synod_protocol::recovery::state::Part;
+use synod_protocol::recovery::message::Message as Recovery;
+use synod_protocol::recovery::state::{BootId, Part};
 
 use super::{Health, View, is_sole_acceptor, rule, strong};
 use crate::check::ensure;
@@ -20,12 +21,15 @@ impl World {
     /// when it recovers.
     pub(super) fn assume_witness(&mut self, at: usize, sender: &Sender, message: &Message) -> Step {
         let (Some(host), Some(identity)) = (self.machines[at].host(), &sender.identity) else { return Ok(()) };
+        if let Message::Recovery(Recovery::Remember { life, progress }) = message {
+            // A late warning may be about the present boot, whose progress has grown since.
+            let own = host.identity().life;
+            self.oracle.nodes[at].was_warned |= own != *life && is_behind(own, *life, *progress);
+        }
         let is_stale = self.oracle.nodes[index(sender.from)].stale_boots.contains(&identity.life);
         let (life, seen) =
             (identity.life, host.recovery().memory().heard.get(&sender.from).copied().unwrap_or_default());
-        let has_seen_later =
-            !life.accounts_for(seen.life) || life.incarnation == seen.life.incarnation && seen.progress > life.progress;
-        if !is_stale || has_seen_later {
+        if !is_stale || is_behind(life, seen.life, seen.progress) {
             return Ok(());
         }
         self.oracle.nodes[at].misled_by.insert(index(sender.from));
@@ -62,7 +66,7 @@ impl World {
         let accepts_alone = is_sole_acceptor(host)
             && !has_lost_all(host)
             && (!node.started_as_sole_acceptor || self.now - node.started >= SOLE_MEMBER_LISTENS);
-        if node.is_rolled_back && (is_alone && log.votes() || accepts_alone) {
+        if node.is_rolled_back && !node.was_warned && (is_alone && log.votes() || accepts_alone) {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
         let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);
@@ -78,6 +82,11 @@ impl World {
         }
         Ok(())
     }
+}
+
+/// Whether a node's boot lacks state that a peer has seen.
+const fn is_behind(own: BootId, seen: BootId, progress: u64) -> bool {
+    !own.accounts_for(seen) || own.incarnation == seen.incarnation && progress > own.progress
 }
 
 fn has_lost_all(host: &Host) -> bool {

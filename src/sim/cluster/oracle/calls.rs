@@ -59,6 +59,14 @@ impl Calls {
         })
     }
 
+    /// A node believes that this command has no entry. One with a request ID may have entries of earlier attempts.
+    pub(super) fn check_returned(&mut self, command: &[u8], committed: u64) -> Verdict {
+        let Some((id @ CallId::Value(_), call)) = self.find(command) else { return Ok(()) };
+        ensure(!call.is_committed && call.open_entries(committed) == 0, rule::TAKEN_BACK, || {
+            format!("{id:?} is returned by its leader, but has entries at {:?}", call.entries.values())
+        })
+    }
+
     /// A node knows of a committed entry of this round. Only now may it give up its entries of earlier rounds.
     pub(super) fn supersede(&mut self, node: NodeId, round: u64) {
         let known = self.rounds.entry(node).or_default();

@@ -65,6 +65,8 @@ pub(super) struct Observed {
     was_used: bool,
     /// Whether its directory was rolled back, and it does not know that yet.
     pub(super) is_rolled_back: bool,
+    /// Whether a peer has reported a later state to its present process.
+    was_warned: bool,
     stale_boots: Vec<BootId>,
     /// The rolled-back nodes that it has heard while it had no state itself, and whose responses it still trusts.
     misled_by: BTreeSet<usize>,
@@ -241,6 +243,7 @@ impl World {
         // A seal on another disk must reveal the rollback at once, so it excuses nothing.
         node.is_rolled_back &= !self.setup.has_seal_disk;
         node.reached_by.clear();
+        node.was_warned = false;
         node.started_alone = log.length() > 0 && strong(host).log().members().iter().eq([host.id()]);
         node.started_as_sole_acceptor = is_sole_acceptor(host);
         node.stale_boots.extend(node.is_rolled_back.then_some(host.identity().life));
@@ -295,6 +298,7 @@ impl World {
         let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
         node.loads += u64::from(has_reloaded);
         // The messages of a batch that cannot be saved count as lost.
+        node.was_warned &= !has_reloaded;
         node.reached_by.retain(|peer| !has_reloaded || has_heard(host, *peer));
         self.oracle.renewals += u64::from(has_reloaded || view.incarnation != node.view.incarnation);
         if matches!(received, [(_, Message::Log(log::Message::Prepare { .. }))])
@@ -315,7 +319,10 @@ impl World {
         self.reach_if(has_reloaded, Sometimes::SaveFailed);
         self.observe(at, view, false)?;
         records.iter().try_for_each(|record| self.observe_record(at, record))?;
-        let machine = &self.machines[at];
+        let (machine, committed) = (&self.machines[at], self.oracle.settled().counter);
+        for command in machine.host().into_iter().flat_map(|host| strong(host).returned_commands()) {
+            self.oracle.calls.check_returned(command, committed)?;
+        }
         if let (Some(host), Some(ledger)) = (machine.host(), &mut self.oracle.ledger) {
             let who =
                 NodeIdentity { node: host.id(), starts: self.oracle.nodes[at].loads, generation: 0, incarnation: 0 };

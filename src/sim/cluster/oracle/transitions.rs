@@ -14,6 +14,9 @@ impl World {
         if view.snapshot > before.snapshot {
             self.enter_state(at, Sometimes::Snapshot);
         }
+        if let Some(epoch) = view.rank.0.filter(|epoch| before.rank.0 < Some(*epoch) && index(epoch.node) != at) {
+            self.shorten_epoch(epoch);
+        }
         if view.class() == before.class() {
             return;
         }
