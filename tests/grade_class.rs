@@ -170,7 +170,7 @@ fn a_server_that_does_not_run_within_its_limits_is_told_why() {
     ] {
         class.submit("group", "2pc", PATIENT, &format!("start = ''': ARGS; {start} '''\n{setting}"));
         let report = class.grade("group --case commit");
-        assert!(report["score"] == 0.0 && report.to_string().contains(expected), "{start}: {report:#}");
+        assert!(report["score"].is_null() && report.to_string().contains(expected), "{start}: {report:#}");
         assert_eq!(fs::read_dir(class.path("group")).unwrap().count(), 3, "the submission itself stays as it is");
     }
 }
@@ -271,14 +271,21 @@ fn a_class_is_reported_by_the_teachers_rubric() {
         "grade --all in/ada in/=<b>, in/typo in/loud -j 2 --case commit,abort --rubric teacher --csv class.csv \
          --junit class.xml --html class.html --reports back",
     );
-    assert_eq!(ran.ended_with(1).last(), Some(&"4 graded, 1 passed every case; the mean score is 0.1 points."));
-    let expected = "submission,score,possible,commit,abort,remark\nada,0.3,0.3,0.1,0.2,\n\
-                    \"'=<b>,\",0.1,0.3,0.1,0,failed: abort\ntypo,0,0.3,,,\"stopped: in/typo/lab.toml";
+    assert_eq!(
+        ran.ended_with(1).last(),
+        Some(&"2 graded, 1 passed every case; the mean score is 0.2 points. 2 could not be graded.")
+    );
+    let expected = "submission,score,possible,commit,abort,remark,status\nada,0.3,0.3,0.1,0.2,,passed\n\
+                    \"'=<b>,\",0.1,0.3,0.1,0,The coordinator commits without all votes,failed\n\
+                    typo,,0.3,,,\"could not be graded: in/typo/lab.toml";
     assert!(class.read("class.csv").starts_with(expected), "{}", class.read("class.csv"));
     let script = "import sys, xml.etree.ElementTree as tree
 for suite in tree.parse(sys.stdin).getroot(): print(suite.get('name'), suite.get('tests'), *[x.tag for x in suite.findall('*/*')])";
     let suites = Ran::of(Command::new("python3").args(["-c", script]), &class.read("class.xml"));
-    assert_eq!(suites.good(), ["ada 2", "=<b>, 2 failure", "typo 3 skipped skipped error", "loud 2 failure failure"]);
+    assert_eq!(
+        suites.good(),
+        ["ada 2", "=<b>, 2 failure", "typo 3 skipped skipped error", "loud 3 skipped skipped error"]
+    );
     let html = class.read("class.html");
     assert!(html.contains("<svg") && html.contains("·[2J&lt;script&gt;") && !html.contains("=<b>,"));
     assert!(class.read("back/ada.html").contains("0.3 of 0.3") && !class.read("back/ada.html").contains("typo"));
@@ -318,6 +325,8 @@ fn mistakes_say_what_to_do() {
         ("", "grade --all --csv group/lab.toml group", "looks like a lab file"),
         ("", "lab new group", "not empty"),
         ("[rubric]\ncommit = -1", "grade group", "expected 0 to"),
+        ("[rubric]\nsafety = 5\nliveness = 10", "grade group", "liveness < safety"),
+        ("start = 'SERVER ARGS'\nsleep_scale = 0", "grade group", "sleep_scale must be"),
         ("start = 'SERVER'", "grade group", "{port} or {listen}"),
         ("start = 'SERVER {port} {peer.1.4}'", "grade group", "unknown placeholder or server number in {peer.1.4}"),
         ("start = ['{port}']\ncount = 3", "grade group", "one entry for each"),
@@ -330,13 +339,13 @@ fn mistakes_say_what_to_do() {
     }
 }
 
-/// The starter runs and fails; with its four gaps filled, it gets all points of the handout.
+/// The starter runs, but cannot be graded; with its four gaps filled, it gets all points of the handout.
 fn check_kit(language: &str, source: &str) {
     let class = Class::new();
     class.run(&format!("lab new kit --language {language}")).good();
     fs::write(class.path("kit/lab.toml"), class.read("kit/lab.toml").replace("python3", &PYTHON)).unwrap();
     let report = class.grade("kit --case single");
-    assert!(verdicts(&report) == ["failed"] && report["cases"][0]["rule"]["name"] != "runs", "{report:#}");
+    assert!(report["error"].to_string().contains("not implemented yet"), "{report:#}");
 
     let solution = fs::read_to_string(format!("{FIXTURES}/kit/{language}.txt")).unwrap();
     let (mut bodies, starter) = (solution.split("---\n"), class.read(source));
@@ -344,6 +353,7 @@ fn check_kit(language: &str, source: &str) {
     let completed = gap.replace_all(&starter, |_: &regex::Captures<'_>| bodies.next().unwrap());
     fs::write(class.path(source), &*completed).unwrap();
     let report = class.grade("kit --schedules 5");
+    assert_eq!(report["status"], "passed", "{report:#}");
     assert_eq!([&report["score"], &report["possible"]], [100.0, 100.0], "{report:#}");
     for case in report["cases"].as_array().unwrap() {
         assert!(class.read("kit/README.md").contains(&format!("| `{}` |", case["id"].as_str().unwrap())));

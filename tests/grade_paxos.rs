@@ -53,14 +53,18 @@ fn own_nodes(count: usize, mutant: &str) -> String {
     )
 }
 
-/// The results of these cases, or of all if none is named.
-fn grade(lab: &str, cases: &[&str]) -> Vec<Value> {
+fn report(lab: &str, cases: &[&str]) -> Value {
     let (dir, mut command) = (submission(), Command::new(SYNOD));
     fs::write(dir.path().join("lab.toml"), lab).unwrap();
     command.arg("grade").arg(dir.path()).args(["--output", "json"]).args(cases.iter().map(|id| format!("--case={id}")));
     let is_short = runs().is_none() && !lab.contains("schedules");
     let output = command.args(is_short.then_some("--schedules=6")).output().unwrap();
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+}
+
+/// The results of these cases, or of all if none is named.
+fn grade(lab: &str, cases: &[&str]) -> Vec<Value> {
+    let report = report(lab, cases);
     assert!(report["error"].is_null(), "{lab}: {}", report["error"]);
     report["cases"].as_array().unwrap().clone()
 }
@@ -103,7 +107,10 @@ fn a_correct_server_passes_the_cases_that_the_guide_lists() {
 #[test]
 fn correct_servers_pass_in_every_style() {
     let cases = some(&["b-wins", "highest", "commit-missed", "five-clients"]);
-    for style in ["Parallel", "Thrifty", "SingleThreaded"] {
+    // Single-threaded servers are meant to fail `no-deadlock`.
+    let serial: Vec<_> = table("case").iter().map(|row| row[0]).filter(|id| *id != "no-deadlock").collect();
+    passes(&python(TEXTBOOK, 3, "styles.py SingleThreaded"), runs().map_or(cases, |_| &serial), &[]);
+    for style in ["Parallel", "Thrifty"] {
         passes(&python(TEXTBOOK, 3, &format!("styles.py {style}")), cases, &[]);
     }
     passes(&python(TEXTBOOK, 5, "styles.py Persistent"), some(&["counts-once"]), &[]);
@@ -121,10 +128,12 @@ fn each_wrong_server_fails_what_the_guide_says_in_the_same_way_every_time() {
         // Three servers start faster, and show the first case of each row, too.
         let lab =
             python("dialect = 'textbook'\npatience_ms = 600", runs().map_or(3, |_| 5), &format!("wrong.py {}", row[0]));
-        let first = grade(&lab, some(&["file", expected[0].0]));
+        let with_points = || table("case").iter().filter(|row| row[1] != "0").map(|row| row[0]).collect();
+        let cases = runs().map_or_else(|| vec!["file", expected[0].0], |_| with_points());
+        let first = grade(&lab, &cases);
         assert_eq!(failed(&first), expected.into_iter().collect(), "{}: {first:#?}", row[0]);
         for run in 1..runs().unwrap_or(1) {
-            assert_eq!(grade(&lab, &[]), first, "{}, run {run}", row[0]);
+            assert_eq!(grade(&lab, &cases), first, "{}, run {run}", row[0]);
         }
     }
 }
@@ -173,21 +182,34 @@ fn a_restart_is_not_blamed_for_what_happens_without_it() {
 }
 
 #[test]
-fn a_server_that_refuses_every_client_earns_nothing_by_it() {
-    let keys = "dialect = 'textbook'\npropose = { call = 'learn(value)', yes = '{ok: true}' }";
-    assert_eq!(failed(&grade(&python(keys, 3, "right.py"), &["majority-down"])), [("majority-down", "prepare")].into());
+fn a_lab_file_that_does_not_fit_gets_no_score() {
+    for line in [
+        "ballots = 'int'",
+        "path = '/elsewhere'",
+        "propose = { call = 'learn(value)', yes = '{ok: true}' }",
+        "propose = { call = 'submit(value)', yes = '{ok: true}' }",
+        "propose = { call = 'propose(value, instance)', yes = 'true' }",
+        "prepare = { call = 'phase1(ballot)', yes = '[accepted_ballot, accepted_value]' }",
+        "accept = { call = 'accept(ballot, value)', yes = 'true' }",
+        "accept = { call = 'accept(ballot, instance, value)', yes = '{ok: true}' }",
+        "commit = 'decide(value)'",
+        "read = { file = 'agreed.txt', line = '(.+)' }",
+        "reset = 'restart()'",
+        // These two show only in a race.
+        "accept = { call = 'accept(ballot, value)', yes = '{ok: true}', no = 'false' }",
+        "prepare = { call = 'prepare(ballot)', yes = '{ok: true, n?: accepted_ballot, v?: accepted_value}' }",
+    ] {
+        let report = report(&python(&format!("{TEXTBOOK}\n{line}\npatience_ms = 1000"), 3, "right.py"), &["b-wins"]);
+        assert!(report["score"].is_null() && report["defects"][0].is_null(), "{line}: {report:#}");
+        assert_eq!(report["mismatch"]["line"], 2, "{line}: {report:#}");
+        assert!(report["mismatch"]["exchange"].to_string().contains("apple"), "{line}: {report:#}");
+    }
 }
 
 #[test]
-fn a_lab_file_that_does_not_fit_is_named_as_the_cause() {
-    for key in [
-        "ballots = 'int'",
-        "path = '/elsewhere'",
-        "accept = { call = 'accept(ballot, value)', yes = 'true', no = 'false' }",
-    ] {
-        let cases = grade(&python(&format!("{TEXTBOOK}\n{key}"), 3, "right.py"), &["single"]);
-        assert_eq!(failed(&cases), [("single", "dialect")].into(), "{key}");
-    }
+fn a_lab_file_without_deductions_loses_the_points_of_each_case() {
+    let report = report(&python(TEXTBOOK, 3, "wrong.py NoRetry"), &["file", "preempted", "livelock"]);
+    assert_eq!([&report["score"], &report["possible"], &report["defects"][0]["cost"]], [10.0, 24.0, 14.0]);
 }
 
 #[test]

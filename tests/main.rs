@@ -58,6 +58,7 @@
 //! - [`packaging`]: does the dashboard name metrics that there are, and does the service manager hear of a node?
 //! - [`grade_class`]: does the grader bound and stop a group's processes, report in each format, and judge the other labs?
 //! - [`grade_paxos`]: does the grader pass correct Paxos servers of every style, and fail each wrong one for its defect?
+//! - [`grade_styles`]: does the grader reach servers over every transport, name each defect once, and infer lab files?
 //! - [`guarantees`]: do expiry, request IDs, restores, watches and history keep their rules?
 //! - [`stalls`]: can a reader of the database stall a node, and is a cluster that cannot commit still ready?
 //! - [`terminal`]: can users' text control a terminal, or break out of a suggested command?
@@ -115,6 +116,8 @@ mod generations;
 mod grade_class;
 #[cfg(feature = "slow-tests")]
 mod grade_paxos;
+#[cfg(feature = "slow-tests")]
+mod grade_styles;
 #[cfg(feature = "slow-tests")]
 mod guarantees;
 #[cfg(feature = "slow-tests")]

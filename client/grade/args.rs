@@ -80,12 +80,8 @@ pub struct GradeArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GradeAction {
-    /// Generate a lab file from the methods of running servers, and print it.
-    Init {
-        /// Server addresses, such as localhost:8001.
-        #[arg(value_name = "URL", required = true)]
-        urls: Vec<String>,
-    },
+    /// Record one Paxos proposal, infer a lab file from it, and print the file.
+    Init(InitArgs),
     /// Run one server for the grader.
     #[command(hide = true)]
     Supervise {
@@ -93,6 +89,44 @@ pub(crate) enum GradeAction {
         job: String,
     },
 }
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = INIT_EXAMPLES)]
+pub(crate) struct InitArgs {
+    /// Without --start: running XML-RPC servers, from whose method names a draft is guessed. With --start: the addresses
+    /// of all servers, if the submission hard-codes them.
+    #[arg(value_name = "URL", required_unless_present = "start")]
+    pub(crate) urls: Vec<String>,
+
+    /// Start each server with this command, in a copy of the current directory. Repeat it for one command per server.
+    #[arg(long, value_name = "COMMAND")]
+    pub(crate) start: Vec<String>,
+
+    /// Propose with this command (default: wait until you run the client).
+    #[arg(long, value_name = "COMMAND", requires = "start")]
+    pub(crate) client: Option<String>,
+
+    /// Name the value that the client proposes: a word, or a number such as 4711.
+    #[arg(long, default_value = "apple", requires = "start")]
+    pub(crate) value: String,
+
+    /// Run this command once, before the servers start.
+    #[arg(long, value_name = "COMMAND", requires = "start")]
+    pub(crate) build: Option<String>,
+
+    /// Start N servers: 3 (default) or 5.
+    #[arg(long, value_name = "N", requires = "start")]
+    pub(crate) count: Option<u8>,
+}
+
+const INIT_EXAMPLES: &str = "\
+If the servers write the chosen value to no file, let the client read it too.
+
+Examples:
+  synod grade init --start 'python3 server.py {id} {port} {peers}' \\
+    --client 'python3 client.py {port} {value}' > lab.toml
+  synod grade init --start 'python3 node.py {id}' --value 4711 \\
+    localhost:8001 localhost:8002 localhost:8003 > lab.toml";
 
 /// The format of the report on stdout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -119,13 +153,14 @@ const EXAMPLES: &str = "\
 The lab file's commands run with your privileges: grade untrusted code in a container or a virtual machine.
 See 'synod help teaching' and 'synod help grading'.
 
-Exit codes: 0 no case failed, 1 a case failed, 2 invalid arguments or lab file, 5 report not written, 130 interrupted.
+Exit codes: 0 no case failed, 1 a case failed or a submission could not be graded, 2 invalid arguments or lab file, \
+5 report not written, 130 interrupted.
 
 Examples:
   synod grade                                        grade ./lab.toml
   synod grade --case b-wins --hints 3 --html report.html
   synod grade --all submissions/*/lab.toml -j 2 --csv class.csv --reports reports
-  synod grade init localhost:8001 localhost:8002 localhost:8003 > lab.toml";
+  synod grade init --start 'python3 server.py {id} {port} {peers}' > lab.toml";
 
 /// What `synod lab` does.
 #[derive(Debug, Subcommand)]

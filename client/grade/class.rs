@@ -16,8 +16,10 @@ use crate::args::{GradeArgs, LabKind};
 use crate::engine::{Options, Suite};
 use crate::labs;
 use crate::report::printable;
-use crate::results::{CaseResult, Grade, Rubric};
+use crate::results::{CaseResult, Grade, Verdict};
+use crate::rubric::{Deductions, Rubric};
 use crate::servers::{Settings, Stop, Submission, supervisor};
+use crate::wire::message::Endpoint;
 
 /// What the files of all labs have in common.
 #[derive(Default, Deserialize)]
@@ -53,7 +55,13 @@ pub(super) fn grade(args: &GradeArgs) -> Result<Vec<Grade>, String> {
     grader.bar.enable_steady_tick(Duration::from_millis(250));
 
     let files: Vec<PathBuf> = args.files.iter().map(|path| lab_file(path)).collect();
-    let ungraded = |name| Grade { name, cases: Vec::new(), stop: Some(Stop::Interrupted), duration: Duration::ZERO };
+    let ungraded = |name| Grade {
+        name,
+        cases: Vec::new(),
+        deductions: None,
+        stop: Some(Stop::Interrupted),
+        duration: Duration::ZERO,
+    };
     let mut class: Vec<Grade> = names(&files).into_iter().map(ungraded).collect();
     let queue = Mutex::new(files.iter().zip(&mut class));
     let next = || queue.lock().next().filter(|_| !grader.interrupted.load(Ordering::Relaxed));
@@ -78,29 +86,39 @@ impl Grader<'_> {
     fn grade(&self, file: &Path, graded: &mut Grade, steps: &mut u64) -> Result<(), Stop> {
         let in_file = |why: String| Stop::Setup(format!("{}: {why}", file.display()));
         if let Some(teacher) = &self.teacher {
-            graded.cases = self.cases(teacher).map_err(Stop::Setup)?;
+            (graded.cases, graded.deductions) = self.cases(teacher).map_err(Stop::Setup)?;
         }
         let (mut common, text) = read(file).map_err(Stop::Setup)?;
         match &self.teacher {
             Some(teacher) => common.servers.limit_as(&teacher.servers),
-            None => graded.cases = self.cases(&common).map_err(in_file)?,
+            None => (graded.cases, graded.deductions) = self.cases(&common).map_err(in_file)?,
         }
         // In a class, the directory identifies a group: many will keep the name that the handout's file has.
         if let Some(name) = common.name.take().filter(|_| !self.args.all) {
             graded.name = name;
         }
         let keys = self.teacher.as_ref().unwrap_or(&common);
-        let options =
-            Options { seed: self.args.seed, schedules: self.args.schedules.or(keys.schedules).map(usize::from) };
+        let endpoint: Endpoint = toml::from_str(&text).map_err(|error| in_file(error.to_string()))?;
+        endpoint.validate().map_err(in_file)?;
+        let schedules = self.args.schedules.or(keys.schedules).map(usize::from);
+        let options = Options { endpoint: endpoint.clone(), seed: self.args.seed, schedules };
         let lab = (self.suite(keys).load)(&text, options).map_err(in_file)?;
+        (common.servers.endpoint, common.servers.client_passes_peers) = (Some(endpoint), lab.passes_peers());
         self.bar.set_message(format!("{}: starting", printable(&graded.name)));
-        let submission = Submission::prepare(&common.servers, file.parent().unwrap_or(file), self.interrupted.clone())?;
+        let submission = Submission::prepare(&common.servers, file.parent().unwrap_or(file), self.interrupted.clone());
         let share = STEPS / graded.cases.len() as u64;
-        lab.run(&submission, &mut graded.cases, &mut |case| {
+        let mut on_verdict = |case: &CaseResult| {
             *steps -= share;
             self.bar.inc(share);
             self.bar.set_message(format!("{}: {} {}", printable(&graded.name), case.id, case.verdict.label()));
-        })
+        };
+        let result = submission.and_then(|submission| lab.run(&submission, &mut graded.cases, &mut on_verdict));
+        if matches!(result, Err(Stop::Mismatch(_))) {
+            // Earlier verdicts may rest on messages that the grader has misread.
+            let void = Verdict::Skipped("the submission could not be graded".to_owned());
+            graded.cases.iter_mut().for_each(|case| case.verdict = void.clone());
+        }
+        result.map_err(|stop| stop.located_in(&text))
     }
 
     fn suite(&self, common: &CommonKeys) -> Suite {
@@ -108,23 +126,17 @@ impl Grader<'_> {
     }
 
     /// The selected cases with the points of the rubric, not played yet. There is at least one.
-    fn cases(&self, common: &CommonKeys) -> Result<Vec<CaseResult>, String> {
+    fn cases(&self, common: &CommonKeys) -> Result<(Vec<CaseResult>, Option<Deductions>), String> {
         let mut cases = self.suite(common).cases;
         let ids: Vec<&str> = cases.iter().map(|case| case.id.as_str()).collect();
         let selects = |word: &String, id: &str| id == word || id.starts_with(&format!("{word}-"));
-        let mut unknown = (common.rubric.keys().filter(|id| !ids.contains(&id.as_str())))
+        let mut unknown = (common.rubric.points.keys().filter(|id| !ids.contains(&id.as_str())))
             .chain(self.args.cases.iter().filter(|word| !ids.iter().any(|id| selects(word, id))));
         if let Some(id) = unknown.next() {
             return Err(format!("unknown case '{id}'; this lab's cases are {}", ids.join(", ")));
         }
-        if let Some((id, points)) = common.rubric.iter().find(|(_, points)| !(0.0..=1e6).contains(*points)) {
-            return Err(format!("[rubric]: '{id}' has {points} points; expected 0 to 1000000"));
-        }
         cases.retain(|case| self.args.cases.is_empty() || self.args.cases.iter().any(|word| selects(word, &case.id)));
-        for case in &mut cases {
-            case.points = common.rubric.get(&case.id).copied().unwrap_or(case.points);
-        }
-        Ok(cases)
+        common.rubric.apply(&mut cases).map(|deductions| (cases, deductions))
     }
 }
 

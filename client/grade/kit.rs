@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::args::Language;
 use crate::labs::paxos::CASES;
+use crate::rubric::Deductions;
 
 struct Starter {
     /// Names and texts; the first file is the one that students complete.
@@ -50,13 +51,13 @@ const TASKS: [(&str, &str, &[&str]); 5] = [
         "Livelock",
         "A rejected proposer retries with a higher ballot. Two proposers can pre-empt each other \
          indefinitely;\nprevent this with randomised backoff.",
-        &["preempted", "livelock", "five-clients"],
+        &["preempted", "livelock", "five-clients", "no-deadlock"],
     ),
     (
         "Crashes",
         "A majority must choose a value without the other servers. Without a majority, `propose` must fail \
          within\nthree seconds. A server may be killed and restarted at any time.",
-        &["one-down", "two-down", "majority-down", "counts-once", "promise-kept", "acceptance-kept"],
+        &["one-down", "two-down", "majority-down", "silent-peer", "counts-once", "promise-kept", "acceptance-kept"],
     ),
     ("An unreliable network", "Messages are lost, delayed or duplicated. Also complete `decided`.", &[]),
 ];
@@ -74,8 +75,11 @@ pub(super) fn write(dir: &Path, language: Language) -> Result<&'static str, Stri
     let source = files[0].0;
     let handout = include_str!("kit/handout.md").replace("@source@", source).replace("@run@", run);
     let handout = handout.replace("@tasks@", &tasks());
-    let mut lab = include_str!("kit/lab.toml").replace("@servers@", servers);
-    lab.extend(CASES.iter().map(|case| format!("{} = {}\n", case.id, case.points)));
+    let lab = include_str!("kit/lab.toml").replace("@servers@", servers);
+    let deductions @ Deductions { safety, liveness } = Deductions::RECOMMENDED;
+    let costs = [("@safety@", safety), ("@liveness@", liveness), ("@limit@", deductions.liveness_limit())];
+    let fill = |text: String| costs.iter().fold(text, |text, (name, cost)| text.replace(name, &cost.to_string()));
+    let [handout, lab] = [handout, lab].map(fill);
     for (name, text) in [("README.md", &*handout), ("lab.toml", &*lab)].iter().chain(files) {
         let path = dir.join(name);
         let written = fs::create_dir_all(path.parent().unwrap_or(dir)).and_then(|()| fs::write(&path, text));
@@ -84,15 +88,14 @@ pub(super) fn write(dir: &Path, language: Language) -> Result<&'static str, Stri
     Ok(source)
 }
 
-/// The tasks in Markdown, with the grader's own titles and points.
+/// The tasks in Markdown, with the grader's own titles.
 fn tasks() -> String {
     let task_of = |id| TASKS.iter().position(|(.., ids)| ids.contains(&id)).unwrap_or(TASKS.len() - 1);
     let sections = TASKS.iter().enumerate().map(|(at, (title, description, _))| {
-        let cases = || CASES.iter().filter(|case| task_of(case.id) == at);
-        let points: f64 = cases().map(|case| case.points).sum();
-        let mut text = format!("### {}. {title} ({points} points)\n\n{description}\n\n", at + 1);
-        text += "| case | scenario | points |\n|---|---|---|\n";
-        text.extend(cases().map(|case| format!("| `{}` | {} | {} |\n", case.id, case.title, case.points)));
+        let cases = CASES.iter().filter(|case| task_of(case.id) == at);
+        let mut text = format!("### {}. {title}\n\n{description}\n\n", at + 1);
+        text += "| case | scenario |\n|---|---|\n";
+        text.extend(cases.map(|case| format!("| `{}` | {} |\n", case.id, case.title)));
         text
     });
     sections.collect::<Vec<_>>().join("\n")

@@ -10,18 +10,21 @@
 //! | `labs` | the cases and rules for Paxos, two-phase commit, Bully and boards |
 //! | `engine` | the case runner and the cluster that all labs use |
 //! | `servers` | a submission's processes: directories, ports, limits, network namespaces |
-//! | `wire` | HTTP, the proxies, and patterns for XML-RPC values |
-//! | `results`, `report` | verdicts, scores and report formats |
+//! | `wire` | transports, proxies, and patterns for messages |
+//! | `results`, `defects`, `rubric` | verdicts, their causes, and scores |
+//! | `report` | report formats |
 //! | `init`, `kit` | lab file generation; the handout and the starter servers |
 
 mod args;
 mod class;
+mod defects;
 mod engine;
 mod init;
 mod kit;
 mod labs;
 mod report;
 mod results;
+mod rubric;
 mod servers;
 mod wire;
 
@@ -38,7 +41,7 @@ use servers::{Stop, supervisor};
 pub enum Outcome {
     /// No case failed.
     Success,
-    /// A case failed, or a submission could not be graded to the end.
+    /// A case failed, or a submission could not be graded.
     Failure,
     /// The lab file that `synod grade init` generated, for the caller to print.
     LabFile(String),
@@ -69,7 +72,10 @@ pub enum Error {
 pub fn run(args: &GradeArgs, colours: bool, print: &mut dyn FnMut(&str)) -> Result<Outcome, Error> {
     match &args.action {
         None => grade(args, colours, print),
-        Some(GradeAction::Init { urls }) => init::init(urls).map(Outcome::LabFile).map_err(Error::Usage),
+        Some(GradeAction::Init(args)) => init::run(args).map(Outcome::LabFile).map_err(|stop| match stop {
+            Stop::Interrupted => Error::Interrupted("all servers were stopped".to_owned()),
+            stop => Error::Usage(report::printable(&stop.to_string())),
+        }),
         Some(GradeAction::Supervise { job }) => {
             supervisor::run(job);
             Ok(Outcome::Success)
@@ -112,6 +118,5 @@ fn grade(args: &GradeArgs, colours: bool, print: &mut dyn FnMut(&str)) -> Result
     if class.len() < submitted {
         return Err(Error::Interrupted(format!("the reports cover {} of {submitted} submissions", class.len())));
     }
-    let has_failed = |graded: &Grade| graded.stop.is_some() || graded.cases_with("failed").count() > 0;
-    Ok(if class.iter().any(has_failed) { Outcome::Failure } else { Outcome::Success })
+    Ok(if class.iter().all(|graded| graded.status() == "passed") { Outcome::Success } else { Outcome::Failure })
 }

@@ -1,19 +1,19 @@
 //! Grading results: a verdict for each case, and the score of a submission.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_lab::diagram::Picture;
 
+use crate::defects::{self, Cause, Defect};
+use crate::rubric::Deductions;
 use crate::servers::Stop;
-
-/// The table `[rubric]` of a lab file: the points of cases, by their ids. Other cases keep their usual points.
-pub(crate) type Rubric = BTreeMap<String, f64>;
 
 /// A rule that a correct server keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Rule {
     pub(crate) name: &'static str,
+    /// The defect that a violation indicates.
+    pub(crate) cause: Cause,
     /// The paper and its section.
     pub(crate) source: &'static str,
     pub(crate) statement: &'static str,
@@ -24,11 +24,12 @@ pub(crate) struct Rule {
 /// The rule of every lab.
 pub(crate) const RUNS: Rule = Rule {
     name: "runs",
+    cause: Cause::liveness("A server crashes or exceeds a limit"),
     source: "the lab file",
     statement: "A server starts, listens on its address, and keeps running within the resource limits.",
     hints: [
-        "Does the start command work in a fresh copy of your directory?",
-        "Compare [servers] in the lab file with the arguments that your server reads.",
+        "What does the server's last output show?",
+        "Look at errors that reach the main loop, and at what the server reads when it restarts.",
     ],
 };
 
@@ -36,6 +37,8 @@ pub(crate) const RUNS: Rule = Rule {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) rule: Rule,
+    /// That of the rule, unless the grader has found a deeper one.
+    pub(crate) cause: Cause,
     /// What the grader saw.
     pub(crate) evidence: String,
     /// The steps that show it.
@@ -45,25 +48,37 @@ pub(crate) struct Failure {
     pub(crate) picture: Option<Picture>,
 }
 
+impl Failure {
+    pub(crate) const fn new(rule: Rule, evidence: String) -> Self {
+        Self { rule, cause: rule.cause, evidence, schedule: Vec::new(), seed: None, picture: None }
+    }
+
+    /// Whether it shows the harm that a defect does: two different outcomes of one decision.
+    pub(crate) fn is_disagreement(&self) -> bool {
+        self.rule.name == "agreement"
+    }
+}
+
 /// How a case ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    Passed,
+    /// With a note if only a part of the case was played.
+    Passed(Option<String>),
     /// The case cannot be played with these servers, for this reason.
     Skipped(String),
-    Failed(Box<Failure>),
+    /// With at least one failure.
+    Failed(Vec<Failure>),
 }
 
 impl Verdict {
     /// The verdict of a case whose servers did not run to its end.
     pub(crate) fn stopped(stop: &Stop) -> Self {
-        let evidence = stop.to_string();
-        Self::Failed(Box::new(Failure { rule: RUNS, evidence, schedule: Vec::new(), seed: None, picture: None }))
+        Self::Failed(vec![Failure::new(RUNS, stop.to_string())])
     }
 
     pub(crate) fn label(&self) -> &'static str {
         match self {
-            Self::Passed => "passed",
+            Self::Passed(_) => "passed",
             Self::Skipped(_) => "skipped",
             Self::Failed(_) => "failed",
         }
@@ -78,18 +93,20 @@ pub(crate) struct CaseResult {
     pub(crate) title: String,
     /// What passing it earns.
     pub(crate) points: f64,
+    /// False if the rubric gives it 0 points.
+    pub(crate) is_required: bool,
     pub(crate) verdict: Verdict,
 }
 
 impl CaseResult {
     pub(crate) fn score(&self) -> f64 {
-        if self.verdict == Verdict::Passed { self.points } else { 0.0 }
+        if matches!(self.verdict, Verdict::Passed(_)) { self.points } else { 0.0 }
     }
 
-    pub(crate) fn failure(&self) -> Option<&Failure> {
+    pub(crate) fn failures(&self) -> &[Failure] {
         match &self.verdict {
-            Verdict::Failed(failure) => Some(failure),
-            _ => None,
+            Verdict::Failed(failures) => failures,
+            _ => &[],
         }
     }
 }
@@ -99,14 +116,34 @@ impl CaseResult {
 pub(crate) struct Grade {
     pub(crate) name: String,
     pub(crate) cases: Vec<CaseResult>,
-    /// Why grading did not begin or ended early. The cases that were not played are skipped.
+    /// `None` if each failed case costs its own points.
+    pub(crate) deductions: Option<Deductions>,
+    /// Why it could not be graded. The cases that were not played are skipped.
     pub(crate) stop: Option<Stop>,
     pub(crate) duration: Duration,
 }
 
 impl Grade {
-    pub(crate) fn score(&self) -> f64 {
-        sum(self.cases.iter().map(CaseResult::score))
+    /// `None` if the submission could not be graded.
+    pub(crate) fn score(&self) -> Option<f64> {
+        let played = self.cases_with("passed").chain(self.cases_with("failed")).map(|case| case.points);
+        let score = sum(played.chain(self.defects().iter().map(|defect| -defect.cost)));
+        self.stop.is_none().then_some(if score > 0.0 { score } else { 0.0 })
+    }
+
+    /// The failures by cause, with safety defects first.
+    pub(crate) fn defects(&self) -> Vec<Defect<'_>> {
+        let mut defects = defects::group(&self.cases);
+        self.deductions.iter().for_each(|deductions| deductions.charge(&mut defects, self.possible()));
+        defects
+    }
+
+    pub(crate) fn status(&self) -> &'static str {
+        match () {
+            () if self.stop.is_some() => "ungraded",
+            () if self.cases_with("failed").next().is_some() => "failed",
+            () => "passed",
+        }
     }
 
     /// The points of all cases. Skipped ones count, or a group would gain by making a case impossible.
@@ -121,6 +158,6 @@ impl Grade {
 }
 
 /// Rounds to thousandths, so that 0.1 and 0.2 points make 0.3.
-fn sum(points: impl Iterator<Item = f64>) -> f64 {
+pub(crate) fn sum(points: impl Iterator<Item = f64>) -> f64 {
     (points.fold(0.0, |sum, points| sum + points) * 1000.0).round() / 1000.0
 }

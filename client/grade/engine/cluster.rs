@@ -13,8 +13,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::servers::{POLL, Servers, Stop, Stopwatch, Submission};
-use crate::wire::http::{Request, Response};
+use crate::wire::message::{Request, Response};
 use crate::wire::proxy::{Call, Handler, Proxy};
+use crate::wire::transcript::{CLIENT, Transcript};
 
 /// Frees the thread of a request that gets no response. No verdict depends on it: cases use [`Cluster::now`].
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(600);
@@ -43,6 +44,19 @@ pub(crate) trait Driver: Sized {
             self.poll()?;
         }
         Ok(true)
+    }
+}
+
+/// A cluster drives itself where no calls are held.
+impl<M: Send + 'static> Driver for Cluster<M> {
+    type Message = M;
+
+    fn cluster(&mut self) -> &mut Self {
+        self
+    }
+
+    fn handle(&mut self, _: Event<M>) -> Result<(), Stop> {
+        Ok(())
     }
 }
 
@@ -93,7 +107,8 @@ impl<M: Send + 'static> Cluster<M> {
         let mut servers = Servers::new(submission, count)?;
         let (sender, queue) = mpsc::channel();
         let addresses = (1..=count).map(|node| servers.address(node)).collect();
-        let network = Arc::new(Network { addresses, down: Mutex::default(), queue: sender });
+        let network =
+            Arc::new(Network { addresses, down: Mutex::default(), queue: sender, transcript: Arc::default() });
         let shared = network.clone();
         let proxies = open_proxies(&mut servers, &(Arc::new(move |call| intercept(&shared, call)) as Handler))?;
         Ok(Self {
@@ -121,14 +136,27 @@ impl<M: Send + 'static> Cluster<M> {
 
     /// Sends a request to a server without waiting. [`Event::Completed`] follows.
     pub(crate) fn send(&mut self, node: usize, request: Request) -> Result<RequestId, Stop> {
+        self.send_from(CLIENT, node, request)
+    }
+
+    /// Like [`Self::send`], for the request of another server.
+    pub(crate) fn send_from(&mut self, from: usize, node: usize, request: Request) -> Result<RequestId, Stop> {
         self.requests_sent += 1;
         let (id, network) = (RequestId(self.requests_sent), self.network.clone());
         let send = move || {
-            let response = request.send(network.addresses[node - 1], SOCKET_TIMEOUT).ok();
+            let send = || request.send(network.addresses[node - 1], SOCKET_TIMEOUT);
+            let response = network.transcript.record((from, node), &request, send);
             _ = network.queue.send(Queued::Completed(id, response));
         };
         thread::Builder::new().spawn(send).map_err(Stop::cannot("start a thread"))?;
         Ok(id)
+    }
+
+    /// Sends a request and waits for its response. Only for an interceptor that forwards all calls.
+    pub(crate) fn call(&mut self, node: usize, request: Request, limit: Duration) -> Result<Option<Response>, Stop> {
+        let id = self.send(node, request)?;
+        self.wait(limit, |cluster| cluster.is_completed(id))?;
+        Ok(self.take_response(id))
     }
 
     /// Whether the request has ended, and its response was not taken yet.
@@ -166,7 +194,7 @@ impl<M: Send + 'static> Cluster<M> {
         self.servers.wipe()?;
         self.queue.try_iter().for_each(drop);
         self.responses.clear();
-        self.servers.start_all()
+        self.servers.start_all().map_err(|stop| stop.blaming("start"))
     }
 
     fn next_event(&mut self) -> Result<Option<Event<M>>, Stop> {
@@ -190,6 +218,7 @@ pub(crate) struct Network<M> {
     addresses: Vec<SocketAddr>,
     down: Mutex<BTreeSet<usize>>,
     queue: Sender<Queued<M>>,
+    pub(crate) transcript: Arc<Transcript>,
 }
 
 impl<M> Network<M> {
@@ -200,9 +229,10 @@ impl<M> Network<M> {
 
     /// Delivers a call and its response in the background, unobserved by the driver.
     pub(crate) fn forward(&self, call: Call) {
-        let address = self.addresses[call.to - 1];
+        let (address, transcript) = (self.addresses[call.to - 1], self.transcript.clone());
         _ = thread::Builder::new().spawn(move || {
-            if let Ok(response) = call.request.send(address, SOCKET_TIMEOUT) {
+            let send = || call.request.send(address, SOCKET_TIMEOUT);
+            if let Some(response) = transcript.record((call.from, call.to), &call.request, send) {
                 call.respond(response);
             }
         });
@@ -222,8 +252,9 @@ fn open_proxies(servers: &mut Servers, handler: &Handler) -> Result<Vec<Proxy>, 
     }
     for &from in &nodes {
         for &to in nodes.iter().filter(|&&to| to != from) {
-            let address = servers.submission().settings().proxy_address(from, to);
-            let proxy = Proxy::open(from, to, address, handler.clone()).map_err(|error| {
+            let settings = servers.submission().settings();
+            let address = settings.proxy_address(from, to);
+            let proxy = Proxy::open(from, to, address, settings.transport(), handler.clone()).map_err(|error| {
                 Stop::Setup(format!(
                     "cannot listen on {address} for the proxy from server {from} to server {to}: {error}"
                 ))

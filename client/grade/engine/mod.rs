@@ -16,6 +16,10 @@ pub(crate) use recorder::{Recorder, Sent};
 
 use crate::results::{CaseResult, Verdict};
 use crate::servers::{Stop, Submission};
+use crate::wire::message::Endpoint;
+
+/// The keys that mean the same in the files of all labs.
+pub(crate) const COMMON_KEYS: [&str; 6] = ["name", "lab", "transport", "path", "servers", "rubric"];
 
 /// The default of `patience_ms` in a lab file.
 pub(crate) const DEFAULT_PATIENCE_MS: u32 = 10_000;
@@ -31,7 +35,10 @@ pub(crate) trait Lab: Sized + 'static {
     /// Parses the text of a lab file. An error names the wrong key.
     fn parse(text: &str, options: Options) -> Result<Self, String>;
 
-    /// Prepares what all cases of a submission share, and returns the function that judges one case.
+    /// Whether a call of the grader gives a server the addresses of the others.
+    fn passes_peers(&self) -> bool;
+
+    /// Checks in a handshake that the lab file describes the servers, and returns the function that judges one case.
     fn start<'a>(
         &'a self,
         submission: &'a Submission,
@@ -49,12 +56,25 @@ pub(crate) struct Case<P> {
     pub(crate) title: &'static str,
     /// The default; a rubric overrides it.
     pub(crate) points: f64,
+    /// Simpler cases that this one contains. If one of them fails too, both failures have one cause.
+    pub(crate) builds_on: &'static [&'static str],
     pub(crate) plan: P,
 }
 
-/// Settings from the command line or the teacher's rubric, which override a submission's lab file.
-#[derive(Clone, Copy)]
+impl<P: Copy> Case<P> {
+    pub(crate) const fn new(id: &'static str, points: f64, title: &'static str, plan: P) -> Self {
+        Self { id, title, points, builds_on: &[], plan }
+    }
+
+    pub(crate) const fn building_on(self, builds_on: &'static [&'static str]) -> Self {
+        Self { builds_on, ..self }
+    }
+}
+
+/// The settings that all labs share. The command line and the teacher's rubric override a submission's lab file.
+#[derive(Clone)]
 pub(crate) struct Options {
+    pub(crate) endpoint: Endpoint,
     /// The seed of the first random schedule; the others count up from it.
     pub(crate) seed: u64,
     /// The number of random schedules.
@@ -77,6 +97,7 @@ impl Suite {
             id: case.id.to_owned(),
             title: case.title.to_owned(),
             points: case.points,
+            is_required: true,
             verdict: Verdict::Skipped("grading ended before this case".to_owned()),
         };
         let cases = L::CASES.iter().map(pending).collect();
@@ -85,6 +106,8 @@ impl Suite {
 }
 
 pub(crate) trait Runner {
+    fn passes_peers(&self) -> bool;
+
     /// Runs the cases in `results`, sets their verdicts, and calls `on_verdict` after each. A server that crashes or
     /// exceeds a limit fails the current case; any other [`Stop`] ends the run.
     fn run(
@@ -96,6 +119,10 @@ pub(crate) trait Runner {
 }
 
 impl<L: Lab> Runner for L {
+    fn passes_peers(&self) -> bool {
+        Lab::passes_peers(self)
+    }
+
     fn run(
         &self,
         submission: &Submission,
@@ -105,11 +132,16 @@ impl<L: Lab> Runner for L {
         let mut judge = self.start(submission)?;
         let cases = |last| L::CASES.iter().filter(move |case| L::runs_last(&case.plan) == last);
         for case in cases(false).chain(cases(true)) {
+            let mut simpler = results.iter().filter(|result| case.builds_on.contains(&&*result.id));
+            let inherited = simpler.find_map(|result| Some(result.failures().first()?.cause));
             let Some(result) = results.iter_mut().find(|result| result.id == case.id) else { continue };
             result.verdict = match judge(&case.plan) {
                 Err(stop @ Stop::Server(_)) => Verdict::stopped(&stop),
                 verdict => verdict?,
             };
+            if let (Verdict::Failed(failures), Some(cause)) = (&mut result.verdict, inherited) {
+                failures.iter_mut().for_each(|failure| failure.cause = cause);
+            }
             on_verdict(result);
         }
         Ok(())

@@ -3,16 +3,18 @@
 use serde::Deserialize;
 
 use super::calls::{MessageFilter, Query, describe};
-use super::script::{Action, Outcome, Run, Script, Scripts, case, require};
-use crate::engine::{Case, Driver};
+use super::script::{Action, Outcome, Run, Script, Scripts, case, fits, require};
+use crate::defects::Cause;
+use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
+use crate::wire::message::Endpoint;
 
 /// The dialect.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Bully {
-    /// Its `value` is the leader that a server follows.
-    leader: Query,
+    /// Its `value` is the leader that a server follows. Without it, that is the sender of its last announcement.
+    leader: Option<Query>,
     /// How that value names a server, with placeholders; `{id}` if absent.
     id: Option<String>,
     /// For servers that do not watch their leader: the call that begins an election.
@@ -25,15 +27,70 @@ impl Scripts for Bully {
     const CASES: &'static [Case<Script<Self>>] = &[
         case("highest", 20.0, "The highest server becomes the leader", Self::begin),
         case("leader-down", 20.0, "The leader crashes: the next highest takes over", Self::leader_down),
-        case("leader-returns", 15.0, "The old leader restarts and takes over", Self::leader_returns),
-        case("follower-returns", 10.0, "A follower restarts and discovers the leader", Self::follower_returns),
-        case("last-one", 10.0, "All others crash: the lowest server leads", Self::last_one),
-        case("winner-down", 15.0, "The winner crashes before its announcement", Self::winner_down),
+        case("leader-returns", 15.0, "The old leader restarts and takes over", Self::leader_returns)
+            .building_on(&["leader-down"]),
+        case("follower-returns", 10.0, "A follower restarts and discovers the leader", Self::follower_returns)
+            .building_on(&["leader-down"]),
+        case("last-one", 10.0, "All others crash: the lowest server leads", Self::last_one)
+            .building_on(&["leader-down"]),
+        case("winner-down", 15.0, "The winner crashes before its announcement", Self::winner_down)
+            .building_on(&["leader-down"]),
         case("messages", 10.0, "Elections go to higher servers, announcements to lower", Self::messages),
     ];
+
+    fn queries(&self) -> Vec<&Query> {
+        self.leader.iter().chain(&self.elect).collect()
+    }
+
+    fn validate(&self, _: &Endpoint) -> Result<(), String> {
+        self.leader.iter().try_for_each(|leader| leader.require_value("leader"))
+    }
+
+    fn handshake(&self, run: &mut Run) -> Outcome {
+        if let Some(why) = run.submission().why_no_links() {
+            fits(self.leader.is_some(), "leader", format!("The grader cannot see the announcements: {why}."))?;
+        }
+        (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
+        if let Some(election) = self.trigger(run, 1)? {
+            run.settle()?;
+            let response = run.cluster.take_response(election);
+            let is_understood = response.iter().all(|response| matches!(response.reply(), Some(Ok(_))));
+            fits(is_understood, "elect", format!("Server 1 {}.", describe(response.as_ref())))?;
+        }
+        self.leader.iter().try_for_each(|leader| run.eventually(|run| self.probe_ids(run, leader)))?;
+        let probe_messages = |run: &mut Run| {
+            let is_silent = run.cluster.has_proxies() && run.messages.is_empty();
+            let problem = "The grader saw no call between the servers. They use another transport, or need `elect`.";
+            fits(!is_silent, "transport", problem)?;
+            self.election.probe(run, "election")?;
+            self.coordinator.probe(run, "coordinator")
+        };
+        // Some servers hold their first election only when the leader fails.
+        if probe_messages(run).is_err() {
+            run.kill(run.count())?;
+            self.trigger(run, 1)?;
+        }
+        run.eventually(probe_messages)
+    }
 }
 
 impl Bully {
+    /// Checks that the highest server names its leader as `id` describes.
+    fn probe_ids(&self, run: &mut Run, leader: &Query) -> Outcome {
+        let count = run.count();
+        let reported = leader.probe(run, "leader", count, 0)?;
+        let ids = (1..=count).map(|node| self.id(run, node)).collect::<Outcome<Vec<_>>>()?;
+        // If the servers count from 0, the highest one's number looks like that of the second highest.
+        let is_index =
+            self.id.is_none() && !run.submission().settings().mentions(&["{id}"]) && reported == ids[count - 2];
+        let problem = format!("Server {count} reports the leader {reported}, but its own name is {}.", ids[count - 1]);
+        fits(ids.contains(&reported) && !is_index, "id", problem)
+    }
+
+    fn id(&self, run: &Run, node: usize) -> Outcome<String> {
+        Ok(run.cluster.servers.expand(node, self.id.as_deref().unwrap_or("{id}"))?)
+    }
+
     /// Starts the servers from the top. If all started at once, a late announcement could mislead a correct server.
     fn begin(&self, run: &mut Run) -> Outcome {
         (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
@@ -62,6 +119,7 @@ impl Bully {
 
     fn last_one(&self, run: &mut Run) -> Outcome {
         self.begin(run)?;
+        run.observes_lost_calls = self.leader.is_none();
         (2..=run.count()).try_for_each(|node| run.kill(node))?;
         self.elect(run, 1, &REPLACES)
     }
@@ -78,6 +136,7 @@ impl Bully {
         run.step(&format!("Wait until server {winner} has responded to an election message."));
         run.wait(run.patience, |run| self.election.sent(run).any(|message| message.to == winner))?;
         run.settle()?;
+        run.observes_lost_calls = self.leader.is_none();
         run.kill(winner)?;
         self.expect_highest(run, &RESTARTS)
     }
@@ -103,22 +162,23 @@ impl Bully {
         self.expect_highest(run, rule)
     }
 
-    fn trigger(&self, run: &mut Run, node: usize) -> Outcome {
-        let Some(elect) = &self.elect else { return Ok(()) };
+    fn trigger(&self, run: &mut Run, node: usize) -> Outcome<Option<RequestId>> {
+        let Some(elect) = &self.elect else { return Ok(None) };
         run.step(&format!("Start an election on server {node}."));
-        run.send(node, elect.request(0)?).map(drop)
+        run.send(node, elect.request(run, node, 0)?).map(Some)
     }
 
     fn expect_highest(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
         let running = run.running();
         let highest = running.last().copied().unwrap_or(1);
-        let id = run.cluster.servers.expand(highest, self.id.as_deref().unwrap_or("{id}"))?;
+        let id = self.id(run, highest)?;
         run.step(&format!("Wait until all servers follow server {highest}."));
+        let Some(query) = &self.leader else { return self.expect_announced(run, highest, rule) };
         run.eventually(|run| {
             run.settle()?;
             running.iter().try_for_each(|&node| {
-                let answer = run.request(node, self.leader.request(0)?)?;
-                let leader = self.leader.read(answer.as_ref());
+                let answer = run.request(node, query.request(run, node, 0)?)?;
+                let leader = query.read(answer.as_ref());
                 leader.iter().for_each(|leader| run.mark(node, &format!("reports leader {leader}")));
                 let evidence = format!(
                     "The highest running server is {id}, but when queried for the leader after {:?}, server {node} {}.",
@@ -129,12 +189,39 @@ impl Bully {
             })
         })
     }
+
+    /// Infers from the messages whom the servers follow.
+    fn expect_announced(&self, run: &mut Run, highest: usize, rule: &'static Rule) -> Outcome {
+        let Self { election, coordinator, .. } = self;
+        if highest == 1 {
+            // It has nobody to notify, so only its election shows that it leads.
+            let has_won = |run: &Run| {
+                let last = election.sent(run).filter(|message| (message.from, message.to) == (1, 2)).last();
+                last.is_some_and(|message| !message.progress.has_response.get())
+            };
+            let evidence = format!("All higher servers are down, but server 1 sent no further {election} to server 2.");
+            return require(run.wait(run.patience, has_won)?, rule, evidence);
+        }
+        run.eventually(|run| {
+            run.settle()?;
+            run.running().into_iter().filter(|&node| node < highest).try_for_each(|node| {
+                let last = coordinator.sent(run).filter(|it| it.to == node && it.progress.is_received.get()).last();
+                let found = last.map_or_else(
+                    || format!("has received no {coordinator}"),
+                    |message| format!("last received {coordinator} from server {}", message.from),
+                );
+                let evidence = format!("The highest running server is {highest}, but server {node} {found}.");
+                require(last.is_some_and(|message| message.from == highest), rule, evidence)
+            })
+        })
+    }
 }
 
 const PAPER: &str = "Garcia-Molina, Elections in a Distributed Computing System";
 
 const HIGHEST: Rule = Rule {
     name: "highest",
+    cause: Cause::safety("The servers do not agree on the highest one"),
     source: PAPER,
     statement: "After an election, all running servers follow the highest of them.",
     hints: [
@@ -144,6 +231,7 @@ const HIGHEST: Rule = Rule {
 };
 const REPLACES: Rule = Rule {
     name: "replaces",
+    cause: Cause::liveness("A failed leader is not replaced"),
     source: PAPER,
     statement: "A server that detects a leader failure starts an election, and wins if no higher server responds.",
     hints: [
@@ -153,6 +241,7 @@ const REPLACES: Rule = Rule {
 };
 const RECOVERS: Rule = Rule {
     name: "recovers",
+    cause: Cause::liveness("A restarted server does not rejoin the election"),
     source: PAPER,
     statement: "A restarted server starts an election, so that it either discovers the leader or replaces it.",
     hints: [
@@ -162,6 +251,7 @@ const RECOVERS: Rule = Rule {
 };
 const RESTARTS: Rule = Rule {
     name: "restarts",
+    cause: Cause::liveness("An election never restarts"),
     source: PAPER,
     statement: "If a higher server responds but no announcement follows, the election restarts.",
     hints: [
@@ -171,6 +261,7 @@ const RESTARTS: Rule = Rule {
 };
 const UPWARD: Rule = Rule {
     name: "upward",
+    cause: Cause::liveness("Messages go to the wrong servers"),
     source: PAPER,
     statement: "A candidate sends election messages only to higher servers, and the winner notifies the lower ones.",
     hints: ["Which servers can prevent a candidate from winning?", "Look at the receivers of each kind of message."],

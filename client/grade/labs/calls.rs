@@ -1,42 +1,60 @@
-//! The XML-RPC calls that a scripted lab's file specifies.
+//! The calls that a scripted lab's file specifies.
 
 use std::fmt;
 
 use serde::Deserialize;
 use synod_xmlrpc::Value;
 
-use super::script::{Message, Run};
-use crate::servers::Stop;
-use crate::wire::http::{Request, Response};
+use super::script::{Message, Outcome, Run, fits};
+use crate::servers::{Mismatch, Stop};
+use crate::wire::message::{Endpoint, Request, Response};
 use crate::wire::pattern::{Bindings, MethodPattern, Pattern, Signature};
-use crate::wire::{decode, default_path, encode, show, show_reply};
+use crate::wire::{sample_names, to_text};
 
-/// A call that the grader makes as a client, and the form of a positive answer.
+/// A call that the grader makes as a client, and the form of a positive response.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Query {
-    call: Signature,
+    pub(super) call: Signature,
     yes: Pattern,
-    #[serde(default = "default_path")]
-    path: String,
+    /// Overrides the lab's path.
+    path: Option<String>,
 }
 
 impl Query {
-    /// The call, with `value` for the argument of that name if it has one.
-    pub(super) fn request(&self, value: i64) -> Result<Request, Stop> {
-        let Signature { method, params } = &self.call;
-        let params = params.build(&[("value", Value::Int(value))].into());
-        params
-            .and_then(|params| encode(&self.path, method, &params))
-            .ok_or_else(|| Stop::Setup(format!("cannot call {method}: each argument must be a constant or 'value'")))
+    pub(super) fn validate(&self, endpoint: &Endpoint) -> Result<(), String> {
+        self.build(endpoint, sample_names(), 0).map(drop)
     }
 
-    /// The `value` of a positive answer as text; empty if the pattern has none.
+    /// For a call whose result the rules depend on.
+    pub(super) fn require_value(&self, key: &str) -> Result<(), String> {
+        if self.yes.has("value") { Ok(()) } else { Err(format!("{key}.yes must contain the name value")) }
+    }
+
+    /// The call to a server, with `value` for the argument of that name if it has one.
+    pub(super) fn request(&self, run: &Run, node: usize, value: i64) -> Result<Request, Stop> {
+        self.build(&run.endpoint, run.cluster.servers.names(node), value).map_err(Stop::Setup)
+    }
+
+    fn build(&self, endpoint: &Endpoint, mut names: Bindings, value: i64) -> Result<Request, String> {
+        let endpoint = Endpoint { path: self.path.clone().or_else(|| endpoint.path.clone()), ..*endpoint };
+        names.insert("value", Value::Int(value));
+        endpoint.validate().and_then(|()| endpoint.request(&self.call, &names))
+    }
+
+    /// The `value` of a positive response as text; empty if the pattern has none.
     pub(super) fn read(&self, response: Option<&Response>) -> Option<String> {
-        Some(match self.yes.read(&decode(response?)?, Bindings::new())?.get("value") {
-            Some(Value::String(text)) => text.clone(),
-            other => other.map(show).unwrap_or_default(),
-        })
+        Some(self.yes.read(&response?.reply()?, Bindings::new())?.get("value").map(to_text).unwrap_or_default())
+    }
+
+    /// For a handshake: makes the call, which the lab file defines as `key`, and requires a positive response.
+    pub(super) fn probe(&self, run: &mut Run, key: &'static str, node: usize, value: i64) -> Outcome<String> {
+        let request = self.request(run, node, value)?;
+        let response = run.request(node, request.clone())?;
+        _ = Mismatch::check_transport(node, &request, response.as_ref())?;
+        let (found, outcome) = (self.read(response.as_ref()), describe(response.as_ref()));
+        fits(found.is_some(), key, format!("For {request}, server {node} {outcome}, which does not match `yes`."))?;
+        Ok(found.unwrap_or_default())
     }
 }
 
@@ -46,9 +64,15 @@ impl Query {
 pub(super) struct MessageFilter(String, MethodPattern);
 
 impl MessageFilter {
-    pub(super) fn matches(&self, Message { label, .. }: &Message) -> bool {
+    pub(super) fn matches(&self, Message { label, names, .. }: &Message) -> bool {
         let Self(_, MethodPattern(regex)) = self;
-        regex.is_match(label) || label.split_once('(').is_some_and(|(name, _)| regex.is_match(name))
+        regex.is_match(label) || names.iter().any(|name| regex.is_match(name))
+    }
+
+    /// For a handshake: requires that a server has sent such a message, if the grader can see that.
+    pub(super) fn probe(&self, run: &Run, key: &'static str) -> Outcome {
+        let is_seen = !run.cluster.has_proxies() || self.sent(run).next().is_some();
+        fits(is_seen, key, format!("No call between the servers matches {self}."))
     }
 
     /// The messages of this kind so far.
@@ -73,9 +97,5 @@ impl fmt::Display for MessageFilter {
 
 /// What a server did with a request, to follow "server 2".
 pub(super) fn describe(response: Option<&Response>) -> String {
-    match response.map(|response| (decode(response), response.status)) {
-        Some((Some(reply), _)) => format!("returned {}", show_reply(Some(&reply))),
-        Some((None, status)) => format!("returned HTTP status {status}"),
-        None => "did not respond".to_owned(),
-    }
+    response.map_or_else(|| "did not respond".to_owned(), |response| format!("returned {response}"))
 }

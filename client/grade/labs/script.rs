@@ -4,24 +4,27 @@
 //! then waits until clients observe what the protocol guarantees. Messages are delivered only while it waits. The report
 //! lists its steps as the schedule.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::rc::Rc;
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use synod_lab::diagram::{Picture, Scope};
 use synod_lab::trace::{Facts, Kind};
-use synod_xmlrpc::{self as xmlrpc, Limits, Value};
+use synod_xmlrpc::Value;
 
+use super::calls::Query;
 use crate::engine::{
-    Case, Cluster, DEFAULT_PATIENCE_MS, Driver, Event, Lab, Network, Options, Recorder, RequestId, Sent,
+    COMMON_KEYS, Case, Cluster, DEFAULT_PATIENCE_MS, Driver, Event, Lab, Network, Options, Recorder, RequestId, Sent,
 };
 use crate::results::{Failure, Rule, Verdict};
-use crate::servers::{Stop, Submission};
-use crate::wire::http::{Request, Response};
+use crate::servers::{Mismatch, Stop, Submission};
+use crate::wire::message::{Endpoint, Request, Response};
 use crate::wire::proxy::Call;
-use crate::wire::{decode, show, show_reply};
+use crate::wire::show_reply;
 
 /// The pause between two polls of the servers, and the silence that counts as quiescence.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -34,16 +37,26 @@ const MAX_LABEL_CHARS: usize = 36;
 /// The keys of a lab file that are specific to one protocol, and that protocol's cases.
 pub(super) trait Scripts: DeserializeOwned + 'static {
     const CASES: &'static [Case<Script<Self>>];
+
+    /// The calls that the grader makes.
+    fn queries(&self) -> Vec<&Query>;
+
+    /// Refuses a lab file that omits something that the rules depend on.
+    fn validate(&self, endpoint: &Endpoint) -> Result<(), String>;
+
+    /// Starts the servers, and checks with [`fits`] that the lab file describes them.
+    fn handshake(&self, run: &mut Run) -> Outcome;
 }
 
 pub(super) type Script<D> = fn(&D, &mut Run) -> Outcome;
 
 pub(super) const fn case<D>(id: &'static str, points: f64, title: &'static str, plan: Script<D>) -> Case<Script<D>> {
-    Case { id, title, points, plan }
+    Case::new(id, points, title, plan)
 }
 
 pub(super) struct Scripted<D> {
     dialect: D,
+    endpoint: Endpoint,
     patience: Duration,
 }
 
@@ -52,20 +65,34 @@ impl<D: Scripts> Lab for Scripted<D> {
 
     const CASES: &'static [Case<Script<D>>] = D::CASES;
 
-    fn parse(text: &str, _: Options) -> Result<Self, String> {
+    fn parse(text: &str, Options { endpoint, .. }: Options) -> Result<Self, String> {
         let mut table: toml::Table = toml::from_str(text).map_err(|error| error.to_string())?;
-        table.retain(|key, _| !["name", "lab", "servers", "rubric"].contains(&key));
+        table.retain(|key, _| !COMMON_KEYS.contains(&key));
         let patience_ms = table.remove("patience_ms").map_or(Ok(DEFAULT_PATIENCE_MS), u32::deserialize);
         let patience = Duration::from_millis(patience_ms.map_err(|error| format!("patience_ms: {error}"))?.into());
-        Ok(Self { dialect: D::deserialize(table).map_err(|error| error.to_string())?, patience })
+        let dialect = D::deserialize(table).map_err(|error| error.to_string())?;
+        dialect.validate(&endpoint)?;
+        dialect.queries().iter().try_for_each(|query| query.validate(&endpoint))?;
+        Ok(Self { dialect, endpoint, patience })
+    }
+
+    fn passes_peers(&self) -> bool {
+        self.dialect.queries().iter().any(|query| query.call.passes_peers())
     }
 
     fn start<'a>(
         &'a self,
         submission: &'a Submission,
     ) -> Result<impl FnMut(&Script<D>) -> Result<Verdict, Stop>, Stop> {
+        let new_run = || Run::new(submission, self.endpoint.clone(), self.patience);
+        let mut run = new_run()?;
+        run.cluster.network.transcript.start();
+        if let Err(Abort::Stopped(stop)) = self.dialect.handshake(&mut run) {
+            let exchange = run.cluster.network.transcript.summary();
+            return Err(stop.blaming(if exchange.is_empty() { "start" } else { "transport" }).after(exchange));
+        }
         Ok(move |script: &Script<D>| {
-            let mut run = Run::new(submission, self.patience)?;
+            let mut run = new_run()?;
             let outcome = script(&self.dialect, &mut run);
             run.verdict(outcome)
         })
@@ -92,14 +119,29 @@ pub(super) fn require(holds: bool, rule: &'static Rule, evidence: impl Into<Stri
     if holds { Ok(()) } else { Err(Abort::Violated(rule, evidence.into())) }
 }
 
+/// Like [`require`], for what the lab file claims in `key`.
+pub(super) fn fits(holds: bool, key: &'static str, problem: impl Into<String>) -> Outcome {
+    if holds { Ok(()) } else { Err(Abort::Stopped(Mismatch::new(key, problem).into())) }
+}
+
 /// A request of one server to another.
 #[derive(Clone)]
 pub(super) struct Message {
     pub(super) from: usize,
     pub(super) to: usize,
-    /// `prepare(7, -1)` for XML-RPC, else `POST /path`.
+    /// Such as `prepare(7, -1)` or `POST /path`.
     pub(super) label: String,
+    /// The strings that may name its method.
+    pub(super) names: Vec<String>,
+    pub(super) progress: Rc<Progress>,
     request: Request,
+}
+
+#[derive(Default)]
+pub(super) struct Progress {
+    /// Whether it has reached the receiver's present process.
+    pub(super) is_received: Cell<bool>,
+    pub(super) has_response: Cell<bool>,
 }
 
 /// What the network does with a message.
@@ -117,12 +159,16 @@ struct Transit {
     call: Call,
     action: Action,
     sent: Option<Sent>,
+    progress: Rc<Progress>,
 }
 
 /// One run of a script.
 pub(super) struct Run {
     /// How long the servers may take for what must happen.
     pub(super) patience: Duration,
+    pub(super) endpoint: Endpoint,
+    /// Whether connections to a killed server are accepted and then closed, so that the grader sees their messages.
+    pub(super) observes_lost_calls: bool,
     /// All messages that the servers have sent, delivered or not.
     pub(super) messages: Vec<Message>,
     pub(super) cluster: Cluster<Call>,
@@ -163,10 +209,12 @@ impl Driver for Run {
 
 impl Run {
     /// The servers are not started yet.
-    fn new(submission: &Submission, patience: Duration) -> Result<Self, Stop> {
+    fn new(submission: &Submission, endpoint: Endpoint, patience: Duration) -> Result<Self, Stop> {
         let count = submission.settings().count();
         Ok(Self {
             patience,
+            endpoint,
+            observes_lost_calls: false,
             messages: Vec::new(),
             cluster: Cluster::new(submission, count, Duration::ZERO, Network::enqueue)?,
             policy: Box::new(|_| Action::Deliver),
@@ -182,11 +230,11 @@ impl Run {
 
     fn verdict(self, outcome: Outcome) -> Result<Verdict, Stop> {
         match outcome {
-            Ok(()) => Ok(Verdict::Passed),
+            Ok(()) => Ok(Verdict::Passed(None)),
             Err(Abort::Skipped(why)) => Ok(Verdict::Skipped(why)),
             Err(Abort::Violated(&rule, evidence)) => {
                 let picture = Some(Picture::of(&self.recorder.finish(), Scope::All, MAX_ROWS));
-                Ok(Verdict::Failed(Box::new(Failure { rule, evidence, schedule: self.steps, seed: None, picture })))
+                Ok(Verdict::Failed(vec![Failure { schedule: self.steps, picture, ..Failure::new(rule, evidence) }]))
             }
             Err(Abort::Stopped(stop)) => Err(stop),
         }
@@ -247,7 +295,8 @@ impl Run {
     pub(super) fn kill(&mut self, node: usize) -> Outcome {
         self.require_restarts()?;
         self.step(&format!("Kill server {node}."));
-        self.cluster.set_refusing(node, true);
+        self.cluster.set_refusing(node, !self.observes_lost_calls);
+        self.messages.iter().filter(|it| it.to == node).for_each(|it| it.progress.is_received.set(false));
         self.cluster.servers.kill(node);
         for transit in self.held.extract_if(.., |transit| transit.call.from == node) {
             transit.sent.into_iter().for_each(|sent| self.recorder.lose(sent));
@@ -288,7 +337,7 @@ impl Run {
     /// Delivers a copy of an earlier message.
     pub(super) fn redeliver(&mut self, message: &Message) -> Outcome {
         self.draw(message, Action::Deliver).into_iter().for_each(|sent| self.recorder.receive(sent));
-        self.request(message.to, message.request.clone()).map(drop)
+        self.request(message.to, Request { may_be_one_way: true, ..message.request.clone() }).map(drop)
     }
 
     /// Sends a request to a server, and does not wait.
@@ -319,7 +368,7 @@ impl Run {
         Ok(())
     }
 
-    /// Repeats `attempt` while it finds a rule broken, until the patience ends.
+    /// Repeats `attempt` while it finds a violation or a mismatch, until the patience ends.
     pub(super) fn eventually<T>(&mut self, attempt: impl FnMut(&mut Self) -> Outcome<T>) -> Outcome<T> {
         self.within(self.patience, attempt)
     }
@@ -333,7 +382,7 @@ impl Run {
         loop {
             match attempt(self) {
                 // The pauses grow, so that the polls do not keep the servers from their work.
-                Err(Abort::Violated(..)) if self.cluster.now() < began + limit => {
+                Err(Abort::Violated(..) | Abort::Stopped(Stop::Mismatch(_))) if self.cluster.now() < began + limit => {
                     self.wait(PAUSE + (self.cluster.now() - began) / 8, |_| false)?;
                 }
                 outcome => return outcome,
@@ -343,14 +392,16 @@ impl Run {
 
     fn on_call(&mut self, call: Call) -> Result<(), Stop> {
         let request = call.request.clone();
-        let message = Message { from: call.from, to: call.to, label: label(&request), request };
+        let names = request.payload().iter().flat_map(|payload| payload.names()).map(String::from).collect();
+        let (label, progress) = (request.to_string(), Rc::<Progress>::default());
+        let message = Message { from: call.from, to: call.to, label, names, progress: progress.clone(), request };
         let action = (self.policy)(&message);
         let sent = self.draw(&message, action);
         self.kept_bytes += size_of::<Message>() + message.label.len() + message.request.body.len();
         if self.kept_bytes <= MAX_KEPT_BYTES {
             self.messages.push(message);
         }
-        self.apply(Transit { call, action, sent }).map(drop)
+        self.apply(Transit { call, action, sent, progress }).map(drop)
     }
 
     /// Applies the action. Returns the request if the call is being delivered.
@@ -361,18 +412,22 @@ impl Run {
             self.held.push(transit);
         } else {
             transit.sent.into_iter().for_each(|sent| self.recorder.receive(sent));
-            let request_id = self.cluster.send(transit.call.to, transit.call.request.clone())?;
+            transit.progress.is_received.set(self.cluster.servers.listens(transit.call.to));
+            let request_id =
+                self.cluster.send_from(transit.call.from, transit.call.to, transit.call.request.clone())?;
             self.delivering.insert(request_id, transit);
             return Ok(Some(request_id));
         }
         Ok(None)
     }
 
-    fn on_response(&mut self, Transit { call, action, sent }: Transit, response: Response) {
+    fn on_response(&mut self, Transit { call, action, sent, progress }: Transit, response: Response) {
+        progress.is_received.set(self.cluster.servers.is_running(call.to));
         let label = sent.and_then(|_| response_label(&response));
         let sent = label.map(|label| self.recorder.send(call.to, call.from, &truncate(&label), Facts::default()));
         if action == Action::Deliver && self.cluster.servers.is_running(call.from) {
             sent.into_iter().for_each(|sent| self.recorder.receive(sent));
+            progress.has_response.set(true);
             call.respond(response);
         } else {
             sent.into_iter().for_each(|sent| self.recorder.lose(sent));
@@ -386,20 +441,9 @@ impl Run {
     }
 }
 
-/// `prepare("t1", -1)` for XML-RPC, else `POST /path`.
-fn label(request: &Request) -> String {
-    let text = String::from_utf8_lossy(&request.body);
-    let Ok(call) = xmlrpc::Call::parse(&text, &Limits::default()) else {
-        return format!("{} {}", request.method, request.path);
-    };
-    let method = call.method().to_owned();
-    let params: Vec<Value> = call.params().unwrap_or_default();
-    format!("{method}({})", params.iter().map(show).collect::<Vec<_>>().join(", "))
-}
-
 /// The label of a response that is worth an arrow.
 fn response_label(response: &Response) -> Option<String> {
-    let reply = decode(response).filter(|reply| !matches!(reply, Ok(Value::Nil)))?;
+    let reply = response.reply().filter(|reply| !matches!(reply, Ok(Value::Nil)))?;
     Some(format!("reply {}", show_reply(Some(&reply))))
 }
 

@@ -6,13 +6,19 @@
 use serde::Deserialize;
 
 use super::calls::{MessageFilter, Query, describe};
-use super::script::{Abort, Action, Outcome, Run, Script, Scripts, case, require};
+use super::script::{Abort, Action, Outcome, Run, Script, Scripts, case, fits, require};
+use crate::defects::Cause;
 use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
+use crate::wire::message::Endpoint;
 
 const COORDINATOR: usize = 1;
 const PAYER: usize = 2;
 const PAYEE: usize = 3;
+/// What the payer needs if the grader chooses the amounts.
+const MIN_BALANCE: i64 = 10;
+/// The most transfers of a fixed amount with which a case empties the payer's account.
+const MAX_TRANSFERS: i64 = 200;
 
 /// The dialect.
 #[derive(Deserialize)]
@@ -20,6 +26,8 @@ const PAYEE: usize = 3;
 pub(super) struct TwoPhaseCommit {
     /// Its `value` is the amount; any other answer than `yes` reports an abort.
     transfer: Query,
+    /// What each transfer moves, if its call has no `value`.
+    amount: Option<i64>,
     balance: Query,
     prepare: MessageFilter,
     commit: MessageFilter,
@@ -33,12 +41,60 @@ impl Scripts for TwoPhaseCommit {
         case("vote-lost", 10.0, "A vote is lost: abort in time", Self::vote_lost),
         case("decision-lost", 10.0, "A commit is lost and learned later", Self::decision_lost),
         case("decision-doubled", 5.0, "A commit arrives twice", Self::decision_doubled),
-        case("in-doubt", 5.0, "An in-doubt participant blocks", Self::in_doubt),
-        case("participant-restart", 10.0, "A participant restarts after its vote", Self::participant_restart),
+        case("in-doubt", 5.0, "An in-doubt participant blocks", Self::in_doubt).building_on(&["decision-lost"]),
+        case("participant-restart", 10.0, "A participant restarts after its vote", Self::participant_restart)
+            .building_on(&["decision-lost"]),
         case("coordinator-early", 5.0, "The coordinator restarts before it decides", Self::coordinator_early),
-        case("coordinator-late", 5.0, "The coordinator restarts between commit messages", Self::coordinator_late),
-        case("overdraft", 5.0, "Concurrent transfers cannot overdraw", Self::overdraft),
+        case("coordinator-late", 5.0, "The coordinator restarts between commit messages", Self::coordinator_late)
+            .building_on(&["decision-lost"]),
+        case("overdraft", 5.0, "Concurrent transfers cannot overdraw", Self::overdraft).building_on(&["abort"]),
     ];
+
+    fn queries(&self) -> Vec<&Query> {
+        vec![&self.transfer, &self.balance]
+    }
+
+    fn validate(&self, _: &Endpoint) -> Result<(), String> {
+        match (self.transfer.call.has("value"), self.amount) {
+            (true, None) | (false, Some(1..=1_000_000_000)) => self.balance.require_value("balance"),
+            (false, None) => {
+                Err("transfer.call has no amount; pass it as value, or set amount = N if it is fixed".to_owned())
+            }
+            (true, Some(_)) => Err("amount is only for a transfer.call without value; remove one of them".to_owned()),
+            (false, Some(_)) => Err("amount must be from 1 to 1000000000: what server 2 pays server 3".to_owned()),
+        }
+    }
+
+    fn handshake(&self, run: &mut Run) -> Outcome {
+        run.start_all()?;
+        let balances = |run: &mut Run| {
+            let mut balance = |node| {
+                let text = self.balance.probe(run, "balance", node, 0)?;
+                let number = text.parse::<f64>();
+                fits(number.is_ok(), "balance", format!("The balance of server {node} is not a number: {text}."))?;
+                Outcome::Ok(number.unwrap_or_default())
+            };
+            Ok([balance(PAYER)?, balance(PAYEE)?])
+        };
+        let (before, needed, amount) = (run.eventually(balances)?, self.amount(MIN_BALANCE), self.amount(1));
+        let problem = format!("Server 2 starts with a balance of {}; the cases need at least {needed}.", before[0]);
+        fits(before[0] >= needed as f64, "start", problem)?;
+        // A transfer that has moved money is not repeated, so that the report shows its response.
+        run.eventually(|run| match self.transfer.probe(run, "transfer", COORDINATOR, amount) {
+            Err(mismatch) if balances(run)? == before => Err(mismatch),
+            outcome => Ok(outcome),
+        })??;
+        run.eventually(|run| {
+            self.prepare.probe(run, "prepare")?;
+            self.commit.probe(run, "commit")?;
+            // One wrong balance is a defect. Two suggest another amount or direction.
+            let after = balances(run)?;
+            let [paid, received] = [before[0] - after[0], after[1] - before[1]];
+            let problem = format!("A transfer of {amount} changed the balances from {before:?} to {after:?}.");
+            let has_amount = [paid, received].iter().any(|moved| (moved - amount as f64).abs() < 0.001);
+            fits(has_amount && paid * received >= 0.0, self.amount.map_or("transfer", |_| "amount"), problem)
+        })
+    }
 }
 
 /// The balances of the payer and the payee.
@@ -52,9 +108,14 @@ impl TwoPhaseCommit {
     }
 
     fn aborts(&self, run: &mut Run) -> Outcome {
-        let before = self.begin(run)?;
+        let before = self.begin_with_funds_for(run, 0)?;
         self.expect_abort(run, (before[0] as i64).saturating_add(1), "server 2 has insufficient funds")?;
-        self.expect_no_trace(run, before)
+        run.settle()?;
+        if self.amount.is_some() {
+            self.expect_moved(run, before, 0, &ATOMIC)
+        } else {
+            self.expect_no_trace(run, before)
+        }
     }
 
     fn participant_down(&self, run: &mut Run) -> Outcome {
@@ -122,8 +183,9 @@ impl TwoPhaseCommit {
     }
 
     fn overdraft(&self, run: &mut Run) -> Outcome {
-        let before = self.begin(run)?;
-        let (amount, commit) = (before[0] as i64 / 2 + 1, self.commit.clone());
+        run.require_links()?;
+        let before = self.begin_with_funds_for(run, 1)?;
+        let (amount, commit) = (self.amount(before[0] as i64 / 2 + 1), self.commit.clone());
         run.set_policy("Hold all commit messages.", move |message| {
             if commit.matches(message) { Action::Hold } else { Action::Deliver }
         })?;
@@ -175,17 +237,37 @@ impl TwoPhaseCommit {
     fn begin(&self, run: &mut Run) -> Outcome<Balances> {
         run.start_all()?;
         let before = run.eventually(|run| self.balances(run, &COMMITS))?;
-        require(
-            before[0] >= 10.0,
-            &COMMITS,
-            format!("Server 2 starts with a balance of {}; the cases need at least 10.", before[0]),
-        )?;
+        // Servers that the grader does not start keep their balances from case to case.
+        if before[0] < self.amount(2) as f64 {
+            return Err(Abort::Skipped("earlier cases have used up the balance of server 2".to_owned()));
+        }
         Ok(before)
+    }
+
+    /// If the amount is fixed, spends the payer's balance until it covers only this many transfers.
+    fn begin_with_funds_for(&self, run: &mut Run, transfers: i64) -> Outcome<Balances> {
+        let balances = self.begin(run)?;
+        let Some(amount) = self.amount else { return Ok(balances) };
+        run.require_restarts()?;
+        let surplus = balances[0] as i64 / amount - transfers;
+        if surplus > MAX_TRANSFERS {
+            return Err(Abort::Skipped(format!("server 2 must start with at most {MAX_TRANSFERS} times the amount")));
+        }
+        (0..surplus).try_for_each(|_| self.transfer_one(run, &COMMITS))?;
+        self.expect_moved(run, balances, surplus * amount, &ATOMIC)?;
+        run.settle()?;
+        run.messages.clear();
+        self.balances(run, &COMMITS)
+    }
+
+    /// What a transfer really moves.
+    fn amount(&self, wanted: i64) -> i64 {
+        self.amount.unwrap_or(wanted)
     }
 
     fn balances(&self, run: &mut Run, rule: &'static Rule) -> Outcome<Balances> {
         let mut balance = |node| {
-            let answer = run.request(node, self.balance.request(0)?)?;
+            let answer = run.request(node, self.balance.request(run, node, 0)?)?;
             let number = self.balance.read(answer.as_ref()).and_then(|text| text.parse().ok());
             let evidence = format!("Cannot read the balance: server {node} {}.", describe(answer.as_ref()));
             number.ok_or(Abort::Violated(rule, evidence))
@@ -194,16 +276,17 @@ impl TwoPhaseCommit {
     }
 
     fn transfer(&self, run: &mut Run, amount: i64) -> Outcome<RequestId> {
+        let amount = self.amount(amount);
         run.step(&format!("Request a transfer of {amount} from the coordinator, server 1."));
         run.mark(COORDINATOR, &format!("request: transfer {amount}"));
-        run.send(COORDINATOR, self.transfer.request(amount)?)
+        run.send(COORDINATOR, self.transfer.request(run, COORDINATOR, amount)?)
     }
 
     fn transfer_one(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
         run.eventually(|run| {
             let request_id = self.transfer(run, 1)?;
             let answer = run.response(request_id)?;
-            let evidence = format!("A transfer of 1 did not commit: server 1 {}.", describe(answer.as_ref()));
+            let evidence = format!("The transfer did not commit: server 1 {}.", describe(answer.as_ref()));
             require(self.transfer.read(answer.as_ref()).is_some(), rule, evidence)
         })
     }
@@ -237,7 +320,12 @@ impl TwoPhaseCommit {
         self.expect(run, before, 1, &ATOMIC)
     }
 
-    fn expect(&self, run: &mut Run, before: Balances, moved: i64, rule: &'static Rule) -> Outcome {
+    /// Expects the balances after one transfer.
+    fn expect(&self, run: &mut Run, before: Balances, wanted: i64, rule: &'static Rule) -> Outcome {
+        self.expect_moved(run, before, self.amount(wanted), rule)
+    }
+
+    fn expect_moved(&self, run: &mut Run, before: Balances, moved: i64, rule: &'static Rule) -> Outcome {
         let [payer, payee] = [before[0] - moved as f64, before[1] + moved as f64];
         run.step("Read the balances.");
         run.eventually(|run| {
@@ -245,7 +333,7 @@ impl TwoPhaseCommit {
             run.mark(PAYER, &format!("balance {two}"));
             run.mark(PAYEE, &format!("balance {three}"));
             let evidence = format!(
-                "One transfer of {moved} committed, so servers 2 and 3 should have balances of {payer} and {payee}, \
+                "A total of {moved} was committed, so servers 2 and 3 should have balances of {payer} and {payee}, \
                  but they have {two} and {three}."
             );
             require((two - payer).abs() + (three - payee).abs() < 0.001, rule, evidence)
@@ -257,12 +345,14 @@ const BOOK: &str = "Bernstein, Hadzilacos and Goodman, Concurrency Control and R
 
 const ATOMIC: Rule = Rule {
     name: "atomic",
+    cause: Cause::safety("The participants end with different outcomes").or_symptom_of(&[UNANIMOUS.cause, ONCE.cause]),
     source: BOOK,
     statement: "All participants reach the same decision, and only a commit changes an account.",
     hints: ["Which message changes a balance?", "Trace one transfer through both participants from start to finish."],
 };
 const UNANIMOUS: Rule = Rule {
     name: "unanimous",
+    cause: Cause::safety("The coordinator commits without all votes"),
     source: BOOK,
     statement: "The coordinator commits only if every participant has voted yes.",
     hints: [
@@ -272,6 +362,7 @@ const UNANIMOUS: Rule = Rule {
 };
 const COMMITS: Rule = Rule {
     name: "commits",
+    cause: Cause::liveness("A transfer fails without any fault").or_symptom_of(&[TERMINATES.cause]),
     source: BOOK,
     statement: "If nothing fails and all vote yes, the transaction commits.",
     hints: [
@@ -281,6 +372,7 @@ const COMMITS: Rule = Rule {
 };
 const TERMINATES: Rule = Rule {
     name: "terminates",
+    cause: Cause::liveness("A transaction never finishes after a lost message"),
     source: BOOK,
     statement: "A missing vote leads to an abort, and once failures are repaired every participant learns the \
                 decision.",
@@ -288,6 +380,7 @@ const TERMINATES: Rule = Rule {
 };
 const BLOCKS: Rule = Rule {
     name: "blocks",
+    cause: Cause::safety("An in-doubt participant decides alone"),
     source: BOOK,
     statement: "A participant that has voted yes waits for the decision, however long that takes.",
     hints: [
@@ -297,12 +390,14 @@ const BLOCKS: Rule = Rule {
 };
 const DURABLE: Rule = Rule {
     name: "durable",
+    cause: Cause::safety("A vote or decision is lost in a restart").or_symptom_of(&[BLOCKS.cause]),
     source: BOOK,
     statement: "A yes vote and a commit decision survive a crash.",
     hints: ["What did the server promise before it crashed?", "Compare what it has sent with what is on its disk."],
 };
 const ONCE: Rule = Rule {
     name: "once",
+    cause: Cause::safety("A repeated decision is applied again"),
     source: BOOK,
     statement: "A decision may arrive several times, but takes effect exactly once.",
     hints: [
@@ -312,6 +407,7 @@ const ONCE: Rule = Rule {
 };
 const ISOLATED: Rule = Rule {
     name: "isolated",
+    cause: Cause::safety("Concurrent transfers overdraw an account"),
     source: BOOK,
     statement: "A yes vote guarantees that the participant can still commit, whatever other transactions do.",
     hints: [

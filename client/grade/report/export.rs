@@ -2,8 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::{Report, counts, printable, remark};
-use crate::results::{CaseResult, Grade, Verdict};
+use super::{Report, counts, headline, points, printable, remark};
+use crate::defects::Defect;
+use crate::results::{CaseResult, Failure, Grade, Verdict};
+use crate::servers::Stop;
 
 impl Report<'_> {
     /// One line with an object for a submission, or with an array of them for a class.
@@ -11,10 +13,13 @@ impl Report<'_> {
         let object = |graded: &Grade| {
             json!({
                 "name": graded.name,
+                "status": graded.status(),
                 "score": graded.score(),
                 "possible": graded.possible(),
                 "seconds": graded.duration.as_secs_f64(),
                 "error": graded.stop.as_ref().map(ToString::to_string),
+                "mismatch": graded.stop.as_ref().and_then(mismatch_json),
+                "defects": graded.defects().iter().map(|defect| self.defect_json(defect)).collect::<Value>(),
                 "cases": graded.cases.iter().map(|case| self.case_json(case)).collect::<Value>(),
             })
         };
@@ -23,44 +28,68 @@ impl Report<'_> {
     }
 
     fn case_json(&self, case: &CaseResult) -> Value {
-        let CaseResult { id, title, points, verdict } = case;
+        let CaseResult { id, title, points, verdict, .. } = case;
         let mut object =
             json!({"id": id, "title": title, "verdict": verdict.label(), "points": points, "score": case.score()});
         match verdict {
-            Verdict::Passed => {}
+            Verdict::Passed(note) => note.iter().for_each(|note| object["note"] = json!(note)),
             Verdict::Skipped(why) => object["reason"] = json!(why),
-            Verdict::Failed(failure) => {
-                object["evidence"] = json!(failure.evidence);
-                object["schedule"] = json!(failure.schedule);
-                object["seed"] = json!(failure.seed);
-                object["hints"] = json!(self.hints(failure));
-                if let Some(rule) = self.rule(failure) {
-                    object["rule"] = json!({"name": rule.name, "source": rule.source, "statement": rule.statement});
-                }
-            }
+            Verdict::Failed(failures) => object = self.with_failure(object, &failures[0]),
+        }
+        object
+    }
+
+    fn defect_json(&self, defect: &Defect<'_>) -> Value {
+        let object = json!({
+            "title": defect.title,
+            "safety": defect.is_safety(),
+            "cost": defect.cost,
+            "cases": defect.cases(),
+            "disagreement": defect.disagreement().map(|failure| self.with_failure(json!({}), failure)),
+        });
+        self.with_failure(object, defect.example())
+    }
+
+    fn with_failure(&self, mut object: Value, failure: &Failure) -> Value {
+        object["evidence"] = json!(failure.evidence);
+        object["schedule"] = json!(failure.schedule);
+        object["seed"] = json!(failure.seed);
+        object["hints"] = json!(self.hints(failure));
+        if let Some(rule) = self.rule(failure) {
+            object["rule"] = json!({"name": rule.name, "source": rule.source, "statement": rule.statement});
         }
         object
     }
 
     /// The `results.json` of an autograder. Gradescope has no status for skipped tests, so they fail with their reason.
+    /// It also requires a score, even of a submission that could not be graded.
     pub(super) fn gradescope(&self) -> String {
-        let test = |case: &CaseResult| {
+        let test = |graded: &Grade, case: &CaseResult| {
             let (status, output) = match &case.verdict {
-                Verdict::Passed => ("passed", String::new()),
+                Verdict::Passed(note) => ("passed", note.clone().unwrap_or_default()),
                 Verdict::Skipped(why) => ("failed", format!("Skipped: {why}.")),
-                Verdict::Failed(failure) => ("failed", self.failure_text(failure)),
+                Verdict::Failed(failures) => ("failed", self.failure_text(&failures[0])),
             };
             let name = format!("{}: {}", case.id, case.title);
-            json!({"name": name, "score": case.score(), "max_score": case.points, "status": status, "output": output})
+            let mut test = json!({"name": name, "status": status, "output": output});
+            if graded.deductions.is_none() || points(graded, case).is_some() {
+                (test["score"], test["max_score"]) = (json!(case.score()), json!(case.points));
+            }
+            test
         };
         let results = self.class.first().map(|graded| {
+            let explained = |defect: &Defect<'_>| format!("\n\n{}\n{}", headline(defect), self.defect_text(defect));
+            let output = match &graded.stop {
+                Some(stop) => format!("This submission could not be graded, so its score is not a grade.\n\n{stop}"),
+                None => counts(graded) + &graded.defects().iter().map(explained).collect::<String>(),
+            };
             json!({
-                "score": graded.score(),
+                "score": graded.score().unwrap_or(0.0),
                 "execution_time": graded.duration.as_secs(),
-                "output": graded.stop.as_ref().map_or_else(|| counts(graded), ToString::to_string),
+                "output": output,
                 "output_format": "text",
                 "test_output_format": "text",
-                "tests": graded.cases.iter().map(test).collect::<Value>(),
+                "tests": graded.cases.iter().map(|case| test(graded, case)).collect::<Value>(),
             })
         });
         format!("{:#}\n", results.unwrap_or_default())
@@ -89,9 +118,10 @@ impl Report<'_> {
 
     fn junit_verdict(&self, verdict: &Verdict) -> String {
         match verdict {
-            Verdict::Passed => String::new(),
+            Verdict::Passed(_) => String::new(),
             Verdict::Skipped(why) => format!("<skipped message=\"{}\"/>", escaped(why)),
-            Verdict::Failed(failure) => {
+            Verdict::Failed(failures) => {
+                let failure = &failures[0];
                 let (message, text) = (escaped(&failure.evidence), escaped(&self.failure_text(failure)));
                 format!("<failure message=\"{message}\">{text}</failure>")
             }
@@ -108,17 +138,25 @@ impl Report<'_> {
         }
         // Writing rows of equal length to memory cannot fail.
         let mut table = csv::Writer::from_writer(Vec::new());
-        _ = table.write_record(["submission", "score", "possible"].iter().chain(&ids).chain(&["remark"]));
+        _ = table.write_record(["submission", "score", "possible"].iter().chain(&ids).chain(&["remark", "status"]));
         for graded in self.class {
             let score = |id: &&str| {
                 let case = graded.cases_with("passed").chain(graded.cases_with("failed")).find(|case| case.id == *id);
                 case.map(|case| case.score().to_string()).unwrap_or_default()
             };
-            let first = [cell(&graded.name), graded.score().to_string(), graded.possible().to_string()];
-            _ = table.write_record(first.into_iter().chain(ids.iter().map(score)).chain([cell(&remark(graded))]));
+            let total = graded.score().map(|score| score.to_string()).unwrap_or_default();
+            let last = [cell(&remark(graded)), graded.status().to_owned()];
+            let first = [cell(&graded.name), total, graded.possible().to_string()];
+            _ = table.write_record(first.into_iter().chain(ids.iter().map(score)).chain(last));
         }
         String::from_utf8_lossy(&table.into_inner().unwrap_or_default()).into_owned()
     }
+}
+
+fn mismatch_json(stop: &Stop) -> Option<Value> {
+    let Stop::Mismatch(mismatch) = stop else { return None };
+    let line = mismatch.line.as_ref().map(|(number, _)| number);
+    Some(json!({"key": mismatch.key, "line": line, "exchange": mismatch.exchange}))
 }
 
 /// A text that a spreadsheet does not run as a formula.

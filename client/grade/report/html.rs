@@ -3,7 +3,7 @@
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use synod_lab::diagram::svg;
 
-use super::{Report, counts, printable, remark};
+use super::{DISAGREEMENT, Report, counts, headline, listed_cases, points, printable, remark, total};
 use crate::results::{CaseResult, Failure, Grade, Verdict};
 
 impl Report<'_> {
@@ -38,7 +38,7 @@ impl Report<'_> {
                 @for (at, graded) in self.class.iter().enumerate() {
                     tr {
                         td { a href={ "#s" (at) } { (printable(&graded.name)) } }
-                        td { (graded.score()) }
+                        td { @if let Some(score) = graded.score() { (score) } @else { "–" } }
                         td { (strip(at, graded)) }
                         td { (printable(&remark(graded))) }
                     }
@@ -48,23 +48,34 @@ impl Report<'_> {
     }
 
     fn section(&self, at: usize, graded: &Grade) -> Markup {
-        let first_failed = graded.cases_with("failed").next().filter(|_| !self.is_class);
+        let (defects, cases) = (graded.defects(), listed_cases(graded));
         html! {
             section id={ "s" (at) } {
-                h1 { (printable(&graded.name)) " " span { (graded.score()) " of " (graded.possible()) " points" } }
-                (strip(at, graded))
-                p { (counts(graded)) }
-                @if let Some(stop) = &graded.stop { pre { "Stopped: " (printable(&stop.to_string())) } }
-                @for case in &graded.cases {
+                h1 { (printable(&graded.name)) " " span { (total(graded)) } }
+                @if !cases.is_empty() { (strip(at, graded)) p { (counts(graded)) } }
+                @if let Some(stop) = &graded.stop { pre { (printable(&stop.to_string())) } }
+                @for (number, defect) in (1..).zip(&defects) {
+                    article class="failed" {
+                        details open[number == 1 && !self.is_class] {
+                            summary { b { "defect " (number) } " " span { (headline(defect)) } }
+                            dl { dt { "Cases" } dd { (defect.cases().join(", ")) } }
+                            (self.failure_html(defect.example()))
+                            @if let Some(failure) = defect.disagreement() {
+                                h3 { (DISAGREEMENT) }
+                                (Self { hints: 0, ..*self }.failure_html(failure))
+                            }
+                        }
+                    }
+                }
+                @if !defects.is_empty() { h2 { "Cases" } }
+                @for case in cases {
+                    @let heading = heading(graded, case);
                     article id={ "s" (at) "-" (case.id) } class=(case.verdict.label()) {
                         @match &case.verdict {
-                            Verdict::Passed => { header { (heading(case)) } }
-                            Verdict::Skipped(why) => { header { (heading(case)) } p { "Skipped: " (printable(why)) "." } }
-                            Verdict::Failed(failure) => {
-                                details open[first_failed == Some(case)] {
-                                    summary { (heading(case)) }
-                                    (self.failure_html(failure))
-                                }
+                            Verdict::Passed(note) => { header { (heading) } @if let Some(note) = note { p { (note) } } }
+                            Verdict::Skipped(why) => { header { (heading) } p { "Skipped: " (printable(why)) "." } }
+                            Verdict::Failed(failures) => {
+                                details { summary { (heading) } (self.failure_html(&failures[0])) }
                             }
                         }
                     }
@@ -88,11 +99,11 @@ impl Report<'_> {
 }
 
 /// The verdict, title and score of a case.
-fn heading(case: &CaseResult) -> Markup {
+fn heading(graded: &Grade, case: &CaseResult) -> Markup {
     html! {
         b { (case.verdict.label()) } " "
         span { (case.title) " " code { (case.id) } } " "
-        i { (case.score()) " / " (case.points) }
+        @if let Some((score, points)) = points(graded, case) { i { (score) " / " (points) } }
     }
 }
 
@@ -100,7 +111,7 @@ fn heading(case: &CaseResult) -> Markup {
 fn strip(at: usize, graded: &Grade) -> Markup {
     html! {
         div class="strip" {
-            @for case in &graded.cases {
+            @for case in listed_cases(graded) {
                 @let label = case.verdict.label();
                 a href={ "#s" (at) "-" (case.id) } class=(label) style={ "flex:" (case.points) }
                     title={ (case.id) ": " (label) } {}

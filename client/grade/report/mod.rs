@@ -10,7 +10,11 @@ use std::path::{Path, PathBuf};
 use std::{fs, slice};
 
 use crate::args::GradeArgs;
-use crate::results::{Failure, Grade, Rule};
+use crate::defects::Defect;
+use crate::results::{CaseResult, Failure, Grade, Rule, Verdict};
+
+const UNGRADED: &str = "could not be graded";
+const DISAGREEMENT: &str = "With this defect, two values can be chosen:";
 
 /// Results, and how to show them.
 #[derive(Clone, Copy)]
@@ -94,18 +98,42 @@ fn counts(graded: &Grade) -> String {
     ["passed", "failed", "skipped"].map(|word| format!("{} {word}", graded.cases_with(word).count())).join(", ")
 }
 
+/// `60 of 100 points`.
+fn total(graded: &Grade) -> String {
+    graded.score().map_or_else(|| UNGRADED.to_owned(), |score| format!("{score} of {} points", graded.possible()))
+}
+
+/// `Constant ballot (safety; costs 40 points)`.
+fn headline(defect: &Defect<'_>) -> String {
+    let (kind, plural) = (if defect.is_safety() { "safety; " } else { "" }, if defect.cost == 1.0 { "" } else { "s" });
+    format!("{} ({kind}costs {} point{plural})", defect.title, defect.cost)
+}
+
+/// The points of a case, where they count towards the score.
+fn points(graded: &Grade, case: &CaseResult) -> Option<(f64, f64)> {
+    let counts = graded.deductions.is_none() || matches!(case.verdict, Verdict::Skipped(_));
+    (counts && graded.stop.is_none()).then(|| (case.score(), case.points))
+}
+
+/// The cases to list: none if grading has stopped without a verdict.
+fn listed_cases(graded: &Grade) -> &[CaseResult] {
+    let is_void = graded.stop.is_some() && graded.cases_with("skipped").count() == graded.cases.len();
+    if is_void { &[] } else { &graded.cases }
+}
+
 /// Why a submission has lost points, in one line.
 fn remark(graded: &Grade) -> String {
     const NAMED: usize = 3;
     if let Some(stop) = &graded.stop {
-        return format!("stopped: {}", stop.to_string().lines().next().unwrap_or_default());
+        return format!("{UNGRADED}: {}", stop.to_string().lines().next().unwrap_or_default());
     }
-    let list = |word| match &graded.cases_with(word).map(|case| &*case.id).collect::<Vec<_>>()[..] {
+    let skipped: Vec<_> = graded.cases_with("skipped").filter(|case| case.is_required).map(|case| &*case.id).collect();
+    let skipped = match &skipped[..] {
         [] => None,
-        ids if ids.len() <= NAMED => Some(format!("{word}: {}", ids.join(", "))),
-        ids => Some(format!("{word}: {} and {} more", ids[..NAMED].join(", "), ids.len() - NAMED)),
+        ids if ids.len() <= NAMED => Some(format!("skipped: {}", ids.join(", "))),
+        ids => Some(format!("skipped: {} and {} more", ids[..NAMED].join(", "), ids.len() - NAMED)),
     };
-    ["failed", "skipped"].into_iter().filter_map(list).collect::<Vec<_>>().join("; ")
+    graded.defects().iter().map(|defect| defect.title).chain(skipped.as_deref()).collect::<Vec<_>>().join("; ")
 }
 
 /// Replaces the characters that steer a terminal or are illegal in XML.

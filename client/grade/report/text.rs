@@ -4,10 +4,11 @@ use anstyle::{AnsiColor, Style};
 use synod_lab::diagram::terminal::{self, WIDTH};
 use synod_lab::explain::wrap;
 
-use super::{Report, counts, printable, remark};
+use super::{DISAGREEMENT, Report, UNGRADED, counts, headline, listed_cases, points, printable, remark, total};
+use crate::defects::Defect;
 use crate::results::{Failure, Grade, Verdict};
 
-/// How many failures get their schedule and diagram. Early in a lab all cases fail, mostly for one reason.
+/// How many defects get their schedule and diagram.
 const IN_FULL: usize = 3;
 /// The column at which the text beside a heading begins.
 const INDENT: usize = 9;
@@ -24,20 +25,29 @@ impl Report<'_> {
     fn submission_lines(&self, graded: &Grade, colours: bool) -> Vec<String> {
         let paint = |style: Style, text: String| if colours { format!("{style}{text}{style:#}") } else { text };
         let mut lines = Vec::new();
-        let failures: Vec<_> = graded.cases.iter().filter_map(|case| Some((case, case.failure()?))).collect();
-        for (case, failure) in failures.iter().take(IN_FULL) {
-            lines.push(paint(AnsiColor::Red.on_default().bold(), format!("{}: {}", case.id, case.title)));
-            lines.extend([self.failure_text(failure), String::new()]);
+        let (defects, cases) = (graded.defects(), listed_cases(graded));
+        let heading = |number: usize, defect| format!("Defect {number}: {}", headline(defect));
+        for (number, defect) in (1..).zip(&defects).take(IN_FULL) {
+            lines.push(paint(AnsiColor::Red.on_default().bold(), heading(number, defect)));
+            lines.extend([self.defect_text(defect), String::new()]);
         }
-        let width = graded.cases.iter().map(|case| case.id.len()).max().unwrap_or(0);
-        for (at, case) in graded.cases.iter().enumerate() {
+        for (number, defect) in (1..).zip(&defects).skip(IN_FULL) {
+            lines.push(paint(AnsiColor::Red.on_default().bold(), heading(number, defect)));
+            lines.extend([format!("  For details, use --case {} or --html FILE", defect.cases()[0]), String::new()]);
+        }
+        let width = cases.iter().map(|case| case.id.len()).max().unwrap_or(0);
+        for (at, case) in cases.iter().enumerate() {
             let colour = match case.verdict {
-                Verdict::Passed => AnsiColor::Green,
+                Verdict::Passed(_) => AnsiColor::Green,
                 Verdict::Skipped(_) => AnsiColor::Yellow,
                 Verdict::Failed(_) => AnsiColor::Red,
             };
             let word = paint(colour.on_default(), format!("{:7}", case.verdict.label()));
-            lines.push(format!("{word} {:>3}/{:<3} {:width$}  {}", case.score(), case.points, case.id, case.title));
+            let points = points(graded, case).map(|(score, points)| format!("{score:>3}/{points}")).unwrap_or_default();
+            lines.push(format!("{word} {points:7} {:width$}  {}", case.id, case.title));
+            if let Verdict::Passed(Some(note)) = &case.verdict {
+                lines.extend(paragraph("", note));
+            }
             // Neighbours with the same reason share it.
             if let Verdict::Skipped(why) = &case.verdict
                 && graded.cases.get(at + 1).is_none_or(|next| next.verdict != case.verdict)
@@ -45,18 +55,22 @@ impl Report<'_> {
                 lines.extend(paragraph("", &format!("Skipped: {why}.")));
             }
         }
-        lines.push(String::new());
-        lines.extend(graded.stop.iter().map(|stop| format!("Stopped: {}", printable(&stop.to_string()))));
-        let total = format!("{}: {} of {} points", printable(&graded.name), graded.score(), graded.possible());
-        let seconds = graded.duration.as_secs_f64();
-        lines.push(format!("{} ({}; {seconds:.1} s)", paint(Style::new().bold(), total), counts(graded)));
-        if let Some((next, _)) = failures.get(IN_FULL) {
-            lines.push(format!(
-                "The first {IN_FULL} failures are explained above. For more, use --case {} or --html FILE",
-                next.id
-            ));
-        }
+        lines.extend(cases.first().map(|_| String::new()));
+        lines.extend(graded.stop.iter().flat_map(|stop| [printable(&stop.to_string()), String::new()]));
+        let total = paint(Style::new().bold(), format!("{}: {}", printable(&graded.name), total(graded)));
+        let counts = if cases.is_empty() { "no score".to_owned() } else { counts(graded) };
+        lines.push(format!("{total} ({counts}; {:.1} s)", graded.duration.as_secs_f64()));
         lines
+    }
+
+    /// A defect in full, without colours.
+    pub(super) fn defect_text(&self, defect: &Defect<'_>) -> String {
+        let mut lines = paragraph("Cases", &defect.cases().join(", "));
+        lines.push(self.failure_text(defect.example()));
+        if let Some(failure) = defect.disagreement() {
+            lines.extend([format!("\n  {DISAGREEMENT}"), Self { hints: 0, ..*self }.failure_text(failure)]);
+        }
+        lines.join("\n")
     }
 
     /// A failure in full, without colours.
@@ -74,17 +88,25 @@ impl Report<'_> {
     fn class_lines(&self) -> Vec<String> {
         let width = self.class.iter().map(|graded| graded.name.chars().count()).max().unwrap_or(0);
         let line = |graded: &Grade| {
-            let (score, possible, seconds) = (graded.score(), graded.possible(), graded.duration.as_secs());
+            let score = graded.score().map_or_else(|| "-".to_owned(), |score| score.to_string());
+            let (possible, seconds) = (graded.possible(), graded.duration.as_secs());
             printable(&format!("{:width$}  {score:>4}/{possible:<4} {seconds:>3} s  {}", graded.name, remark(graded)))
         };
         self.class.iter().map(line).chain([String::new(), self.summary()]).collect()
     }
 
-    /// A class in one sentence.
+    /// A class in one line.
     pub(super) fn summary(&self) -> String {
-        let mean = self.class.iter().map(Grade::score).sum::<f64>() / self.class.len() as f64;
+        let scores: Vec<f64> = self.class.iter().filter_map(Grade::score).collect();
         let full = self.class.iter().filter(|graded| remark(graded).is_empty()).count();
-        format!("{} graded, {full} passed every case; the mean score is {mean:.1} points.", self.class.len())
+        let (graded, ungraded) = (scores.len(), self.class.len() - scores.len());
+        let mean = scores.iter().sum::<f64>() / graded as f64;
+        let sentences = [
+            (graded > 0)
+                .then(|| format!("{graded} graded, {full} passed every case; the mean score is {mean:.1} points.")),
+            (ungraded > 0).then(|| format!("{ungraded} {UNGRADED}.")),
+        ];
+        sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
     }
 }
 

@@ -8,12 +8,14 @@
 //!
 //! The limits guard against mistakes, not attacks: a server runs with the privileges of the user running the grader.
 
+mod adapter;
 mod namespaces;
 mod placeholders;
 mod ports;
 mod process;
 mod procfs;
 mod settings;
+mod stop;
 mod submission;
 pub(crate) mod supervisor;
 
@@ -21,12 +23,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use std::{fs, io, thread};
+use std::{fs, thread};
 
 use namespaces::{Bridge, Network};
 use ports::Reservation;
 use process::Process;
 pub(crate) use settings::Settings;
+pub(crate) use stop::{Mismatch, Stop};
 pub(crate) use submission::Submission;
 use supervisor::{Job, Notification};
 use tempfile::TempDir;
@@ -35,28 +38,6 @@ use tempfile::TempDir;
 pub(crate) const POLL: Duration = Duration::from_millis(5);
 /// The empty directory that `{data}` names, inside a server's working directory.
 const DATA: &str = "synod-data";
-
-/// Why grading cannot go on.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Stop {
-    #[error("interrupted")]
-    Interrupted,
-    #[error("the submission exceeded its time limit (total_seconds in [servers])")]
-    TimeLimit,
-    /// The group's fault: a server does not start, ends by itself, or exceeds a limit.
-    #[error("{0}")]
-    Server(String),
-    /// The fault of the lab file or of this machine.
-    #[error("{0}")]
-    Setup(String),
-}
-
-impl Stop {
-    /// For `map_err`: this machine failed to do `what`.
-    pub(crate) fn cannot(what: &str) -> impl Fn(io::Error) -> Self {
-        move |error| Self::Setup(format!("cannot {what}: {error}"))
-    }
-}
 
 /// Measures how long servers keep the grader waiting, without the delay that a loaded machine adds.
 pub(crate) struct Stopwatch {
@@ -207,12 +188,12 @@ impl Servers {
         };
         let bridges = bridges.map_err(Stop::cannot("connect a network namespace"))?;
         let job = Job {
-            command: self.expand_command(node, command)?,
+            command: self.expand_command(node, command, &[])?,
             listen: Some(self.listen(node)),
             limits: self.submission.settings().limits(),
             network,
         };
-        let process = Process::spawn(&job, &self.dir(node))?;
+        let process = Process::spawn(&job, &self.dir(node), self.submission.environment())?;
         let member = &mut self.members[node - 1];
         (member.process, member.listens, member.bridges) = (Some(process), false, bridges);
         Ok(())
@@ -220,7 +201,7 @@ impl Servers {
 
     /// The address that a server itself listens at.
     fn listen(&self, node: usize) -> SocketAddr {
-        self.submission.settings().addresses.get(node - 1).map_or_else(|| self.address(node), |fixed| fixed.0)
+        self.submission.settings().address(node).unwrap_or_else(|| self.address(node))
     }
 
     /// Where the calls of one server to another go.
@@ -254,6 +235,10 @@ impl Servers {
         Ok(())
     }
 
+    pub(crate) fn listens(&self, node: usize) -> bool {
+        self.is_running(node) && self.members[node - 1].listens
+    }
+
     pub(crate) fn is_running(&self, node: usize) -> bool {
         let member = &self.members[node - 1];
         member.command.is_none() || member.process.is_some()
@@ -266,12 +251,31 @@ impl Servers {
             let notification =
                 self.members[node - 1].process.as_ref().and_then(|process| process.next_notification(Duration::ZERO));
             match notification {
-                Some(Notification::Listens) => self.members[node - 1].listens = true,
+                Some(Notification::Listens) => {
+                    self.members[node - 1].listens = true;
+                    self.set_up(node)?;
+                }
                 Some(Notification::Ended { how, .. }) => return Err(self.fail(node, &how)),
                 None => {}
             }
         }
         Ok(())
+    }
+
+    /// Makes the call `setup`. The handshake reports a server that does not understand the transport.
+    fn set_up(&self, node: usize) -> Result<(), Stop> {
+        let Settings { setup: Some(call), endpoint: Some(endpoint), start_seconds, .. } = self.submission.settings()
+        else {
+            return Ok(());
+        };
+        let mut request = endpoint.request(call, &self.names(node)).map_err(Stop::Setup)?;
+        request.may_be_one_way = true;
+        match request.send(self.address(node), Duration::from_secs(*start_seconds)) {
+            Ok(response) if response.reply().is_some_and(|reply| reply.is_err()) => {
+                Err(Mismatch::new("setup", format!("Server {node} responded to {request} with {response}.")).into())
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Whether a thread of a server runs, or waits for the processor or the disk. Always false without `/proc`.

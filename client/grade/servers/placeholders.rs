@@ -4,6 +4,8 @@ use std::env;
 use std::net::SocketAddr;
 
 use super::{DATA, Servers, Stop};
+use crate::wire::pattern::Bindings;
+use crate::wire::server_names;
 
 const KNOWN: &str = "{id} {index} {count} {dir} {data} {synod} {listen} {listen.N} {port} {port.N} {peers} {others} \
                      {peerports} {peer.TO} {peer.FROM.TO} {peerport.TO} {peerport.FROM.TO}";
@@ -15,11 +17,23 @@ impl Servers {
     }
 
     /// The same for a command of the shell, in which a path with spaces needs quotes.
-    pub(super) fn expand_command(&self, node: usize, command: &str) -> Result<String, Stop> {
+    /// `own` may define placeholders, or override them.
+    pub(crate) fn expand_command(&self, node: usize, command: &str, own: &[(String, String)]) -> Result<String, Stop> {
+        let own = |name: &str| own.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
         let is_plain = |value: &str| value.chars().all(|c| c.is_alphanumeric() || "/.,:-_[]".contains(c));
         let quoted =
             |value: String| if is_plain(&value) { value } else { format!("'{}'", value.replace('\'', r"'\''")) };
-        expand(command, |name| self.placeholder(node, name).map(quoted))
+        expand(command, |name| own(name).or_else(|| self.placeholder(node, name)).map(quoted))
+    }
+
+    /// The names of a pattern for a call to this server.
+    pub(crate) fn names(&self, node: usize) -> Bindings {
+        server_names(node, &self.nodes().into_iter().map(|to| self.peer(node, to)).collect::<Vec<_>>())
+    }
+
+    /// The address at which one server reaches another.
+    fn peer(&self, from: usize, to: usize) -> SocketAddr {
+        if self.submission.has_namespaces() { self.listen(to) } else { self.link(from, to) }
     }
 
     fn placeholder(&self, node: usize, name: &str) -> Option<String> {
@@ -28,7 +42,6 @@ impl Servers {
         let nodes = self.nodes();
         let numbers: Vec<usize> =
             parts.map(|part| part.parse().ok().filter(|number| nodes.contains(number))).collect::<Option<_>>()?;
-        let peer = |from, to| if self.submission.has_namespaces() { self.listen(to) } else { self.link(from, to) };
         let show = |at: SocketAddr| if word.contains("port") { at.port().to_string() } else { at.to_string() };
         Some(match (word, &numbers[..]) {
             ("id", []) => node.to_string(),
@@ -39,11 +52,11 @@ impl Servers {
             ("synod", []) => env::current_exe().ok()?.display().to_string(),
             ("listen" | "port", []) => show(self.listen(node)),
             ("listen" | "port", [of]) => show(self.listen(*of)),
-            ("peer" | "peerport", [to]) => show(peer(node, *to)),
-            ("peer" | "peerport", [from, to]) => show(peer(*from, *to)),
+            ("peer" | "peerport", [to]) => show(self.peer(node, *to)),
+            ("peer" | "peerport", [from, to]) => show(self.peer(*from, *to)),
             ("peers" | "peerports" | "others", []) => {
                 let listed = nodes.iter().filter(|to| word != "others" || **to != node);
-                listed.map(|to| show(peer(node, *to))).collect::<Vec<_>>().join(",")
+                listed.map(|to| show(self.peer(node, *to))).collect::<Vec<_>>().join(",")
             }
             _ => return None,
         })

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use super::adapter::Environment;
 use super::supervisor::{Job, Notification};
 use super::{Stop, namespaces, procfs};
 
@@ -27,14 +28,14 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn spawn(job: &Job, dir: &Path) -> Result<Self, Stop> {
-        Self::try_spawn(job, dir).map_err(Stop::cannot("start a process"))
+    pub(super) fn spawn(job: &Job, dir: &Path, environment: &Environment) -> Result<Self, Stop> {
+        Self::try_spawn(job, dir, environment).map_err(Stop::cannot("start a process"))
     }
 
-    fn try_spawn(job: &Job, dir: &Path) -> io::Result<Self> {
+    fn try_spawn(job: &Job, dir: &Path, environment: &Environment) -> io::Result<Self> {
         let program = env::current_exe()?;
         let mut command = if job.network.is_some() { namespaces::command(&program) } else { Command::new(program) };
-        command.args(["grade", "supervise", &serde_json::to_string(job)?]).current_dir(dir);
+        command.args(["grade", "supervise", &serde_json::to_string(job)?]).current_dir(dir).envs(environment.clone());
         // These variables hold the options and passwords of the user who grades.
         for (name, _) in env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"SYNOD_")) {
             command.env_remove(name);

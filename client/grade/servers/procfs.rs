@@ -1,6 +1,8 @@
 //! Process trees, read from Linux's procfs. Without `/proc`, a process appears to have no threads or children.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::path::PathBuf;
 
 fn threads(process: u32) -> impl Iterator<Item = PathBuf> {
@@ -36,4 +38,24 @@ pub(super) fn resident(process: u32) -> u64 {
     let statm = read(format!("/proc/{process}/statm").into());
     let pages: u64 = statm.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
     pages * rustix::param::page_size() as u64
+}
+
+/// Whether a socket in the network namespace of the process listens on this address.
+pub(super) fn listens(process: u32, address: SocketAddrV4) -> bool {
+    const LISTEN: &str = "0A";
+    let endings = [0, u32::from_ne_bytes(address.ip().octets())].map(|ip| format!("{ip:08X}:{:04X}", address.port()));
+    let is_in = |table| {
+        let lines = BufReader::new(File::open(format!("/proc/{process}/net/{table}")).ok()?).lines().skip(1);
+        let rows = lines.map_while(Result::ok).map(|line| line.split_whitespace().take(4).map(String::from).collect());
+        // Listening sockets come first, and thousands of connections may follow.
+        let mut listening = rows.take_while(|row: &Vec<String>| row.get(3).is_some_and(|state| state == LISTEN));
+        Some(listening.any(|row| endings.iter().any(|ending| row[1].ends_with(ending))))
+    };
+    ["tcp", "tcp6"].into_iter().any(|table| is_in(table) == Some(true))
+}
+
+/// Whether [`listens`] works here. Some sandboxes have a procfs without sockets or children.
+pub(super) fn lists_sockets() -> bool {
+    let (own, Ok(trial)) = (std::process::id(), TcpListener::bind((Ipv4Addr::LOCALHOST, 0))) else { return false };
+    !descendants(own).is_empty() && matches!(trial.local_addr(), Ok(SocketAddr::V4(address)) if listens(own, address))
 }

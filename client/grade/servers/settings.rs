@@ -5,6 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use serde::Deserialize;
 
 use super::supervisor::Limits;
+use crate::wire::message::Endpoint;
+use crate::wire::pattern::Signature;
+use crate::wire::transport::Transport;
 
 /// The most servers of a cluster; the number of proxies grows with its square.
 const MAX_COUNT: usize = 9;
@@ -29,6 +32,16 @@ pub(crate) struct Settings {
     pub(super) start_seconds: u64,
     /// How long the build and all cases may take together.
     pub(super) total_seconds: u64,
+    /// The factor by which the adapter shortens Python's `time.sleep`.
+    pub(super) sleep_scale: Option<f64>,
+    /// A call that each server needs after it starts.
+    pub(super) setup: Option<Signature>,
+    /// From the top level of the lab file. Unknown to `synod grade init`.
+    #[serde(skip)]
+    pub(crate) endpoint: Option<Endpoint>,
+    /// Whether a client's call gives the server the addresses of the others.
+    #[serde(skip)]
+    pub(crate) client_passes_peers: bool,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -66,6 +79,10 @@ impl Default for Settings {
             processes: 64,
             start_seconds: 10,
             total_seconds: 900,
+            sleep_scale: None,
+            setup: None,
+            endpoint: None,
+            client_passes_peers: false,
         }
     }
 }
@@ -74,6 +91,20 @@ impl Settings {
     /// The usual number of servers.
     pub(crate) fn count(&self) -> usize {
         self.count.or_else(|| self.listed()).unwrap_or(3)
+    }
+
+    pub(crate) fn transport(&self) -> Option<Transport> {
+        self.endpoint.as_ref().map(|endpoint| endpoint.transport)
+    }
+
+    /// Whether the servers get the addresses of their peers in a call.
+    pub(super) fn is_given_peers(&self) -> bool {
+        self.client_passes_peers || self.setup.as_ref().is_some_and(Signature::passes_peers)
+    }
+
+    /// The fixed address of a server.
+    pub(crate) fn address(&self, node: usize) -> Option<SocketAddr> {
+        self.addresses.get(node - 1).map(|fixed| fixed.0)
     }
 
     /// The number of servers, if the file lists them one by one.
@@ -99,7 +130,7 @@ impl Settings {
     }
 
     /// Whether every start command contains one of these texts.
-    pub(super) fn mentions(&self, texts: &[&str]) -> bool {
+    pub(crate) fn mentions(&self, texts: &[&str]) -> bool {
         let mentions = |command: String| texts.iter().any(|text| command.contains(text));
         (1..=self.count()).all(|node| self.command(node).is_some_and(mentions))
     }
@@ -124,6 +155,13 @@ impl Settings {
         }
         if self.addresses.is_empty() && !self.mentions(&["{port", "{listen"]) {
             return Err("expected a start command that contains {port} or {listen}, or a list of addresses".to_owned());
+        }
+        if self.sleep_scale.is_some_and(|scale| !(scale > 0.0 && scale <= 1.0)) {
+            return Err("sleep_scale must be above 0 and at most 1, such as 0.01".to_owned());
+        }
+        let needs_adapter = self.sleep_scale.is_some() || self.transport() == Some(Transport::Multiprocessing);
+        if self.start.is_none() && (needs_adapter || self.setup.is_some()) {
+            return Err("sleep_scale, setup and the transport \"multiprocessing\" need a start command".to_owned());
         }
         if self.proxies.is_empty() {
             return Ok(());

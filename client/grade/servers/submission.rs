@@ -11,6 +11,7 @@ use std::{env, io, thread};
 
 use tempfile::TempDir;
 
+use super::adapter::{self, Environment};
 use super::process::Process;
 use super::supervisor::{Job, Limits, MB, Notification};
 use super::{POLL, Settings, Stop, namespaces};
@@ -28,6 +29,7 @@ struct Prepared {
     settings: Settings,
     source: PathBuf,
     root: TempDir,
+    environment: Environment,
     /// For servers that start at fixed addresses: whether namespaces work here, or why not.
     namespaces: Option<Result<(), String>>,
     _port_lock: Option<File>,
@@ -55,8 +57,19 @@ impl Submission {
                 )));
             }
         }
+        let environment =
+            adapter::install(settings, &root.path().join("adapter")).map_err(Stop::cannot("install the adapter"))?;
         let (settings, began) = (settings.clone(), Instant::now());
-        let this = Self(Arc::new(Prepared { settings, source, root, namespaces, _port_lock, interrupted, began }));
+        let this = Self(Arc::new(Prepared {
+            settings,
+            source,
+            root,
+            environment,
+            namespaces,
+            _port_lock,
+            interrupted,
+            began,
+        }));
         if this.settings().start.is_some() {
             this.build()?;
         }
@@ -75,13 +88,28 @@ impl Submission {
         self.copy(self.source(), &self.built(), links, &mut limits.disk_mb.saturating_mul(MB))
             .map_err(Stop::cannot("copy the lab file's directory"))?;
         let Some(command) = self.settings().build.clone() else { return Ok(()) };
-        let process = Process::spawn(&Job { command, listen: None, limits, network: None }, &self.built())?;
+        let process =
+            Process::spawn(&Job { command, listen: None, limits, network: None }, &self.built(), &Vec::new())?;
+        self.await_success("The build", process).map_err(|stop| stop.blaming("build"))
+    }
+
+    /// Runs a client's command to its end, in a copy of the submission.
+    pub(crate) fn run_client(&self, command: String) -> Result<(), Stop> {
+        let root = self.new_dir()?;
+        let (dir, limits) = (root.path().join("client"), self.settings().limits());
+        self.copy_to(&dir)?;
+        let job = Job { command, listen: None, limits, network: None };
+        let environment = [&self.environment()[..], &[("no_proxy", "*".to_owned())]].concat();
+        self.await_success("The client", Process::spawn(&job, &dir, &environment)?)
+    }
+
+    fn await_success(&self, name: &str, process: Process) -> Result<(), Stop> {
         loop {
             self.check()?;
             match process.next_notification(10 * POLL) {
                 Some(Notification::Ended { is_success: true, .. }) => return Ok(()),
                 Some(Notification::Ended { how, .. }) => {
-                    return Err(Stop::Server(format!("The build {how}.{}", process.last_output())));
+                    return Err(Stop::Server(format!("{name} {how}.{}", process.last_output())));
                 }
                 _ => {}
             }
@@ -99,6 +127,15 @@ impl Submission {
         }
     }
 
+    /// The fraction of the time limit that has passed.
+    pub(crate) fn time_used(&self) -> f64 {
+        self.0.began.elapsed().as_secs_f64() / self.settings().total_seconds as f64
+    }
+
+    pub(crate) fn environment(&self) -> &Environment {
+        &self.0.environment
+    }
+
     pub(crate) fn settings(&self) -> &Settings {
         &self.0.settings
     }
@@ -106,7 +143,8 @@ impl Submission {
     /// Why the grader cannot put proxies between the servers, if it cannot.
     pub(crate) fn why_no_links(&self) -> Option<String> {
         let settings = self.settings();
-        if self.has_namespaces() || !settings.proxies.is_empty() || settings.mentions(&["{peer", "{others}"]) {
+        let is_routed = settings.is_given_peers() || settings.mentions(&["{peer", "{others}"]);
+        if self.has_namespaces() || !settings.proxies.is_empty() || is_routed {
             return None;
         }
         Some(match &self.0.namespaces {
@@ -126,7 +164,8 @@ impl Submission {
     /// Why there cannot be a cluster of `count` servers, if there cannot.
     pub(crate) fn why_not_count(&self, count: usize) -> Option<String> {
         let settings = self.settings();
-        let scales = settings.listed().is_none() && settings.mentions(&["{peers}", "{others}", "{peerports}"]);
+        let takes_list = settings.is_given_peers() || settings.mentions(&["{peers}", "{others}", "{peerports}"]);
+        let scales = settings.listed().is_none() && takes_list;
         (count != settings.count() && !scales).then(|| {
             format!("this case needs {count} servers, but the lab file specifies exactly {}", settings.count())
         })

@@ -9,8 +9,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{self, Command, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
@@ -140,7 +140,7 @@ fn watch(job: &Job, shell: Pid, stop: &AtomicBool) -> Notification {
                 Err(_) => return Notification::failure("exited".to_owned()),
             }
         }
-        if awaited.take_if(|address| TcpStream::connect_timeout(address, INTERVAL).is_ok()).is_some() {
+        if awaited.take_if(|address| listens(*address)).is_some() {
             Notification::Listens.send();
         }
         if measured.elapsed() >= INTERVAL {
@@ -152,6 +152,17 @@ fn watch(job: &Job, shell: Pid, stop: &AtomicBool) -> Notification {
         thread::park_timeout(if awaited.is_some() { (began.elapsed() / 16).clamp(POLL, INTERVAL) } else { INTERVAL });
     }
     Notification::failure("was stopped".to_owned())
+}
+
+/// A trial connection is the fallback, because many socket servers crash on a connection without a message.
+fn listens(address: SocketAddr) -> bool {
+    static LISTS_SOCKETS: LazyLock<bool> = LazyLock::new(procfs::lists_sockets);
+    match address {
+        SocketAddr::V4(address) if *LISTS_SOCKETS => {
+            procfs::descendants(process::id()).first().is_some_and(|&server| procfs::listens(server, address))
+        }
+        _ => TcpStream::connect_timeout(&address, INTERVAL).is_ok(),
+    }
 }
 
 /// Kills until no child is left: a process may start another just before it dies.

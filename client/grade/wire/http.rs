@@ -11,8 +11,10 @@ use std::time::Duration;
 
 use flate2::read::GzDecoder;
 
+use super::message::{Headers, Request, Response};
+use super::{MAX_BODY_BYTES, excerpt};
+
 const MAX_HEAD_BYTES: u64 = 64 << 10;
-const MAX_BODY_BYTES: u64 = 4 << 20;
 const MAX_HEADERS: usize = 64;
 
 /// Headers that describe one connection, or the encoding of a body on it. A proxy writes its own.
@@ -28,79 +30,43 @@ const NOT_FORWARDED: [&str; 9] = [
     "upgrade",
 ];
 
-type Headers = Vec<(String, String)>;
+/// Sends a request, and reads its response.
+pub(super) fn exchange(request: &Request, stream: &TcpStream, to: SocketAddr) -> io::Result<Response> {
+    // Grading makes thousands of connections a second; each would block its port for a minute after it is closed.
+    _ = rustix::net::sockopt::set_socket_linger(stream, Some(Duration::ZERO));
+    let start = format!("{} {} HTTP/1.1\r\nHost: {to}\r\nConnection: close", request.method, request.path);
+    write(stream, &start, &request.headers, &request.body)?;
 
-/// A request. Its body is neither chunked nor compressed.
-#[derive(Clone, Debug)]
-pub(crate) struct Request {
-    pub(crate) method: String,
-    pub(crate) path: String,
-    pub(crate) headers: Headers,
-    pub(crate) body: Vec<u8>,
+    let mut reader = BufReader::new(stream);
+    let (head, mut headers) = (read_head(&mut reader)?, [httparse::EMPTY_HEADER; MAX_HEADERS]);
+    let mut parsed = httparse::Response::new(&mut headers);
+    parsed.parse(&head).map_err(io::Error::other)?;
+    let (status, headers) = (parsed.code.unwrap_or_default(), owned(parsed.headers));
+    let is_empty = request.method == "HEAD" || matches!(status, 204 | 304);
+    let body = if is_empty { Vec::new() } else { read_body(&mut reader, &headers, MAX_BODY_BYTES)? };
+    Ok(Response { transport: request.transport, status, headers, body })
 }
 
-/// A response. Its body is neither chunked nor compressed.
-#[derive(Clone, Debug)]
-pub(crate) struct Response {
-    pub(crate) status: u16,
-    pub(crate) headers: Headers,
-    pub(crate) body: Vec<u8>,
+/// Reads the next request of a connection, and whether the caller keeps the connection open after it.
+pub(super) fn read_request(reader: &mut BufReader<&TcpStream>) -> io::Result<(Request, bool)> {
+    let (head, mut headers) = (read_head(reader)?, [httparse::EMPTY_HEADER; MAX_HEADERS]);
+    let mut parsed = httparse::Request::new(&mut headers);
+    parsed.parse(&head).map_err(io::Error::other)?;
+    let headers = owned(parsed.headers);
+    if has(&headers, "expect", "100-continue") {
+        reader.get_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
+    }
+    let keeps_alive = parsed.version == Some(1) && !has(&headers, "connection", "close");
+    let body = read_body(reader, &headers, 0)?;
+    let [method, path] = [parsed.method, parsed.path].map(|word| word.unwrap_or_default().to_owned());
+    Ok((Request { method, path, headers, body, ..Request::default() }, keeps_alive))
 }
 
-impl Request {
-    pub(crate) fn new(method: &str, path: &str, content_type: &str, body: Vec<u8>) -> Self {
-        let headers = vec![("Content-Type".to_owned(), content_type.to_owned())];
-        Self { method: method.to_owned(), path: path.to_owned(), headers, body }
-    }
-
-    /// Sends the request on a new connection, and waits for the response. `timeout` applies to each read and write.
-    pub(crate) fn send(&self, to: SocketAddr, timeout: Duration) -> io::Result<Response> {
-        let stream = TcpStream::connect_timeout(&to, timeout)?;
-        stream.set_read_timeout(Some(timeout))?;
-        stream.set_write_timeout(Some(timeout))?;
-        // Grading makes thousands of connections a second; each would block its port for a minute after it is closed.
-        _ = rustix::net::sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
-        let start = format!("{} {} HTTP/1.1\r\nHost: {to}\r\nConnection: close", self.method, self.path);
-        write(&stream, &start, &self.headers, &self.body)?;
-
-        let mut reader = BufReader::new(&stream);
-        let (head, mut headers) = (read_head(&mut reader)?, [httparse::EMPTY_HEADER; MAX_HEADERS]);
-        let mut parsed = httparse::Response::new(&mut headers);
-        parsed.parse(&head).map_err(io::Error::other)?;
-        let (status, headers) = (parsed.code.unwrap_or_default(), owned(parsed.headers));
-        let is_empty = self.method == "HEAD" || matches!(status, 204 | 304);
-        let body = if is_empty { Vec::new() } else { read_body(&mut reader, &headers, MAX_BODY_BYTES)? };
-        Ok(Response { status, headers, body })
-    }
-
-    /// Reads the next request of a connection, and whether the caller keeps the connection open after it.
-    pub(super) fn read(reader: &mut BufReader<&TcpStream>) -> io::Result<(Self, bool)> {
-        let (head, mut headers) = (read_head(reader)?, [httparse::EMPTY_HEADER; MAX_HEADERS]);
-        let mut parsed = httparse::Request::new(&mut headers);
-        parsed.parse(&head).map_err(io::Error::other)?;
-        let headers = owned(parsed.headers);
-        if has(&headers, "expect", "100-continue") {
-            reader.get_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
-        }
-        let keeps_alive = parsed.version == Some(1) && !has(&headers, "connection", "close");
-        let body = read_body(reader, &headers, 0)?;
-        let [method, path] = [parsed.method, parsed.path].map(|word| word.unwrap_or_default().to_owned());
-        Ok((Self { method, path, headers, body }, keeps_alive))
-    }
-}
-
-impl Response {
-    /// A response with status 200 and an XML body.
-    pub(crate) fn xml(body: Vec<u8>) -> Self {
-        Self { status: 200, headers: vec![("Content-Type".to_owned(), "text/xml".to_owned())], body }
-    }
-
-    pub(super) fn write(&self, stream: &TcpStream, keeps_alive: bool) -> io::Result<()> {
-        let reason = tiny_http::StatusCode(self.status).default_reason_phrase();
-        let connection = if keeps_alive { "keep-alive" } else { "close" };
-        let start = format!("HTTP/1.1 {} {reason}\r\nConnection: {connection}", self.status);
-        write(stream, &start, &self.headers, &self.body)
-    }
+pub(super) fn write_response(response: &Response, stream: &TcpStream, keeps_alive: bool) -> io::Result<()> {
+    let reason = tiny_http::StatusCode(response.status).default_reason_phrase();
+    let connection = if keeps_alive { "keep-alive" } else { "close" };
+    let start = format!("HTTP/1.1 {} {reason}\r\nConnection: {connection}", response.status);
+    write(stream, &start, &response.headers, &response.body)
 }
 
 fn write(mut stream: &TcpStream, start: &str, headers: &Headers, body: &[u8]) -> io::Result<()> {
@@ -116,7 +82,8 @@ fn read_head(reader: &mut impl BufRead) -> io::Result<Vec<u8>> {
     loop {
         let start = head.len();
         if reader.read_until(b'\n', &mut head)? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            let other = || io::Error::other(format!("expected HTTP, but got {:?}", excerpt(&head)));
+            return Err(if head.is_empty() { io::ErrorKind::UnexpectedEof.into() } else { other() });
         }
         if head[start..].trim_ascii().is_empty() {
             return Ok(head);
@@ -187,7 +154,7 @@ mod tests {
             stream.write_all(b"HTTP/1.0 200 OK\n\npong").unwrap();
             String::from_utf8_lossy(&buffer[..length]).into_owned()
         });
-        let response = Request::new("POST", "/", "text/xml", b"ping".into()).send(address, Duration::from_secs(60));
+        let response = Request::http("POST", "/", "text/xml", b"ping".into()).send(address, Duration::from_secs(60));
         assert_eq!(response.unwrap().body, b"pong");
         assert!(server.join().unwrap().ends_with("Content-Type: text/xml\r\nContent-Length: 4\r\n\r\nping"));
     }

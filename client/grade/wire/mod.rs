@@ -1,33 +1,51 @@
-//! HTTP, XML-RPC and the proxies between the servers. Nothing here depends on the protocol being graded.
+//! Transports, patterns and the proxies between the servers. Nothing here depends on the protocol being graded.
 
-pub(crate) mod http;
+mod http;
+pub(crate) mod message;
 pub(crate) mod pattern;
 pub(crate) mod proxy;
+pub(crate) mod transcript;
+pub(crate) mod transport;
 
-use synod_xmlrpc::{self as xmlrpc, Limits, Value};
+use std::net::SocketAddr;
 
-use self::http::{Request, Response};
-use self::pattern::Reply;
+use synod_xmlrpc::{self as xmlrpc, Value};
 
-pub(crate) fn default_path() -> String {
-    "/RPC2".to_owned()
+use self::pattern::{Bindings, Encoding, Reply};
+
+const MAX_BODY_BYTES: u64 = 4 << 20;
+/// The most characters of a message that a report quotes.
+const MAX_SHOWN_CHARS: usize = 200;
+
+/// The names for a call to server `node`, which reaches the servers at `addresses`.
+pub(crate) fn server_names(node: usize, addresses: &[SocketAddr]) -> Bindings {
+    let names = |id: usize| {
+        let address = addresses[id - 1];
+        [
+            ("id", Value::Int(id as i64)),
+            ("index", Value::Int(id as i64 - 1)),
+            ("address", address.to_string().into()),
+            ("host", address.ip().to_string().into()),
+            ("port", Value::Int(address.port().into())),
+        ]
+    };
+    let server = |id| Value::Struct(names(id).map(|(name, value)| (name.to_owned(), value)).into());
+    let list = |omitted| Value::Array((1..=addresses.len()).filter(|id| Some(*id) != omitted).map(server).collect());
+    names(node).into_iter().chain([("others", list(Some(node))), ("peers", list(None))]).collect()
 }
 
-/// An XML-RPC call with an array of parameters; `None` if it cannot be written.
-pub(crate) fn encode(path: &str, method: &str, params: &Value) -> Option<Request> {
-    let mut body = Vec::new();
-    xmlrpc::to_call(method, params, &mut body).ok()?;
-    Some(Request::new("POST", path, "text/xml", body))
-}
-
-/// `None` if the response is no XML-RPC.
-pub(crate) fn decode(response: &Response) -> Option<Reply> {
-    xmlrpc::from_response(&response.body, &Limits::default()).ok()
+/// Like [`server_names`], for validating a lab file before any server has an address.
+pub(crate) fn sample_names() -> Bindings {
+    server_names(1, &[SocketAddr::from(([127, 0, 0, 1], 0)); 3])
 }
 
 /// A value as JSON, for people and for comparisons; a long one is cut.
 pub(crate) fn show(value: &Value) -> String {
-    String::from_utf8_lossy(&xmlrpc::to_json(value)).trim_end().chars().take(200).collect()
+    excerpt(&xmlrpc::to_json(value))
+}
+
+fn excerpt(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).trim().chars().take(MAX_SHOWN_CHARS).collect()
 }
 
 /// What a server answered, for people.
@@ -35,6 +53,37 @@ pub(crate) fn show_reply(reply: Option<&Reply>) -> String {
     match reply {
         Some(Ok(value)) => show(value),
         Some(Err(fault)) => format!("the fault {}", show(&fault.string.as_str().into())),
-        None => "no valid XML-RPC response".to_owned(),
+        None => "no valid response".to_owned(),
     }
+}
+
+/// A value as it appears inside a string.
+pub(crate) fn to_text(value: &Value) -> String {
+    if let Value::String(text) = value { text.clone() } else { show(value) }
+}
+
+/// The inverse of [`to_text`], for strings and integers.
+pub(crate) fn from_text(text: &str) -> Value {
+    text.parse().ok().filter(|number: &i64| number.to_string() == text).map_or_else(|| text.into(), Value::Int)
+}
+
+/// Whether `word` occurs anywhere in a value, perhaps encoded, and not as a part of a longer word or number.
+pub(crate) fn mentions(value: &Value, word: &str) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(|item| mentions(item, word)),
+        Value::Struct(members) => members.values().any(|member| mentions(member, word)),
+        _ => {
+            let mut decoded = [Encoding::Base64, Encoding::Bytes].into_iter().filter_map(|it| it.decode(value));
+            let has_word = |value: &Value| occurrences(&to_text(value), word).next().is_some();
+            has_word(value) || decoded.any(|value| has_word(&value))
+        }
+    }
+}
+
+/// The offsets of a whole word in a string.
+pub(crate) fn occurrences<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a {
+    let is_whole = |at: &usize| {
+        !text[..*at].ends_with(char::is_alphanumeric) && !text[at + word.len()..].starts_with(char::is_alphanumeric)
+    };
+    text.match_indices(word).map(|(at, _)| at).filter(is_whole)
 }

@@ -1,4 +1,4 @@
-//! A proxy on a directed link between two servers. It handles HTTP, independently of the protocol being graded.
+//! A proxy on a directed link between two servers. It is independent of the protocol being graded.
 //!
 //! Each request becomes a [`Call`], and its owner decides what happens:
 //!
@@ -19,7 +19,8 @@ use std::time::Duration;
 
 use rustix::net::{Shutdown, listen, shutdown};
 
-use super::http::{Request, Response};
+use super::message::{Request, Response};
+use super::transport::Transport;
 
 /// The most open connections of one link; each has a thread.
 const MAX_CONNECTIONS: usize = 128;
@@ -59,16 +60,24 @@ pub(crate) struct Proxy {
 struct Link {
     from: usize,
     to: usize,
+    transport: Option<Transport>,
     listener: TcpListener,
     is_closed: AtomicBool,
     handle: Handler,
 }
 
 impl Proxy {
-    pub(crate) fn open(from: usize, to: usize, address: SocketAddr, handle: Handler) -> io::Result<Self> {
+    /// Without a `transport`, it detects that of each request.
+    pub(crate) fn open(
+        from: usize,
+        to: usize,
+        address: SocketAddr,
+        transport: Option<Transport>,
+        handle: Handler,
+    ) -> io::Result<Self> {
         let listener = bind(address)?;
         let address = listener.local_addr()?;
-        let link = Arc::new(Link { from, to, listener, is_closed: AtomicBool::new(false), handle });
+        let link = Arc::new(Link { from, to, transport, listener, is_closed: AtomicBool::new(false), handle });
         let shared = link.clone();
         let accepting = thread::Builder::new().spawn(move || shared.accept())?.thread().clone();
         Ok(Self { address, link, accepting })
@@ -129,7 +138,10 @@ impl Link {
         stream.set_nodelay(true)?;
         let mut reader = BufReader::new(stream);
         loop {
-            let (request, keeps_alive) = Request::read(&mut reader)?;
+            let (request, keeps_alive) = match self.transport {
+                Some(transport) => transport.read_request(&mut reader)?,
+                None => Transport::detect_request(&mut reader)?,
+            };
             let (call, response) = Call::new(self.from, self.to, request);
             (self.handle)(call);
             let Ok(response) = response.recv() else { return Ok(()) };
@@ -155,7 +167,7 @@ mod tests {
                 call.respond(Response::xml(body));
             }
         };
-        Proxy::open(1, 2, ([127, 0, 0, 1], 0).into(), Arc::new(handle)).unwrap()
+        Proxy::open(1, 2, ([127, 0, 0, 1], 0).into(), Some(Transport::XmlRpc), Arc::new(handle)).unwrap()
     }
 
     #[test]
@@ -176,7 +188,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn a_lost_call_ends_its_connection_and_a_server_that_is_down_refuses_it() {
         let proxy = echo();
-        let send = |path| Request::new("POST", path, "text/xml", vec![]).send(proxy.address, Duration::from_secs(60));
+        let send = |path| Request::http("POST", path, "text/xml", vec![]).send(proxy.address, Duration::from_secs(60));
         assert_eq!(send("/lose").unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
         proxy.set_refusing(true);
         assert_eq!(send("/").unwrap_err().kind(), io::ErrorKind::ConnectionRefused);

@@ -25,7 +25,7 @@ function save(slot, changes) {
 async function broadcast(method, ...params) {
   const call = (server) =>
     new Promise((resolve) => server.methodCall(`paxos.${method}`, params, (error, answer) => resolve(error ? [] : [answer])));
-  return (await Promise.all(servers.map(call))).flat();
+  return (await Promise.all(servers.map((server) => Promise.race([call(server), sleep(3000, [])])))).flat();
 }
 
 const methods = {

@@ -6,6 +6,7 @@ It calls its peers one by one, and its own acceptor directly.
 import os
 import pickle
 import random
+import socket
 import sys
 import threading
 import time
@@ -25,6 +26,7 @@ class ThreadedServer(ThreadingMixIn, SimpleXMLRPCServer):
 
 class Paxos:
     attempts = 8
+    timeout = 4
     server = ThreadedServer
     methods = ["propose", "prepare", "accept", "commit", "decided", "learn", "reset"]
 
@@ -39,6 +41,7 @@ class Paxos:
         self.load()
 
     def serve(self):
+        socket.setdefaulttimeout(self.timeout)
         server = self.server(("127.0.0.1", self.port), logRequests=False, allow_none=True)
         server.register_introspection_functions()
         server.register_multicall_functions()

@@ -1,7 +1,6 @@
 """The server of right.py in other styles and dialects: python3 styles.py CLASS ID PORT HOST:PORT,HOST:PORT,..."""
 
 import os
-import socket
 import sys
 import threading
 import time
@@ -58,10 +57,7 @@ class SingleThreaded(Paxos):
     """Answers no call while it proposes; only timeouts part two proposers."""
 
     server = SimpleXMLRPCServer
-
-    def serve(self):
-        socket.setdefaulttimeout(1)
-        super().serve()
+    timeout = 1
 
 
 class Course(Paxos):

@@ -17,7 +17,7 @@ from xmlrpc.server import SimpleXMLRPCServer
 
 from paxos import Paxos
 
-CALL_TIMEOUT_SECONDS = 30
+CALL_TIMEOUT_SECONDS = 5
 
 
 class Network:

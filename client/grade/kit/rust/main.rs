@@ -16,7 +16,7 @@ use std::{env, fs, thread};
 use paxos::Paxos;
 use value::Value;
 
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The calls to all servers of the cluster.
 pub struct Network(Vec<String>);

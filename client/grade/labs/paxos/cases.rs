@@ -7,7 +7,7 @@ use super::config::Paxos;
 use super::dialect::{self, WORDS};
 use super::schedule::Delivery::{Delivered, Duplicated, Lost, ResponseLost};
 use super::schedule::Phase::{Accept, Commit, Prepare};
-use super::schedule::Step::{self, Down, Late, Learn, NextInstance, Read, Release, Reset, Restart};
+use super::schedule::Step::{self, Down, Late, Learn, NextInstance, Read, Release, Reset, Restart, Silent};
 use super::schedule::{Delivery, Phase};
 use crate::engine::Case;
 
@@ -18,8 +18,9 @@ type Schedules = Result<Vec<Vec<Step>>, &'static str>;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Plan {
-    /// `None` stands for the random schedules.
-    pub(super) schedules: Option<fn(&Paxos) -> Schedules>,
+    pub(super) schedules: fn(&Paxos) -> Schedules,
+    /// Whether random schedules follow.
+    pub(super) is_random: bool,
     pub(super) requirement: Option<Requirement>,
     /// Whether three servers are too few for it.
     pub(super) needs_five: bool,
@@ -34,14 +35,18 @@ pub(super) enum Requirement {
     Retries,
     /// No ballot is used by two servers, or again after a restart.
     UniqueBallots,
-}
-
-impl Plan {
-    const RANDOM: Self = Self { schedules: None, requirement: None, needs_five: false };
+    /// Calls are delivered even to a single-threaded server that is proposing.
+    Concurrency,
+    /// A proposer does not wait indefinitely for one server.
+    Timeouts,
+    /// Less than the common rules: a liveness failure only ends its schedule, and the random ones lose no calls.
+    SafetyOnly,
+    /// Still less: the run continues after all violations but that of agreement.
+    AgreementOnly,
 }
 
 const fn case(id: &'static str, points: f64, title: &'static str, schedules: fn(&Paxos) -> Schedules) -> Case<Plan> {
-    Case { id, title, points, plan: Plan { schedules: Some(schedules), ..Plan::RANDOM } }
+    Case::new(id, points, title, Plan { schedules, is_random: false, requirement: None, needs_five: false })
 }
 
 impl Case<Plan> {
@@ -49,13 +54,18 @@ impl Case<Plan> {
         Self { plan: Plan { requirement: Some(requirement), ..self.plan }, ..self }
     }
 
+    const fn with_random_schedules(self) -> Self {
+        Self { plan: Plan { is_random: true, ..self.plan }, ..self }
+    }
+
     const fn with_five_servers(self) -> Self {
         Self { plan: Plan { needs_five: true, ..self.plan }, ..self }
     }
 }
 
-/// All cases, in the order of the report. Their points add up to 100.
-pub(crate) const CASES: [Case<Plan>; 23] = [
+/// All cases, in the order of the report. Their points add up to 100. Those without points count only where a rubric
+/// deducts by defect, so that lab files without such a rubric keep their scores.
+pub(crate) const CASES: [Case<Plan>; 26] = [
     case("file", 10.0, "All servers learn the chosen value", file),
     case("single", 10.0, "A single proposer", single).requires(Requirement::Success),
     case("kinds", 2.0, "A value of each type", kinds),
@@ -72,13 +82,19 @@ pub(crate) const CASES: [Case<Plan>; 23] = [
     case("acceptance-kept", 2.0, "An acceptance survives a restart", acceptance_kept),
     case("old-messages", 3.0, "Delayed, duplicated and reordered old messages", old_messages),
     case("answer-lost", 2.0, "A request is executed, but its response is lost", answer_lost),
-    Case { id: "random", points: 4.0, title: "Agreement holds under random schedules", plan: Plan::RANDOM },
+    case("random", 4.0, "Agreement holds under random schedules", |_| Ok(Vec::new())).with_random_schedules(),
     case("commit-missed", 2.0, "A missed commit is learned later", commit_missed),
     case("counts-once", 2.0, "A proposer counts its own vote once", counts_once),
     case("unique-ballots", 2.0, "Ballots are unique", unique_ballots).requires(Requirement::UniqueBallots),
     case("five-clients", 2.0, "Five concurrent clients", five_clients),
     case("instances", 1.0, "Two instances choose independently", instances),
     case("reset", 1.0, "A reset clears all state", reset),
+    case("no-deadlock", 0.0, "Five clients, with all calls delivered at once", no_deadlock)
+        .requires(Requirement::Concurrency),
+    case("silent-peer", 0.0, "One server never responds", silent_peer).requires(Requirement::Timeouts),
+    case("delays", 0.0, "Safety holds when calls are only delayed", delays)
+        .requires(Requirement::SafetyOnly)
+        .with_random_schedules(),
 ];
 
 #[derive(Clone)]
@@ -304,6 +320,80 @@ fn five_clients(lab: &Paxos) -> Schedules {
             .then(turns)
             .end(),
     ])
+}
+
+/// Every server has begun to propose before any call arrives.
+fn no_deadlock(lab: &Paxos) -> Schedules {
+    let joins = (0..WORDS.len()).map(|client| Step::Join(client % lab.count + 1, lab.dialect.value(client)));
+    Ok(vec![joins.chain([Release]).collect()])
+}
+
+fn silent_peer(lab: &Paxos) -> Schedules {
+    Ok(vec![ScheduleBuilder::new(lab).then([Silent(2)]).propose(A).then([Release]).steps])
+}
+
+/// The races without any failed call or retry, for servers that cannot handle those. Either proposer may have the higher
+/// ballot, so each goes first once. A crash of the first one lets it respond even if it has a single thread.
+fn delays(lab: &Paxos) -> Schedules {
+    let (all, mut schedules) = (lab.except(&[]), Vec::new());
+    for (first, second) in [(A, lab.count), (lab.count, A)] {
+        let proposed = ScheduleBuilder::new(lab).propose(first);
+        let prepared = proposed.clone().send(first, Prepare, &all, Delivered);
+        let accepted = prepared.clone().send(first, Accept, &all, Delivered);
+        for (script, pause) in [
+            (&proposed, vec![]),
+            (&prepared, vec![]),
+            (&accepted, vec![]),
+            (&prepared, vec![Restart(first)]),
+            (&accepted, vec![Restart(first), Restart(2)]),
+        ] {
+            let script = script.clone().then(pause).propose(second).send(second, Prepare, &all, Delivered);
+            let script = script.send(first, Prepare, &all, Delivered).send(first, Accept, &all, Delivered);
+            schedules.push(script.then([Late(first, Prepare), Late(first, Accept)]).steps);
+        }
+    }
+    Ok(schedules)
+}
+
+/// Schedules in which a safety defect may let two values be chosen: continuations of one that shows the defect, and then
+/// races in which each proposer uses a bare majority, or all servers.
+pub(super) fn disagreements(lab: &Paxos, shown: &[Step]) -> Vec<Vec<Step>> {
+    let (all, between) = (lab.except(&[]), lab.except(&[A, lab.count]));
+    let accept = |node, to: &[usize]| {
+        // Without Commits, only a read shows which value a server has chosen.
+        let read = lab.dialect.commit.is_none().then_some(Read);
+        [Step::Send(Some(Accept), lab.route(node, to, Delivered))].into_iter().chain(read)
+    };
+    let informed = shown.iter().map(|step| step.clone().delivering(|delivery| delivery == ResponseLost));
+    let accepts = all.iter().chain(&all).flat_map(|&node| accept(node, &all));
+    let mut schedules = vec![informed.chain(accepts).chain(all.iter().map(|&node| lab.finish(node))).collect()];
+    let has_restart = shown.iter().any(|step| matches!(step, Restart(_)));
+    for to in [&between, &all] {
+        for (first, second) in [(A, lab.count), (lab.count, A)] {
+            let restarts =
+                |nodes: &[usize]| nodes.iter().filter(|_| has_restart).map(|&it| Restart(it)).collect::<Vec<_>>();
+            let chosen = ScheduleBuilder::new(lab).propose(first).prepare(first, to).then(accept(first, to));
+            let chosen = chosen.then(restarts(to)).propose(second);
+            let both = ScheduleBuilder::new(lab).propose(first).propose(second).prepare(first, to).prepare(second, to);
+            let both = both.then(restarts(&between));
+            schedules.extend([
+                both.clone().then(accept(first, to)).then(accept(second, to)).steps,
+                chosen.clone().prepare(second, to).then(accept(second, to)).steps,
+                both.then(accept(second, to)).then(accept(first, to)).steps,
+                chosen.lose(second, Prepare).then(accept(second, to)).steps,
+            ]);
+        }
+    }
+    schedules
+}
+
+/// A single proposer whose calls to one server are refused, or lost.
+pub(super) fn one_failing_link(lab: &Paxos) -> [Vec<Step>; 2] {
+    let finish = Step::Finish(lab.route(A, &lab.except(&[2]), Delivered));
+    [
+        ScheduleBuilder::new(lab).then([Down(2)]).propose(A).finish(A).steps,
+        ScheduleBuilder::new(lab).propose(A).then([finish]).steps,
+    ]
 }
 
 pub(super) fn instances(lab: &Paxos) -> Schedules {

@@ -94,7 +94,7 @@ impl Checker {
         }
         if is_spent {
             self.report(
-                rules::BALLOTS,
+                rules::BALLOT_AFTER_RESTART,
                 format!("Server {node} used ballot {ballot} both before and after its restart."),
             );
         } else if let Some((other, _)) = self.attempts.keys().find(|(other, used)| *other != node && used == ballot) {
@@ -125,7 +125,7 @@ impl Checker {
             // Two threads may send them in either order; the evidence stays the same.
             let (one, other) = (value.min(&earlier), value.max(&earlier));
             self.report(
-                rules::BALLOTS,
+                rules::TWO_VALUES_IN_BALLOT,
                 format!("Server {node} sent Accept for both {one} and {other} in ballot {ballot}."),
             );
         } else if promisers + 1 < self.majority {
@@ -221,10 +221,13 @@ impl Checker {
     pub(super) fn decides(&mut self, node: usize, did: &str, value: Option<&str>) {
         let said = format!("Server {node} {did} {}", value.unwrap_or("a value"));
         if value.is_some_and(|value| !self.proposed.contains(value)) {
-            self.report(self.validity, format!("{said}, but no client had proposed that value in this instance."));
-        } else if self.sees_all && !self.may_be_chosen(value) {
+            let evidence = format!("{said}, but no client had proposed that value in this instance.");
+            return self.report(self.validity, evidence);
+        }
+        if self.sees_all && !self.may_be_chosen(value) {
             self.report(rules::CHOSEN, format!("{said}, but no majority had accepted it."));
-        } else if let Some(value) = value {
+        }
+        if let Some(value) = value {
             let (first, earlier) = self.decision.get_or_insert_with(|| (value.to_owned(), said.clone())).clone();
             if first != value {
                 self.report(rules::AGREEMENT, format!("{earlier}. {said}."));
@@ -242,6 +245,15 @@ impl Checker {
     pub(super) fn had_majority(&self, node: usize) -> bool {
         let own = self.attempts.iter().filter(|((proposer, _), _)| *proposer == node);
         own.rev().take(2).any(|(_, attempt)| attempt.promisers() + 1 >= self.majority)
+    }
+
+    pub(super) fn has_one_ballot(&self, node: usize) -> bool {
+        self.attempts.keys().filter(|(proposer, _)| *proposer == node).count() == 1
+    }
+
+    /// The last value that a server has accepted.
+    pub(super) fn accepted_value(&self, node: usize) -> Option<&str> {
+        self.acceptors.get(&node)?.accepted.last().map(|(_, value)| &**value)
     }
 
     /// How many ballots the servers have used.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::dialect::Dialect;
-use crate::engine::{DEFAULT_PATIENCE_MS, Options};
+use crate::engine::{COMMON_KEYS, DEFAULT_PATIENCE_MS, Options};
 use crate::servers::Settings;
 
 /// A validated lab file.
@@ -41,8 +41,7 @@ struct Keys {
 impl Paxos {
     pub(super) fn new(text: &str, options: Options) -> Result<Self, String> {
         let mut keys: Keys = toml::from_str(text).map_err(|error| error.to_string())?;
-        // These belong to the report, and mean the same in every lab.
-        keys.dialect_keys.retain(|key, _| !["lab", "name", "rubric"].contains(&key));
+        keys.dialect_keys.retain(|key, _| !COMMON_KEYS.contains(&key));
         let count = keys.servers.count();
         if ![3, 5].contains(&count) {
             return Err(format!("a Paxos lab has 3 or 5 servers, not {count}"));
@@ -55,7 +54,7 @@ impl Paxos {
         }
         Ok(Self {
             count,
-            dialect: Dialect::new(keys.dialect.as_deref(), keys.dialect_keys)?,
+            dialect: Dialect::new(keys.dialect.as_deref(), keys.dialect_keys, options.endpoint)?,
             schedules: options.schedules.unwrap_or_else(|| keys.schedules.unwrap_or(200).into()),
             seed: options.seed,
             patience: Duration::from_millis(keys.patience_ms.unwrap_or(DEFAULT_PATIENCE_MS).into()),

@@ -8,11 +8,14 @@
 //!
 //! A case only sets up a scenario; it does not prescribe the outcome. Each verdict comes from a rule that holds in
 //! every schedule, so a server whose timers change the order of events is still graded fairly.
+//! A `handshake` precedes the cases, and `diagnosis` follows each failure.
 
 mod cases;
 mod checker;
 mod config;
+mod diagnosis;
 pub(crate) mod dialect;
+mod handshake;
 mod router;
 mod rules;
 mod run;
@@ -24,26 +27,27 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
 use std::time::Duration;
 
-use synod_base::shrink::shrink;
-use synod_lab::diagram::{Picture, Scope};
 use synod_lab::trace::Trace;
 
 pub(crate) use self::cases::CASES;
 use self::cases::{Plan, Requirement};
 use self::checker::Violation;
 pub(crate) use self::config::Paxos;
+use self::diagnosis::Findings;
+use self::handshake::Handshake;
 use self::router::{Intercepted, Router};
 use self::run::{Abort, Run};
-use self::schedule::Step;
+use self::schedule::{Delivery, Step};
 use crate::engine::{Case, Cluster, Lab, Options};
-use crate::results::{Failure, Verdict};
+use crate::results::{Failure, RUNS, Rule, Verdict};
 use crate::servers::{POLL, Stop, Submission};
 
-const MAX_ROWS: usize = 60;
 /// From this number of schedules on, a second cluster saves more time than its start takes.
 const MANY_SCHEDULES: usize = 40;
-/// How often shrinking may wait for a server that hangs.
-const SHRINK_TIMEOUTS: usize = 2;
+/// How often one search may wait for a server that hangs.
+const MAX_TIMEOUTS: usize = 2;
+/// For this many random schedules, one more runs without lost calls.
+const SCHEDULES_PER_LOSSLESS: usize = 8;
 /// Checking the processes costs as much as a call, so not every event gets a check.
 const CHECK_INTERVAL: Duration = POLL.saturating_mul(3);
 
@@ -56,14 +60,19 @@ impl Lab for Paxos {
         Self::new(text, options)
     }
 
+    fn passes_peers(&self) -> bool {
+        self.dialect.propose.call.passes_peers()
+    }
+
     fn start<'a>(&'a self, submission: &'a Submission) -> Result<impl FnMut(&Plan) -> Result<Verdict, Stop>, Stop> {
-        let mut session = Session::start(self, submission)?;
+        let mut session = Session::start(self, submission).map_err(|stop| stop.blaming("start"))?;
+        session.handshake()?;
         session.choose_isolation()?;
         Ok(move |plan: &Plan| session.judge(plan))
     }
 
     fn runs_last(plan: &Plan) -> bool {
-        plan.schedules.is_none()
+        plan.is_random
     }
 }
 
@@ -79,6 +88,7 @@ struct Session<'a> {
     is_single_threaded: bool,
     isolation: Isolation,
     state: State,
+    findings: Findings,
 }
 
 /// How a schedule is isolated from earlier ones, the fastest way first.
@@ -102,7 +112,10 @@ enum State {
 struct Counterexample {
     steps: Vec<Step>,
     violation: Violation,
+    /// The first rule that the run violated, even if it continued.
+    first_rule: Option<&'static Rule>,
     is_timeout: bool,
+    has_failed_calls: bool,
     trace: Trace,
 }
 
@@ -121,7 +134,29 @@ impl<'a> Session<'a> {
         // Servers that were running before may know the instances of an earlier grading.
         let instance = submission.why_no_restarts().map_or(0, |_| getrandom::u32().unwrap_or_default() >> 2);
         let (isolation, state) = (Isolation::NewProcesses, State::New);
-        Ok(Self { lab, submission, cluster, router, instance, is_single_threaded: false, isolation, state })
+        Ok(Self {
+            lab,
+            submission,
+            cluster,
+            router,
+            instance,
+            is_single_threaded: false,
+            isolation,
+            state,
+            findings: Findings::default(),
+        })
+    }
+
+    fn handshake(&mut self) -> Result<(), Stop> {
+        let (lab, transcript) = (self.lab, self.cluster.network.transcript.clone());
+        if self.submission.why_no_restarts().is_some() && !lab.dialect.has_instances() && lab.dialect.reset.is_none() {
+            // Such servers choose only one value, which the first case needs.
+            return Ok(());
+        }
+        (self.instance, self.state) = (self.instance + 1, State::Suspect);
+        transcript.start();
+        let result = Handshake { lab, cluster: &mut self.cluster, instance: self.instance }.run();
+        result.map_err(|stop| stop.blaming("transport").after(transcript.summary()))
     }
 
     /// Finds the fastest isolation that works, so that a broken reset costs the points of one case only.
@@ -135,7 +170,6 @@ impl<'a> Session<'a> {
             match self.play(&schedules[0], None) {
                 Ok(Some(found)) if found.steps.iter().any(|step| matches!(step, Step::NextInstance | Step::Reset)) => {}
                 Ok(_) => break,
-                Err(Stop::Server(_)) => {}
                 Err(stop) => return Err(stop),
             }
             (self.isolation, self.state) = (Isolation::NewProcesses, State::Suspect);
@@ -151,28 +185,38 @@ impl<'a> Session<'a> {
             Ok(schedules) => schedules,
             Err(why) => return Ok(Verdict::Skipped(why.to_owned())),
         };
-        let passed = self.screen(&schedules, plan.requirement);
-        let mut verdict =
-            if passed > 0 { Verdict::Passed } else { Verdict::Skipped("there are no schedules to run".to_owned()) };
-        for (seed, steps) in schedules.into_iter().skip(passed) {
-            if let Some(why) = self.skip_reason(&steps) {
-                if !matches!(verdict, Verdict::Passed) {
-                    return Ok(Verdict::Skipped(why));
-                }
-            } else if let Some(found) = self.find(&steps, plan.requirement)? {
-                let Counterexample { steps, violation, trace, .. } = self.minimize(found, plan.requirement)?;
-                return Ok(Verdict::Failed(Box::new(Failure {
-                    rule: *violation.rule,
-                    evidence: violation.evidence,
-                    schedule: steps.iter().map(Step::to_string).collect(),
-                    seed,
-                    picture: Some(Picture::of(&trace, Scope::Fitting, MAX_ROWS)),
-                })));
-            } else {
-                verdict = Verdict::Passed;
+        let Some((_, first)) = schedules.first() else {
+            return Ok(Verdict::Skipped("there are no schedules to run".to_owned()));
+        };
+        if let Some(why) = self.skip_reason(first) {
+            return Ok(Verdict::Skipped(why));
+        }
+        let is_safety_only = plan.requirement == Some(Requirement::SafetyOnly);
+        let passed = if is_safety_only { 0 } else { self.screen(&schedules, plan.requirement) };
+        let (mut failures, mut note, mut timeouts) = (Vec::<Failure>::new(), None, 0);
+        for (at, (seed, steps)) in schedules.iter().enumerate().skip(passed) {
+            if at > 0 && seed.is_some() && (timeouts >= MAX_TIMEOUTS || self.is_out_of_time(plan.requirement)) {
+                note = Some(format!("Only {at} of {} schedules ran, to stay within the time limit.", schedules.len()));
+                break;
+            }
+            if self.skip_reason(steps).is_some() {
+                continue;
+            }
+            let Some(found) = self.find(steps, plan.requirement)? else { continue };
+            let rule = found.violation.rule;
+            timeouts += usize::from(found.is_timeout);
+            if !is_safety_only {
+                return self.diagnose(found, *seed, plan.requirement).map(Verdict::Failed);
+            } else if rules::is_of_safety(rule) && failures.iter().all(|known| known.rule != *rule) {
+                failures.extend(self.diagnose(found, *seed, plan.requirement)?);
             }
         }
-        Ok(verdict)
+        Ok(if failures.is_empty() { Verdict::Passed(note) } else { Verdict::Failed(failures) })
+    }
+
+    /// Whether a case must skip its remaining random schedules. The last case keeps a share of the time limit.
+    fn is_out_of_time(&self, requirement: Option<Requirement>) -> bool {
+        self.submission.time_used() > if requirement == Some(Requirement::SafetyOnly) { 0.85 } else { 0.6 }
     }
 
     /// Plays a case with five of the group's servers. A lab of three does not demand that they can be five.
@@ -188,7 +232,7 @@ impl<'a> Session<'a> {
         });
         match verdict {
             Ok(Some(verdict)) => Ok(verdict),
-            Ok(None) | Err(Stop::Server(_)) => {
+            Ok(None) | Err(Stop::Server(_) | Stop::Mismatch(_)) => {
                 Ok(Verdict::Skipped("a cluster of five of these servers does not choose a value".to_owned()))
             }
             Err(stop) => Err(stop),
@@ -205,7 +249,9 @@ impl<'a> Session<'a> {
         let (next, passed) = (AtomicUsize::new(0), AtomicUsize::new(schedules.len()));
         let work = |session: &mut Self| {
             while let Some(at) = Some(next.fetch_add(1, SeqCst)).filter(|&at| at < passed.load(SeqCst)) {
-                if !matches!(session.play(&schedules[at].1, requirement), Ok(None)) {
+                if session.is_out_of_time(requirement)
+                    || !matches!(session.play(&schedules[at].1, requirement), Ok(None))
+                {
                     passed.fetch_min(at, SeqCst);
                 }
             }
@@ -223,22 +269,27 @@ impl<'a> Session<'a> {
         'a: 'b,
     {
         let session = Session::start(lab, self.submission)?;
-        Ok(Session { is_single_threaded: self.is_single_threaded, isolation: self.isolation, ..session })
+        let Self { is_single_threaded, isolation, .. } = *self;
+        Ok(Session { is_single_threaded, isolation, findings: self.findings.clone(), ..session })
     }
 
     fn schedules(&self, plan: &Plan) -> Result<Vec<SeededSchedule>, &'static str> {
         let lab = self.lab;
-        let Some(write) = plan.schedules else {
-            let seeds = (0..lab.schedules).map(|at| lab.seed.wrapping_add(at as u64));
-            return Ok(seeds.map(|seed| (Some(seed), schedule::random(lab, seed))).collect());
-        };
         let mut schedules = Vec::new();
-        for mut steps in write(lab)? {
+        for mut steps in (plan.schedules)(lab)? {
             // Among Synod's nodes, the group's server plays each role in turn.
             for _ in 0..lab.pair.map_or(1, |_| lab.count) {
                 schedules.push((None, steps.clone()));
                 steps.iter_mut().for_each(|step| step.rotate(lab.count));
             }
+        }
+        let (count, is_avoided): (_, fn(_) -> _) = match plan.requirement {
+            Some(Requirement::SafetyOnly) => (lab.schedules.div_ceil(SCHEDULES_PER_LOSSLESS), Delivery::fails),
+            _ => (if plan.is_random { lab.schedules } else { 0 }, |_| false),
+        };
+        for seed in (0..count).map(|at| lab.seed.wrapping_add(at as u64)) {
+            let steps = schedule::random(lab, seed).into_iter().map(|step| step.delivering(is_avoided));
+            schedules.push((Some(seed), steps.collect()));
         }
         Ok(schedules)
     }
@@ -262,37 +313,14 @@ impl<'a> Session<'a> {
     /// processes repeat it.
     fn find(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
         let Some(found) = self.play(steps, requirement)? else { return Ok(None) };
-        let of_progress = [rules::PROGRESS, rules::MAJORITY, rules::RETRY, rules::LEARNING].map(|rule| rule.name);
-        let is_certain = self.isolation != Isolation::Reset && !of_progress.contains(&found.violation.rule.name);
-        if is_certain || self.skip_reason(steps).is_some() {
+        let rule = found.violation.rule;
+        let is_certain = self.isolation != Isolation::Reset && !rules::is_of_progress(rule);
+        let is_ignored = requirement == Some(Requirement::SafetyOnly) && !rules::is_of_safety(rule);
+        if is_certain || is_ignored || self.is_explained(&found) || self.skip_reason(steps).is_some() {
             return Ok(Some(found));
         }
         self.state = State::Suspect;
         self.play(steps, requirement)
-    }
-
-    /// The shortest schedule that breaks the same rule.
-    fn minimize(&mut self, mut best: Counterexample, requirement: Option<Requirement>) -> Result<Counterexample, Stop> {
-        let (mut timeouts, mut stop) = (0, None);
-        // Steps are removed from the end, because later steps depend on earlier ones.
-        let reversed = |steps: &[Step]| steps.iter().rev().cloned().collect::<Vec<_>>();
-        shrink(reversed(&best.steps), 1, &mut |candidate| {
-            let steps = reversed(&candidate);
-            if stop.is_some() || timeouts >= SHRINK_TIMEOUTS || self.skip_reason(&steps).is_some() {
-                return None;
-            }
-            let found = self.play(&steps, requirement).map_err(|error| stop = Some(error)).ok()??;
-            timeouts += usize::from(found.is_timeout);
-            let (before, now) = (best.violation.rule.name, found.violation.rule.name);
-            // If an acceptor errs without the restart, too, then its disk is not to blame.
-            let of_acceptor = [rules::PROMISE, rules::REPORT, rules::ACCEPTANCE].map(|rule| rule.name);
-            let is_same = now == before || before == rules::DURABILITY.name && of_acceptor.contains(&now);
-            if is_same {
-                best = found;
-            }
-            is_same.then_some(candidate)
-        });
-        stop.map_or(Ok(best), Err)
     }
 
     /// Plays a schedule once, from a clean slate.
@@ -303,6 +331,7 @@ impl<'a> Session<'a> {
         if needs_new_processes && self.submission.why_no_restarts().is_none() {
             self.cluster.recreate()?;
         }
+        self.cluster.network.transcript.start();
         let mut run = Run::new(
             self.lab,
             &mut self.cluster,
@@ -323,22 +352,25 @@ impl<'a> Session<'a> {
             })
         });
         self.instance = run.instance;
-        let recorder = run.recorder.clone();
+        let (recorder, first_rule, has_failed_calls) = (run.recorder.clone(), run.first_rule(), run.has_failed_calls);
         let is_timeout = matches!(end, Err(Abort::TimedOut(_)));
         if matches!(run.drain(), Ok(true)) && matches!(end, Ok(()) | Err(Abort::Violated(_))) {
             self.state = State::Used;
         }
+        let found = |violation| {
+            let trace = recorder.finish();
+            Ok(Some(Counterexample { steps: played, violation, first_rule, is_timeout, has_failed_calls, trace }))
+        };
         match end {
             Ok(()) => Ok(None),
-            Err(Abort::Violated(violation) | Abort::TimedOut(violation)) => {
-                Ok(Some(Counterexample { steps: played, violation, is_timeout, trace: recorder.finish() }))
-            }
+            Err(Abort::Violated(violation) | Abort::TimedOut(violation)) => found(violation),
+            Err(Abort::Stopped(Stop::Server(evidence))) => found(Violation { rule: &RUNS, evidence }),
             // This happens once: from now on no call is delivered to a server that proposes.
             Err(Abort::SingleThreaded) => {
                 self.is_single_threaded = true;
                 self.play(steps, requirement)
             }
-            Err(Abort::Stopped(stop)) => Err(stop),
+            Err(Abort::Stopped(stop)) => Err(stop.after(self.cluster.network.transcript.summary())),
         }
     }
 }

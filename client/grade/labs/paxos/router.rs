@@ -2,28 +2,30 @@
 
 use parking_lot::Mutex;
 use serde::Deserialize;
-use synod_xmlrpc::{self as xmlrpc, DecodeError, Fault, Limits, Value};
+use synod_xmlrpc::{self as xmlrpc, Fault, Value};
 
 use super::dialect::Dialect;
+use super::dialect::ballot::Ballot;
 use super::schedule::Phase;
 use crate::engine::Network;
-use crate::wire::http::{Request, Response};
-use crate::wire::pattern::{MethodPattern, Signature};
+use crate::servers::Mismatch;
+use crate::wire::message::{Payload, Request, Response};
+use crate::wire::pattern::{Bindings, MethodPattern, Signature};
 use crate::wire::proxy::Call;
-use crate::wire::{decode, encode};
+use crate::wire::show;
+use crate::wire::transport::Transport;
 
 pub(super) enum Intercepted {
-    Message(Message),
-    /// A call of Paxos that is not XML-RPC: the sender, the phase and the reason.
-    Malformed(usize, Phase, DecodeError),
+    Message(Box<Message>),
+    /// A call of Paxos that cannot be decoded: the sender and the reason.
+    Malformed(usize, String),
 }
 
 /// A Prepare, Accept or Commit whose sender waits.
 pub(super) struct Message {
     pub(super) call: Call,
     pub(super) phase: Phase,
-    /// An array.
-    pub(super) params: Value,
+    pub(super) payload: Payload,
 }
 
 pub(super) struct Router {
@@ -31,19 +33,21 @@ pub(super) struct Router {
     /// Whether the calls of Paxos wait for the schedule. Locked while a call is routed, so that none is queued after
     /// holding ends.
     is_holding: Mutex<bool>,
+    /// The calls to a silent server, whose connections stay open.
+    ignored: Mutex<Option<Vec<Call>>>,
 }
 
-/// A call, alone or in a `system.multicall`.
-#[derive(Default, Deserialize)]
+/// A call in a `system.multicall`.
+#[derive(Deserialize)]
 struct Item {
     #[serde(rename = "methodName")]
     method: String,
-    params: Value,
+    params: Vec<Value>,
 }
 
 impl Router {
     pub(super) const fn new(dialect: Dialect) -> Self {
-        Self { dialect, is_holding: Mutex::new(false) }
+        Self { dialect, is_holding: Mutex::new(false), ignored: Mutex::new(None) }
     }
 
     pub(super) fn is_holding(&self) -> bool {
@@ -54,18 +58,25 @@ impl Router {
         *self.is_holding.lock() = is_holding;
     }
 
+    /// Sets whether the calls to a server that is down get no response, instead of failing.
+    pub(super) fn set_silent(&self, is_silent: bool) {
+        *self.ignored.lock() = is_silent.then(Vec::new);
+    }
+
+    /// How many calls a silent server has ignored.
+    pub(super) fn ignored_calls(&self) -> usize {
+        self.ignored.lock().as_ref().map_or(0, Vec::len)
+    }
+
     pub(super) fn intercept(&self, network: &Network<Intercepted>, call: Call) {
-        let parsed = parse(&call.request).map_err(|error| self.report_malformed(network, &call, error));
-        let (item, batch) = parsed.unwrap_or_default();
-        if batch.is_empty() {
-            return self.route(network, item, call);
-        }
+        let parsed = call.request.payload().map_err(|error| self.report_malformed(network, &call, error));
+        let payload = parsed.unwrap_or_default();
+        let Some(batch) = multicall(&payload) else { return self.route(network, payload, call) };
         // A schedule treats each call of a multicall separately, so each is sent alone.
-        let route_alone = |item: Item| {
-            let request = encode(&call.request.path, &item.method, &item.params)?;
-            let request = Request { headers: call.request.headers.clone(), ..request };
-            let (part, response) = Call::new(call.from, call.to, request);
-            self.route(network, item, part);
+        let route_alone = |Item { method, params }| {
+            let payload = Payload::call(&method, params);
+            let (part, response) = Call::new(call.from, call.to, call.request.with(&payload)?);
+            self.route(network, payload, part);
             Some(response)
         };
         let responses: Vec<_> = batch.into_iter().map(route_alone).collect();
@@ -75,27 +86,38 @@ impl Router {
     }
 
     /// A malformed call is forwarded unobserved. If it is one of Paxos, a rule of the paper would be blamed for that.
-    fn report_malformed(&self, network: &Network<Intercepted>, call: &Call, error: DecodeError) {
-        let body = String::from_utf8_lossy(&call.request.body);
-        let is_named =
-            |phase: &Phase| phase.call(&self.dialect).is_some_and(|call| body.contains(&format!(">{}<", call.method)));
-        if let Some(phase) = Phase::ALL.into_iter().find(is_named) {
-            network.enqueue(Intercepted::Malformed(call.from, phase, error));
+    fn report_malformed(&self, network: &Network<Intercepted>, call: &Call, error: String) {
+        let Request { transport, method, path, body, .. } = &call.request;
+        let is_named = |known: &Signature| match transport {
+            Transport::XmlRpc => String::from_utf8_lossy(body).contains(&format!(">{}<", known.name)),
+            Transport::JsonHttp => known.name == format!("{method} {path}"),
+            _ => body.starts_with(b"{") || body.starts_with(b"["),
+        };
+        if Phase::ALL.into_iter().filter_map(|phase| phase.call(&self.dialect)).any(is_named) {
+            network.enqueue(Intercepted::Malformed(call.from, error));
         }
     }
 
-    fn route(&self, network: &Network<Intercepted>, item: Item, call: Call) {
-        let is_among =
-            |names: &Option<MethodPattern>| names.as_ref().is_some_and(|names| names.0.is_match(&item.method));
-        let is_called = |phase: &Phase| phase.call(&self.dialect).is_some_and(|call| call.method == item.method);
+    fn route(&self, network: &Network<Intercepted>, payload: Payload, mut call: Call) {
+        let is_among = |methods: &Option<MethodPattern>| {
+            methods.as_ref().is_some_and(|methods| payload.names().iter().any(|name| methods.0.is_match(name)))
+        };
+        let phase = Phase::of(&payload, &self.dialect);
+        call.request.may_be_one_way = phase == Some(Phase::Commit);
         let is_holding = self.is_holding.lock();
-        match Phase::ALL.into_iter().find(is_called) {
-            _ if !network.is_up(call.from) || !network.is_up(call.to) => {}
+        match phase {
+            _ if !network.is_up(call.from) => {}
+            _ if !network.is_up(call.to) => {
+                if let Some(ignored) = &mut *self.ignored.lock() {
+                    ignored.push(call);
+                }
+            }
             Some(phase) if *is_holding => {
-                network.enqueue(Intercepted::Message(Message { call, phase, params: item.params }));
+                network.enqueue(Intercepted::Message(Box::new(Message { call, phase, payload })))
             }
             // A server that polls on a timer would learn the value at another step in each run.
             None if *is_holding && is_among(&self.dialect.learn) => {}
+            None if is_among(&self.dialect.blocked) && call.request.transport != Transport::XmlRpc => {}
             None if is_among(&self.dialect.blocked) => {
                 let mut body = Vec::new();
                 xmlrpc::to_fault(&undelivered(), &mut body);
@@ -107,7 +129,40 @@ impl Router {
 }
 
 impl Phase {
-    const ALL: [Self; 3] = [Self::Prepare, Self::Accept, Self::Commit];
+    pub(super) const ALL: [Self; 3] = [Self::Prepare, Self::Accept, Self::Commit];
+
+    /// An Accept has the members of both other calls, so it comes first where only the members distinguish them.
+    pub(super) fn of(payload: &Payload, dialect: &Dialect) -> Option<Self> {
+        let is_called = |phase: &Self| phase.call(dialect).is_some_and(|call| call.selects(payload));
+        [Self::Accept, Self::Prepare, Self::Commit].into_iter().find(is_called)
+    }
+
+    /// Its key in the lab file.
+    pub(super) const fn key(self) -> &'static str {
+        match self {
+            Self::Prepare => "prepare",
+            Self::Accept => "accept",
+            Self::Commit => "commit",
+        }
+    }
+
+    /// The names and the ballot of a call. Only a Commit may lack a ballot.
+    pub(super) fn read(self, payload: &Payload, dialect: &Dialect) -> Result<(Bindings, Option<Ballot>), Mismatch> {
+        let names = self.call(dialect).and_then(|call| call.bind(payload));
+        let problem = || format!("A server sent {payload}, whose arguments do not match `{}`.", self.key());
+        let names = names.ok_or_else(|| Mismatch::new(self.key(), problem()))?;
+        match dialect.ballots.find(&names, "") {
+            None if self != Self::Commit => {
+                let key = if self == Self::Prepare { "ballots" } else { self.key() };
+                let found = names.get("ballot").or_else(|| names.get("round")).map(show).unwrap_or_default();
+                Err(Mismatch::new(
+                    key,
+                    format!("A server sent {payload}, but {found} is not a ballot of the stated type."),
+                ))
+            }
+            ballot => Ok((names, ballot)),
+        }
+    }
 
     pub(super) const fn call(self, dialect: &Dialect) -> Option<&Signature> {
         match self {
@@ -118,26 +173,24 @@ impl Phase {
     }
 }
 
-/// The call of a request, or the calls of a `system.multicall`.
-fn parse(request: &Request) -> Result<(Item, Vec<Item>), DecodeError> {
-    let text = xmlrpc::text(&request.body, &Limits::default())?;
-    let call = xmlrpc::Call::parse(&text, &Limits::default())?;
-    let method = call.method().to_owned();
-    if method == "system.multicall" {
-        return call.params().map(|(batch,)| (Item::default(), batch));
-    }
-    Ok((Item { method, params: Value::Array(call.params()?) }, Vec::new()))
+/// The calls of a `system.multicall`.
+fn multicall(payload: &Payload) -> Option<Vec<Item>> {
+    let ("system.multicall", [batch]) = payload.as_call()? else { return None };
+    Vec::deserialize(batch.clone()).ok()
 }
 
 /// The response to a `system.multicall`.
 fn combine(responses: impl Iterator<Item = Option<Response>>) -> Option<Response> {
-    let result =
-        |response: Option<Response>| match response.as_ref().and_then(decode).unwrap_or_else(|| Err(undelivered())) {
-            Ok(value) => Value::Array(vec![value]),
-            Err(Fault { code, string }) => Value::Struct(
-                [("faultCode".to_owned(), Value::Int(code.into())), ("faultString".to_owned(), string.into())].into(),
-            ),
-        };
+    let result = |response: Option<Response>| match response
+        .as_ref()
+        .and_then(Response::reply)
+        .unwrap_or_else(|| Err(undelivered()))
+    {
+        Ok(value) => Value::Array(vec![value]),
+        Err(Fault { code, string }) => Value::Struct(
+            [("faultCode".to_owned(), Value::Int(code.into())), ("faultString".to_owned(), string.into())].into(),
+        ),
+    };
     let mut body = Vec::new();
     xmlrpc::to_response_with_nil(&responses.map(result).collect::<Vec<_>>(), &mut body).ok()?;
     Some(Response::xml(body))

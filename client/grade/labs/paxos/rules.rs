@@ -1,20 +1,22 @@
 //! The rules that a server can violate. Each has two hints: a question, and a pointer to the relevant code.
 
-use crate::results::Rule;
+use crate::defects::Cause;
+use crate::results::{RUNS, Rule};
 
 pub(super) const DIALECT: &Rule = &Rule {
     name: "dialect",
+    cause: Cause::liveness("Some messages are malformed"),
     source: "the lab file",
-    statement: "Requests and responses between servers match the lab file.",
+    statement: "Requests and responses between servers are well-formed for every value.",
     hints: [
-        "Do the method names and the argument order match the lab file?",
-        "Compare the evidence with `prepare`, `accept` and `ballots` in the lab file. Call peers only at the \
-         addresses passed by the start command.",
+        "What distinguishes this message from those that work?",
+        "Look at how special characters are escaped, and at the declared character encoding.",
     ],
 };
 
 pub(super) const VALIDITY: &Rule = &Rule {
     name: "validity",
+    cause: Cause::safety("A value appears that no client proposed"),
     source: "Lamport, \"Paxos Made Simple\", 2.1",
     statement: "Only a value that a client has proposed may be chosen.",
     hints: [
@@ -26,6 +28,21 @@ pub(super) const VALIDITY: &Rule = &Rule {
 
 pub(super) const AGREEMENT: &Rule = &Rule {
     name: "agreement",
+    cause: Cause::safety("Two values are chosen").or_symptom_of(
+        const {
+            &[
+                ACCEPTANCE.cause,
+                ADOPTION.cause,
+                REPORT.cause,
+                QUORUM.cause,
+                CHOSEN.cause,
+                DURABILITY.cause,
+                CONSTANT_BALLOT.cause,
+                BALLOTS.cause,
+                PROMISE.cause,
+            ]
+        },
+    ),
     source: "Lamport, \"Paxos Made Simple\", 2.1",
     statement: "Only a single value is chosen.",
     hints: [
@@ -37,6 +54,7 @@ pub(super) const AGREEMENT: &Rule = &Rule {
 
 pub(super) const PREPARE: &Rule = &Rule {
     name: "prepare",
+    cause: Cause::liveness("A proposer skips phase 1").or_symptom_of(const { &[PROGRESS.cause] }),
     source: "Lamport, \"Paxos Made Simple\", 2.2, phase 1a",
     statement: "A proposer picks a ballot and sends Prepare to a majority of the acceptors.",
     hints: [
@@ -48,6 +66,7 @@ pub(super) const PREPARE: &Rule = &Rule {
 
 pub(super) const PROMISE: &Rule = &Rule {
     name: "promise",
+    cause: Cause::liveness("An acceptor promises a lower ballot"),
     source: "Lamport, \"Paxos Made Simple\", 2.2, phase 1b",
     statement: "An acceptor never promises a ballot lower than one it has already promised.",
     hints: [
@@ -58,6 +77,7 @@ pub(super) const PROMISE: &Rule = &Rule {
 
 pub(super) const REPORT: &Rule = &Rule {
     name: "report",
+    cause: Cause::safety("A promise omits the accepted proposal").or_symptom_of(const { &[ACCEPTANCE.cause] }),
     source: "Lamport, \"Paxos Made Simple\", 2.2, phase 1b",
     statement: "A promise reports the highest-ballot proposal that the acceptor has accepted.",
     hints: [
@@ -68,6 +88,7 @@ pub(super) const REPORT: &Rule = &Rule {
 
 pub(super) const ACCEPTANCE: &Rule = &Rule {
     name: "acceptance",
+    cause: Cause::safety("An acceptor breaks its promise"),
     source: "Lamport, \"Paxos Made Simple\", 2.2, P1a",
     statement: "An acceptor accepts a proposal only if it has not promised a higher ballot.",
     hints: [
@@ -78,6 +99,7 @@ pub(super) const ACCEPTANCE: &Rule = &Rule {
 
 pub(super) const QUORUM: &Rule = &Rule {
     name: "quorum",
+    cause: Cause::safety("Phase 2 starts without a majority"),
     source: "Lamport, \"Paxos Made Simple\", 2.2, phase 2a",
     statement: "A proposer sends Accept only after a majority has promised that ballot.",
     hints: [
@@ -88,6 +110,7 @@ pub(super) const QUORUM: &Rule = &Rule {
 
 pub(super) const ADOPTION: &Rule = &Rule {
     name: "adoption",
+    cause: Cause::safety("A proposer ignores the highest accepted value"),
     source: "Lamport, \"Paxos Made Simple\", 2.2, P2c",
     statement: "A proposer adopts the value of the highest-ballot proposal reported in the promises, and uses its own \
                 value only if none is reported.",
@@ -99,6 +122,7 @@ pub(super) const ADOPTION: &Rule = &Rule {
 
 pub(super) const CHOSEN: &Rule = &Rule {
     name: "chosen",
+    cause: Cause::safety("A value is committed without a majority").or_symptom_of(const { &[QUORUM.cause] }),
     source: "Lamport, \"Paxos Made Simple\", 2.1 and 2.3",
     statement: "A server treats a value as chosen only after a majority has accepted it in the same ballot.",
     hints: [
@@ -110,6 +134,7 @@ pub(super) const CHOSEN: &Rule = &Rule {
 
 pub(super) const BALLOTS: &Rule = &Rule {
     name: "ballots",
+    cause: Cause::liveness("Ballots are not unique").or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
     source: "Lamport, \"Paxos Made Simple\", 2.2 and 2.5",
     statement: "No two proposals have the same ballot, and a proposer uses a higher ballot for each attempt.",
     hints: [
@@ -118,8 +143,24 @@ pub(super) const BALLOTS: &Rule = &Rule {
     ],
 };
 
+/// The violations of [`BALLOTS`] that have a more specific cause.
+pub(super) const CONSTANT_BALLOT: &Rule = &Rule {
+    name: "ballots",
+    cause: Cause::liveness("Constant ballot"),
+    source: "Lamport, \"Paxos Made Simple\", 2.2 and 2.5",
+    statement: "A proposer uses a higher ballot for each attempt.",
+    hints: [
+        "How can a server win after another one has used a higher ballot?",
+        "Look at what the ballot is computed from, and at when that changes.",
+    ],
+};
+pub(super) const BALLOT_AFTER_RESTART: &Rule =
+    &Rule { cause: BALLOTS.cause.or_symptom_of(const { &[CONSTANT_BALLOT.cause, DURABILITY.cause] }), ..*BALLOTS };
+pub(super) const TWO_VALUES_IN_BALLOT: &Rule = &Rule { cause: BALLOT_AFTER_RESTART.cause.proven_unsafe(), ..*BALLOTS };
+
 pub(super) const DURABILITY: &Rule = &Rule {
     name: "durability",
+    cause: Cause::safety("State is lost in a restart"),
     source: "Lamport, \"Paxos Made Simple\", 2.5",
     statement: "An acceptor's promised ballot and accepted proposal are durable: they survive a crash and restart.",
     hints: [
@@ -131,6 +172,7 @@ pub(super) const DURABILITY: &Rule = &Rule {
 
 pub(super) const MAJORITY: &Rule = &Rule {
     name: "majority",
+    cause: Cause::liveness("A bare majority is not enough").or_symptom_of(const { &[FAILED_CALL] }),
     source: "Lamport, \"Paxos Made Simple\", 2.2",
     statement: "Any majority of the acceptors is a quorum, and the proposer's own acceptor counts towards it.",
     hints: [
@@ -141,6 +183,7 @@ pub(super) const MAJORITY: &Rule = &Rule {
 
 pub(super) const RETRY: &Rule = &Rule {
     name: "retry",
+    cause: Cause::liveness("A rejected proposer gives up"),
     source: "Lamport, \"Paxos Made Simple\", 2.4",
     statement: "A proposer whose ballot is rejected retries with a higher ballot, at least twice.",
     hints: [
@@ -152,6 +195,8 @@ pub(super) const RETRY: &Rule = &Rule {
 
 pub(super) const PROGRESS: &Rule = &Rule {
     name: "progress",
+    cause: Cause::liveness("A proposal does not finish")
+        .or_symptom_of(const { &[CONSTANT_BALLOT.cause, MAJORITY.cause] }),
     source: "Lamport, \"Paxos Made Simple\", 2.4",
     statement: "A client receives a timely response: the chosen value if a majority is available, and a failure \
                 otherwise.",
@@ -162,8 +207,40 @@ pub(super) const PROGRESS: &Rule = &Rule {
     ],
 };
 
+/// The cause of every liveness failure after a failed call, if one such call stops even a single proposer.
+pub(super) const FAILED_CALL: Cause = Cause::liveness("One unreachable server stops a proposal");
+
+/// The violations of [`PROGRESS`] that have a more specific cause.
+pub(super) const DEADLOCK: &Rule = &Rule {
+    cause: Cause::liveness("Concurrent proposers block each other").or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
+    hints: [
+        "Can a server respond to a Prepare while it waits for the responses to its own?",
+        "Look at how many requests the server handles at once, at locks held during calls, and at the backoff.",
+    ],
+    ..*PROGRESS
+};
+pub(super) const NO_TIMEOUT: &Rule = &Rule {
+    cause: Cause::liveness("A silent server blocks a proposal").or_symptom_of(const { &[FAILED_CALL, MAJORITY.cause] }),
+    hints: [
+        "What ends a call to a server that accepts the connection but never responds?",
+        "Look at the timeouts of your sockets, and at whether a phase waits for all servers or for a majority.",
+    ],
+    ..*PROGRESS
+};
+
+/// Whether a violation of this rule means that something did not happen, so that timers may have a part in it.
+pub(super) fn is_of_progress(rule: &Rule) -> bool {
+    [PROGRESS, MAJORITY, RETRY, LEARNING, &RUNS].iter().any(|known| known.name == rule.name)
+}
+
+/// Whether a violation may let two values be chosen. A promise for a lower ballot does so only if it is also stored.
+pub(super) fn is_of_safety(rule: &Rule) -> bool {
+    rule.cause.is_safety || rule == PROMISE
+}
+
 pub(super) const LEARNING: &Rule = &Rule {
     name: "learning",
+    cause: Cause::liveness("A server never learns the chosen value"),
     source: "Lamport, \"Paxos Made Simple\", 2.3",
     statement: "Every running server eventually learns the chosen value, even if it has missed a message.",
     hints: [
@@ -175,6 +252,7 @@ pub(super) const LEARNING: &Rule = &Rule {
 
 pub(super) const INSTANCES: &Rule = &Rule {
     name: "instances",
+    cause: Cause::liveness("Instances share their state"),
     source: "Lamport, \"Paxos Made Simple\", 3",
     statement: "Each instance is a separate run of Paxos with its own state.",
     hints: [
@@ -185,6 +263,7 @@ pub(super) const INSTANCES: &Rule = &Rule {
 
 pub(super) const RESET: &Rule = &Rule {
     name: "reset",
+    cause: Cause::liveness("A reset leaves state behind"),
     source: "the lab file",
     statement: "After a reset, a server behaves like a new one.",
     hints: [

@@ -4,8 +4,6 @@
 //! only one server is active at a time, and the length of its random backoff does not affect the order of events.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::Read as _;
 use std::time::{Duration, Instant};
 
 use synod_lab::trace::{Facts, Kind};
@@ -15,17 +13,17 @@ use super::cases::Requirement;
 use super::checker::{Checker, Proposal, Violation};
 use super::config::Paxos;
 use super::dialect::ballot::Ballot;
-use super::dialect::{Read, WORDS, instance_names};
+use super::dialect::{Read, WORDS, denotes, instance_names};
 use super::router::{Intercepted, Message, Router};
 use super::rules;
 use super::schedule::{Delivery, Phase, Route, Step};
 use crate::engine::{Cluster, Driver, Event, Recorder, RequestId, Sent};
 use crate::results::Rule;
-use crate::servers::Stop;
-use crate::wire::http::{Request, Response};
+use crate::servers::{Mismatch, Stop};
+use crate::wire::message::{Request, Response};
 use crate::wire::pattern::{Bindings, Reply, Signature};
 use crate::wire::proxy::Call;
-use crate::wire::{decode, show, show_reply};
+use crate::wire::{mentions, show, show_reply, to_text};
 
 /// A proposing server that leaves a call unanswered for so long is taken for single-threaded.
 const BLOCKED_TIMEOUT: Duration = Duration::from_millis(500);
@@ -43,7 +41,8 @@ const SLOW_BROADCAST: Duration = Duration::from_millis(200);
 const MAX_RETRIES: usize = 24;
 /// How often the clients of competing proposers call before a decision is due.
 const MAX_CLIENT_CALLS: usize = 3;
-const MAX_FILE_BYTES: u64 = 4 << 20;
+/// How many calls to a silent server may each take the whole patience: two attempts in each phase.
+const MAX_TIMEOUTS: usize = 6;
 
 /// Why a run ends before its last step.
 pub(super) enum Abort {
@@ -70,6 +69,10 @@ pub(super) struct Run<'a> {
     /// Whether a server responds to no call while it proposes.
     is_single_threaded: bool,
     checker: Checker,
+    /// The first message that the lab file does not describe.
+    mismatch: Option<Mismatch>,
+    /// Whether a server may have seen a call fail.
+    pub(super) has_failed_calls: bool,
     pub(super) recorder: Recorder,
     /// The calls that wait for a step, the oldest first.
     held: Vec<(Observed, Call)>,
@@ -124,9 +127,9 @@ impl Driver for Run<'_> {
 
     fn handle(&mut self, event: Event<Intercepted>) -> Result<(), Stop> {
         match event {
-            Event::Intercepted(Intercepted::Message(message)) => self.on_message(message),
-            Event::Intercepted(Intercepted::Malformed(node, phase, why)) => {
-                let evidence = format!("Server {node} sent {phase:?} as invalid XML-RPC: {why}.");
+            Event::Intercepted(Intercepted::Message(message)) => self.on_message(*message),
+            Event::Intercepted(Intercepted::Malformed(node, why)) => {
+                let evidence = format!("Server {node} sent a malformed call: {why}.");
                 self.checker.report(rules::DIALECT, evidence);
             }
             Event::Completed(request_id) => self.on_response(request_id),
@@ -149,7 +152,9 @@ impl<'a> Run<'a> {
             cluster,
             router,
             instance,
-            is_single_threaded,
+            is_single_threaded: is_single_threaded && requirement != Some(Requirement::Concurrency),
+            mismatch: None,
+            has_failed_calls: false,
             checker: Checker::new(lab.majority()),
             recorder: Recorder::new(lab.count),
             held: Vec::new(),
@@ -169,6 +174,7 @@ impl<'a> Run<'a> {
     // Steps.
 
     pub(super) fn step(&mut self, step: &Step) -> Result<(), Abort> {
+        self.has_failed_calls |= step.fails_calls();
         match step {
             Step::Propose(node, value) => self.propose(*node, value)?,
             Step::Join(node, value) => self.join(*node, value)?,
@@ -184,6 +190,12 @@ impl<'a> Run<'a> {
             Step::Down(node) => {
                 self.record(*node, Kind::Crash, "Down", None);
                 self.cluster.set_down(*node, true)?;
+            }
+            Step::Silent(node) => {
+                self.record(*node, Kind::Phase, "stops responding", None);
+                self.router.set_silent(true);
+                self.cluster.set_down(*node, true)?;
+                self.cluster.set_refusing(*node, false);
             }
             Step::Release => self.compete()?,
             Step::Read => (1..=self.lab.count).try_for_each(|node| self.read(node).map(drop))?,
@@ -239,7 +251,7 @@ impl<'a> Run<'a> {
         loop {
             let due = |run: &Self| {
                 // A proposer may repeat a call that has failed before it goes on. The repetitions fail, too.
-                let has_failed = |to| matches!(route.delivery(to), Delivery::Lost | Delivery::ResponseLost);
+                let has_failed = |to| route.delivery(to).fails();
                 let is_due =
                     |to| open.contains(&to) || has_failed(to) && run.is_proposing(node) && repeats < MAX_RETRIES;
                 let calls = run
@@ -305,7 +317,12 @@ impl<'a> Run<'a> {
         }
         let (rule, what) = match &self.refused[..] {
             [first, .., last] if first == last && self.refused.len() > 2 * helpers => {
-                (rules::BALLOTS, format!("kept reusing ballot {first} after it was rejected"))
+                match self.checker.has_one_ballot(node) {
+                    true => {
+                        (rules::CONSTANT_BALLOT, format!("used the constant ballot {first}, even after rejections"))
+                    }
+                    false => (rules::BALLOTS, format!("kept reusing ballot {first} after it was rejected")),
+                }
             }
             _ if self.checker.had_majority(node) => (
                 rules::MAJORITY,
@@ -360,7 +377,9 @@ impl<'a> Run<'a> {
     fn release(&mut self) -> Result<(), Abort> {
         self.stop_holding();
         while let Some(node) = self.waiting() {
-            self.expect(node, "did not respond to its client", |run| !run.is_proposing(node))?;
+            let ignored = self.router.ignored_calls();
+            let has_timed_out = |run: &Self| ignored < MAX_TIMEOUTS && run.router.ignored_calls() > ignored;
+            self.expect(node, "did not respond to its client", |run| !run.is_proposing(node) || has_timed_out(run))?;
         }
         Ok(())
     }
@@ -383,7 +402,7 @@ impl<'a> Run<'a> {
             "All calls were delivered, but each client's proposal failed {MAX_CLIENT_CALLS} times and no value was \
              chosen."
         );
-        Err(Abort::Violated(Violation { rule: rules::PROGRESS, evidence }))
+        Err(Abort::Violated(Violation { rule: self.progress_rule(), evidence }))
     }
 
     fn learn(&mut self) -> Result<(), Abort> {
@@ -415,20 +434,7 @@ impl<'a> Run<'a> {
                 let names = self.call(node, &method.call)?.and_then(|reply| method.granted(&reply, &Bindings::new()));
                 names.and_then(|mut names| names.remove("value")).ok_or_else(|| "reported no value".to_owned())
             }
-            Read::File(file) => {
-                let (servers, instance) = (&self.cluster.servers, self.instance);
-                let name = servers.expand(node, &file.file.replace("{instance}", &instance.to_string()))?;
-                let (path, mut bytes) = (servers.dir(node).join(name), Vec::new());
-                // To open a pipe would block.
-                if path.is_file()
-                    && File::open(path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)).is_ok()
-                {
-                    file.find(&String::from_utf8_lossy(&bytes), instance)
-                        .ok_or_else(|| format!("had no matching line in {}", file.file))
-                } else {
-                    Err(format!("had no file {}", file.file))
-                }
-            }
+            Read::File(file) => file.read(&self.cluster.servers, node, self.instance)?,
         };
         let known = found.and_then(|value| self.recognise(&value).ok_or_else(|| format!("reported {}", show(&value))));
         Ok(known.map(|value| {
@@ -450,11 +456,11 @@ impl<'a> Run<'a> {
             run.held.iter().position(|(observed, _)| observed.from == node).filter(|_| run.cluster.now() < end)
         };
         loop {
-            let failure = format!("did not respond to {}", call.method);
+            let failure = format!("did not respond to {}", call.name);
             self.expect(node, &failure, |run| run.cluster.is_completed(request_id) || own(run).is_some())?;
             match own(self) {
                 Some(at) => self.dispatch(at, Delivery::Delivered)?,
-                None => return Ok(self.cluster.take_response(request_id).as_ref().and_then(decode)),
+                None => return Ok(self.cluster.take_response(request_id).as_ref().and_then(Response::reply)),
             }
         }
     }
@@ -462,6 +468,7 @@ impl<'a> Run<'a> {
     /// Ends all faults. Returns whether the servers are quiescent, so that they can play another schedule.
     pub(super) fn drain(&mut self) -> Result<bool, Stop> {
         self.stop_holding();
+        self.router.set_silent(false);
         (1..=self.lab.count).try_for_each(|node| self.cluster.set_down(node, false))?;
         self.wait(DRAIN_TIMEOUT, |run| run.waiting().is_none())
     }
@@ -509,14 +516,40 @@ impl<'a> Run<'a> {
         }
         self.check()?;
         let evidence = format!("Server {node} {failure} within {:?}.", self.lab.patience);
-        Err(Abort::TimedOut(Violation { rule: rules::PROGRESS, evidence }))
+        Err(Abort::TimedOut(Violation { rule: self.progress_rule(), evidence }))
+    }
+
+    fn progress_rule(&self) -> &'static Rule {
+        match self.requirement {
+            Some(Requirement::Timeouts) => rules::NO_TIMEOUT,
+            _ if self.clients.len() > 1 && !self.router.is_holding() => rules::DEADLOCK,
+            _ => rules::PROGRESS,
+        }
+    }
+
+    pub(super) fn first_rule(&self) -> Option<&'static Rule> {
+        self.checker.violations.first().map(|violation| violation.rule)
+    }
+
+    /// The lab file does not describe a vote.
+    fn misread(&mut self, Observed { to, broadcast: (phase, _), .. }: &Observed, reply: &Reply, why: &str) {
+        let problem = format!("Server {to} responded to {phase:?} with {}, {why}.", show_reply(Some(reply)));
+        self.mismatch.get_or_insert_with(|| Mismatch::new(phase.key(), problem));
     }
 
     /// Fails with the first rule that was broken. Of its violations it takes the same one in whatever order parallel
     /// calls have arrived.
     fn check(&self) -> Result<(), Abort> {
+        if let Some(mismatch) = self.mismatch.clone() {
+            return Err(Abort::Stopped(mismatch.into()));
+        }
         let all = &self.checker.violations;
-        let first = all.iter().filter(|one| one.rule.name == all[0].rule.name).min_by_key(|one| &one.evidence);
+        let rule = if self.requirement == Some(Requirement::AgreementOnly) {
+            Some(rules::AGREEMENT)
+        } else {
+            self.first_rule()
+        };
+        let first = all.iter().filter(|one| Some(one.rule) == rule).min_by_key(|one| &one.evidence);
         first.map_or(Ok(()), |violation| Err(Abort::Violated(violation.clone())))
     }
 
@@ -524,7 +557,11 @@ impl<'a> Run<'a> {
 
     /// Calls a method as a client, without waiting.
     fn send_call(&mut self, node: usize, call: &Signature, value: Option<Value>) -> Result<RequestId, Stop> {
-        let request = self.lab.dialect.request(call, node, self.instance, value).map_err(Stop::Setup)?;
+        let request = self
+            .lab
+            .dialect
+            .request(call, self.cluster.servers.names(node), self.instance, value)
+            .map_err(Stop::Setup)?;
         self.cluster.send(node, request)
     }
 
@@ -554,19 +591,11 @@ impl<'a> Run<'a> {
         let latest = self.clients.iter().find(|(_, client)| client.request_id == request_id).map(|(&node, _)| node);
         let Some(node) = latest.or_else(|| self.joined.remove(&request_id)) else { return };
         let response = self.cluster.take_response(request_id);
-        let reply = response.as_ref().and_then(decode);
+        let reply = response.as_ref().and_then(Response::reply);
         let granted = reply.as_ref().and_then(|reply| self.lab.dialect.propose.granted(reply, &Bindings::new()));
         let value = granted.as_ref().and_then(|names| self.recognise(names.get("value")?));
         let outcome = if granted.is_some() { "success" } else { "failure" };
         self.record(node, Kind::Tell, "Answered", Some(value.as_deref().unwrap_or(outcome)));
-        if let Some(response) = response.filter(|_| reply.is_none() && self.is_unprepared()) {
-            let (path, status) = (&self.lab.dialect.path, response.status);
-            let evidence = format!(
-                "Server {node} responded to its client with HTTP status {status} and no XML-RPC body. The client used \
-                 the path {path}; set `path` in the lab file to change it."
-            );
-            self.checker.report(rules::DIALECT, evidence);
-        }
         if latest.is_some() {
             self.on_client_response(node, &show_reply(reply.as_ref()), granted.is_some());
         }
@@ -584,7 +613,7 @@ impl<'a> Run<'a> {
         let are_all_up = (1..=self.lab.count).all(|node| self.cluster.network.is_up(node));
         let must_prepare = if has_succeeded { self.requirement == Some(Requirement::Success) } else { are_all_up };
         if must_prepare && self.is_unprepared() {
-            let method = &self.lab.dialect.prepare.call.method;
+            let method = &self.lab.dialect.prepare.call.name;
             let evidence =
                 format!("Server {node} returned {answer} to its client without calling {method} on another server.");
             return self.checker.report(rules::PREPARE, evidence);
@@ -612,26 +641,23 @@ impl<'a> Run<'a> {
     /// The grader's value that this is, also if it was cut out of a text. Anything else stands for "no value": groups
     /// write that as nil, -1, "" or "None".
     fn recognise(&self, value: &Value) -> Option<String> {
-        let shown = show(value);
         let usual = (0..WORDS.len()).map(|client| show(&self.lab.dialect.value(client)));
         let mut known = self.checker.proposed.iter().cloned().chain(usual);
-        known.find(|known| *known == shown || matches!(value, Value::String(text) if text == known))
+        known.find(|known| denotes(value, known))
     }
 
     // Calls between servers.
 
-    fn on_message(&mut self, Message { call, phase, params }: Message) {
+    fn on_message(&mut self, Message { call, phase, payload }: Message) {
         let (dialect, from, to) = (&self.lab.dialect, call.from, call.to);
-        let names = phase.call(dialect).and_then(|call| call.params.bind(&params, Bindings::new()));
-        let ballot = names.as_ref().and_then(|names| dialect.ballots.find(names, ""));
-        let Some(names) = names.filter(|_| ballot.is_some() || phase == Phase::Commit) else {
-            let params = show(&params);
-            let evidence =
-                format!("Server {from} sent {phase:?} with the arguments {params}, which do not match the lab file.");
-            self.checker.report(rules::DIALECT, evidence);
-            return self.cluster.network.forward(call);
+        let (names, ballot) = match phase.read(&payload, dialect) {
+            Ok(read) => read,
+            Err(mismatch) => {
+                self.mismatch.get_or_insert(mismatch);
+                return self.cluster.network.forward(call);
+            }
         };
-        let differs = |(name, own): (&str, Value)| names.get(name).is_some_and(|named| *named != own);
+        let differs = |(name, own): (&str, Value)| names.get(name).is_some_and(|named| to_text(named) != to_text(&own));
         let is_elsewhere = dialect.has_instances() && instance_names(self.instance).into_iter().any(differs);
         if is_elsewhere || !self.router.is_holding() {
             return self.cluster.network.forward(call);
@@ -663,6 +689,7 @@ impl<'a> Run<'a> {
         let request = call.request.clone();
         let mut response = None;
         if delivery == Delivery::Lost || !self.is_reachable(observed.to) {
+            self.has_failed_calls = true;
             self.recorder.lose(observed.sent);
         } else {
             response = self.deliver(&observed, &request, delivery != Delivery::ResponseLost)?;
@@ -686,7 +713,8 @@ impl<'a> Run<'a> {
         is_received: bool,
     ) -> Result<Option<Response>, Abort> {
         self.recorder.receive(observed.sent);
-        let (began, request_id) = (Instant::now(), self.cluster.send(observed.to, request.clone())?);
+        let (began, request_id) =
+            (Instant::now(), self.cluster.send_from(observed.from, observed.to, request.clone())?);
         let is_answered = |run: &Self| run.cluster.is_completed(request_id);
         if self.is_proposing(observed.to) && !self.wait(BLOCKED_TIMEOUT, is_answered)? {
             return Err(Abort::SingleThreaded);
@@ -701,13 +729,13 @@ impl<'a> Run<'a> {
         if let (Some(response), (phase @ (Phase::Prepare | Phase::Accept), Some(ballot))) =
             (&response, &observed.broadcast)
         {
-            if let Some(reply) = decode(response) {
+            if let Some(reply) = response.reply() {
                 let (name, facts) = self.on_vote(observed, ballot, &reply, is_received);
                 let sent = self.recorder.send(observed.to, observed.from, name, facts);
                 if is_received { self.recorder.receive(sent) } else { self.recorder.lose(sent) }
             } else if response.status == 200 {
                 // Any other status is a failed call, which Paxos tolerates.
-                let evidence = format!("Server {} responded to {phase:?} with invalid XML-RPC.", observed.to);
+                let evidence = format!("Server {} sent a malformed response to {phase:?}.", observed.to);
                 self.checker.report(rules::DIALECT, evidence);
             }
         }
@@ -726,12 +754,7 @@ impl<'a> Run<'a> {
         let method = if phase == Phase::Prepare { &dialect.prepare } else { &dialect.accept };
         let facts = self.facts(Some(ballot), None);
         if !method.describes(reply, &observed.names) {
-            let (node, reply) = (observed.to, show_reply(Some(reply)));
-            let evidence = format!(
-                "Server {node} responded to {phase:?} with {reply}, which matches neither `yes` nor `no` in the lab \
-                 file."
-            );
-            self.checker.report(rules::DIALECT, evidence);
+            self.misread(observed, reply, "which matches neither `yes` nor `no`");
             return ("Answer", facts);
         }
         let Some(names) = method.granted(reply, &observed.names) else {
@@ -751,7 +774,15 @@ impl<'a> Run<'a> {
         }
         let value = names.get("accepted_value").and_then(|value| self.recognise(value));
         let reported: Option<Proposal> = dialect.ballots.find(&names, "accepted_").zip(value);
+        let violations = self.checker.violations.len();
         self.checker.promises(observed.to, ballot, reported.as_ref());
+        // Only the usual values: 0 and false occur in many responses.
+        let usual = (0..WORDS.len()).map(|client| dialect.value(client));
+        let mut accepted = usual.filter(|value| self.checker.accepted_value(observed.to) == Some(&show(value)));
+        let is_present = reply.as_ref().is_ok_and(|reply| accepted.any(|value| mentions(reply, &to_text(&value))));
+        if reported.is_none() && is_present && self.checker.violations.len() > violations {
+            self.misread(observed, reply, "in which `yes` does not find the accepted ballot and value");
+        }
         if is_received {
             self.checker.receives_promise(observed.from, ballot, observed.to, reported.clone());
         }

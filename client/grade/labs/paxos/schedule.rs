@@ -61,6 +61,8 @@ pub(super) enum Step {
     Restart(usize),
     /// The server is unreachable from now on.
     Down(usize),
+    /// The server accepts connections from now on, but never responds.
+    Silent(usize),
     /// Stops holding calls; every client must get an answer, and a majority must decide.
     Release,
     /// Reads each server's decision, if it has one.
@@ -71,6 +73,12 @@ pub(super) enum Step {
     Reset,
     /// Goes on in a new instance.
     NextInstance,
+}
+
+impl Delivery {
+    pub(super) const fn fails(self) -> bool {
+        matches!(self, Self::Lost | Self::ResponseLost)
+    }
 }
 
 impl Route {
@@ -103,7 +111,26 @@ impl Paxos {
 impl Step {
     /// Whether the step needs a proxy on every link.
     pub(super) const fn needs_links(&self) -> bool {
-        matches!(self, Self::Send(..) | Self::Prepare(_) | Self::Late(..))
+        matches!(self, Self::Send(..) | Self::Prepare(_) | Self::Late(..) | Self::Silent(_))
+    }
+
+    /// Whether a server may see a call fail.
+    pub(super) fn fails_calls(&self) -> bool {
+        match self {
+            Self::Send(_, route) | Self::Prepare(route) | Self::Finish(route) => {
+                route.deliveries.iter().any(|(_, delivery)| delivery.fails())
+            }
+            _ => matches!(self, Self::Down(_) | Self::Silent(_)),
+        }
+    }
+
+    /// The same step, in which the calls with these deliveries succeed.
+    pub(super) fn delivering(mut self, is_replaced: fn(Delivery) -> bool) -> Self {
+        if let Self::Send(_, route) | Self::Prepare(route) | Self::Finish(route) = &mut self {
+            let replaced = route.deliveries.iter_mut().filter(|(_, delivery)| is_replaced(*delivery));
+            replaced.for_each(|(_, delivery)| *delivery = Delivery::Delivered);
+        }
+        self
     }
 
     /// Gives the role of each server to the next one.
@@ -111,7 +138,7 @@ impl Step {
         let next = |node: &mut usize| *node = *node % count + 1;
         match self {
             Self::Propose(node, _) | Self::Join(node, _) | Self::Late(node, _) => next(node),
-            Self::Restart(node) | Self::Down(node) => next(node),
+            Self::Restart(node) | Self::Down(node) | Self::Silent(node) => next(node),
             Self::Send(_, route) | Self::Prepare(route) | Self::Finish(route) => {
                 next(&mut route.from);
                 route.deliveries.iter_mut().for_each(|(node, _)| next(node));
@@ -167,6 +194,7 @@ impl fmt::Display for Step {
             }
             Self::Restart(node) => write!(f, "Server {node} crashes and restarts."),
             Self::Down(node) => write!(f, "Server {node} goes down."),
+            Self::Silent(node) => write!(f, "Server {node} accepts connections, but no longer responds."),
             Self::Release => f.write_str("All further calls are delivered, and the clients wait for their responses."),
             Self::Read => f.write_str("The grader reads the learned value from each server."),
             Self::Learn => f.write_str(

@@ -2,14 +2,22 @@
 
 pub(crate) mod ballot;
 
+use std::fs;
+use std::io::Read as _;
+use std::path::Path;
+
 use regex::Regex;
 use serde::Deserialize;
 use synod_xmlrpc::Value;
 
 use self::ballot::Order;
-use crate::wire::http::Request;
-use crate::wire::pattern::{Bindings, MethodPattern, Pattern, Reply, Signature};
-use crate::wire::{default_path, encode};
+use crate::servers::{Servers, Stop};
+use crate::wire::message::{Endpoint, Request};
+use crate::wire::pattern::{Bindings, Encoding, MethodPattern, Pattern, Reply, Signature};
+use crate::wire::transport::Transport;
+use crate::wire::{sample_names, show};
+
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// The dialects that a lab file can start from, by name.
 pub(crate) const SAMPLES: [(&str, &str); 3] = [
@@ -38,9 +46,8 @@ pub(crate) struct Dialect {
     /// The kinds of values that the servers take. All cases but one use the first.
     #[serde(default = "strings")]
     pub(crate) kinds: Vec<ValueKind>,
-    /// The path of the grader's own calls.
-    #[serde(default = "default_path")]
-    pub(crate) path: String,
+    #[serde(skip)]
+    pub(crate) endpoint: Endpoint,
 }
 
 fn strings() -> Vec<ValueKind> {
@@ -90,7 +97,7 @@ pub(crate) enum ValueKind {
 
 impl Dialect {
     /// The dialect that these keys describe. They replace those of the sample, and `false` removes one.
-    pub(crate) fn new(sample: Option<&str>, keys: toml::Table) -> Result<Self, String> {
+    pub(crate) fn new(sample: Option<&str>, keys: toml::Table, endpoint: Endpoint) -> Result<Self, String> {
         let mut all = toml::Table::new();
         if let Some(name) = sample {
             let unknown =
@@ -101,47 +108,44 @@ impl Dialect {
         all.extend(keys);
         all.retain(|_, value| value.as_bool() != Some(false));
         let dialect: Self = all.try_into().map_err(|error| error.to_string().trim().replace('\n', " "))?;
+        let dialect = Self { endpoint, ..dialect };
         dialect.check().map(|()| dialect)
     }
 
     fn check(&self) -> Result<(), String> {
-        let mut needed = vec![
-            ("propose.call", &self.propose.call.params, "value"),
-            ("prepare.call", &self.prepare.call.params, "ballot"),
-            ("prepare.yes", &self.prepare.yes, "accepted_ballot"),
-            ("prepare.yes", &self.prepare.yes, "accepted_value"),
-            ("accept.call", &self.accept.call.params, "ballot"),
-            ("accept.call", &self.accept.call.params, "value"),
-        ];
+        let require = |key: &str, has: &dyn Fn(&str) -> bool, names: &[&str]| {
+            let has_parts = |name: &str| ["round", "node"].iter().all(|part| has(&name.replace("ballot", part)));
+            let missing = names.iter().find(|name| !has(name) && !has_parts(name));
+            missing.map_or(Ok(()), |name| Err(format!("{key} must contain the name {name}")))
+        };
+        require("propose.call", &|name| self.propose.call.has(name), &["value"])?;
+        require("prepare.call", &|name| self.prepare.call.has(name), &["ballot"])?;
+        require("prepare.yes", &|name| self.prepare.yes.has(name), &["accepted_ballot", "accepted_value"])?;
+        require("accept.call", &|name| self.accept.call.has(name), &["ballot", "value"])?;
         let mut own_calls = vec![(&self.propose.call, Some(Value::Int(1)))];
         own_calls.extend(self.reset.iter().map(|reset| (reset, None)));
         if let Read::Method(read) = &self.read {
-            needed.push(("read.yes", &read.yes, "value"));
+            require("read.yes", &|name| read.yes.has(name), &["value"])?;
             own_calls.push((&read.call, None));
         }
-        for (key, pattern, name) in needed {
-            let has_parts = ["round", "node"].iter().all(|part| pattern.has(&name.replace("ballot", part)));
-            if !pattern.has(name) && !has_parts {
-                return Err(format!("{key} must contain the name {name}"));
-            }
-        }
         for (call, value) in own_calls {
-            self.request(call, 1, 1, value)?;
+            self.request(call, sample_names(), 1, value)?;
         }
         if !matches!(self.kinds.first(), Some(ValueKind::String | ValueKind::Int)) {
             return Err(
                 "kinds must begin with \"string\" or \"int\": most cases propose values of the first type".to_owned()
             );
         }
-        if !self.path.starts_with('/') || self.path.contains(char::is_whitespace) {
-            return Err("path must begin with / and contain no spaces, such as \"/RPC2\"".to_owned());
+        let is_binary = |kind| matches!(kind, &ValueKind::Date | &ValueKind::Base64);
+        if self.endpoint.transport != Transport::XmlRpc && self.kinds.iter().any(is_binary) {
+            return Err("kinds: only XML-RPC has \"date\" and \"base64\"".to_owned());
         }
         Ok(())
     }
 
     /// Whether a client names the instance that it proposes in.
     pub(crate) fn has_instances(&self) -> bool {
-        instance_names(0).keys().any(|name| self.propose.call.params.has(name))
+        instance_names(0).keys().any(|name| self.propose.call.has(name))
     }
 
     /// The value of one of the grader's clients, which count from 0.
@@ -150,24 +154,18 @@ impl Dialect {
         if self.kinds[0] == ValueKind::Int { Value::Int(111 * (client as i64 + 1)) } else { WORDS[client].into() }
     }
 
-    /// A call of the grader to a server.
+    /// A call of the grader to the server with these names.
     pub(crate) fn request(
         &self,
         call: &Signature,
-        node: usize,
+        mut known: Bindings,
         instance: u32,
         value: Option<Value>,
     ) -> Result<Request, String> {
-        let mut known = instance_names(instance);
-        known.insert("id", Value::Int(node as i64));
+        known.extend(instance_names(instance));
         known.extend(value.map(|value| ("value", value)));
-        call.params.build(&known).and_then(|params| encode(&self.path, &call.method, &params)).ok_or_else(|| {
-            let names = known.into_keys().collect::<Vec<_>>().join(", ");
-            format!(
-                "the grader calls {}, so each argument must be a constant other than nil, or one of {names}",
-                call.method
-            )
-        })
+        let may_be_one_way = self.reset.as_ref().is_some_and(|reset| std::ptr::eq(reset, call));
+        Ok(Request { may_be_one_way, ..self.endpoint.request(call, &known)? })
     }
 }
 
@@ -186,8 +184,17 @@ impl Method {
 }
 
 impl File {
+    /// The value that a server shows. The inner error describes what it has instead.
+    pub(crate) fn read(&self, servers: &Servers, node: usize, instance: u32) -> Result<Result<Value, String>, Stop> {
+        let name = servers.expand(node, &self.file.replace("{instance}", &instance.to_string()))?;
+        Ok(match read_file(&servers.dir(node).join(name)) {
+            Some(text) => self.find(&text, instance).ok_or_else(|| format!("had no matching line in {}", self.file)),
+            None => Err(format!("had no file {}", self.file)),
+        })
+    }
+
     /// The value in the last line that matches.
-    pub(crate) fn find(&self, text: &str, instance: u32) -> Option<Value> {
+    fn find(&self, text: &str, instance: u32) -> Option<Value> {
         let regex = self.regex(instance).ok()?;
         text.lines().rev().find_map(|line| Some(regex.captures(line.trim_end())?.get(1)?.as_str().into()))
     }
@@ -228,6 +235,19 @@ impl ValueKind {
     }
 }
 
+/// The start of a regular file. To open a pipe would block.
+pub(crate) fn read_file(path: &Path) -> Option<String> {
+    let (file, mut bytes) = (path.is_file().then(|| fs::File::open(path))?.ok()?, Vec::new());
+    file.take(MAX_FILE_BYTES).read_to_end(&mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Whether a server reports the value that the grader shows as `known`. Files have it as a string, perhaps in base64.
+pub(crate) fn denotes(reported: &Value, known: &str) -> bool {
+    let is_equal = |value: &Value| show(value) == known || matches!(value, Value::String(text) if text == known);
+    is_equal(reported) || Encoding::Base64.decode(reported).as_ref().is_some_and(is_equal)
+}
+
 /// An instance as a string and as a number.
 pub(crate) fn instance_names(instance: u32) -> Bindings {
     [("instance", instance.to_string().into()), ("slot", Value::Int(instance.into()))].into()
@@ -246,10 +266,12 @@ mod tests {
             ("accept = { call = 'a(round, value)', yes = 'true' }", "accept.call must contain the name ballot"),
             ("reset = 'wipe(_)'", "the grader calls wipe"),
             ("read = { file = 'f', line = '.*' }", "line needs parentheses"),
+            ("reset = 'POST /reset'", "only \"json-http\" has routes"),
+            ("commit = 'c(hex(value))'", "unknown function 'hex'"),
             ("kinds = []", "kinds must begin with"),
             ("prepare = false", "missing field `prepare`"),
         ] {
-            let error = Dialect::new(Some("course"), keys.parse().unwrap()).unwrap_err();
+            let error = Dialect::new(Some("course"), keys.parse().unwrap(), Endpoint::default()).unwrap_err();
             assert!(error.contains(expected), "{keys}: {error}");
         }
     }

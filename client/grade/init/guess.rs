@@ -1,4 +1,4 @@
-//! `synod grade init`: generates a lab file from a running server's method names, without changing server state.
+//! Drafts a lab file from a running server's method names, without changing server state.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
@@ -6,8 +6,8 @@ use std::time::Duration;
 use synod_xmlrpc::Value;
 
 use crate::labs::paxos::dialect::SAMPLES;
+use crate::wire::message::{DEFAULT_PATH, Endpoint, Payload, Request};
 use crate::wire::pattern::Reply;
-use crate::wire::{decode, default_path, encode};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Begins the text of the fault that stands for a response without XML-RPC.
@@ -25,13 +25,14 @@ const WORDS: [(&str, &[&str]); 7] = [
 ];
 
 /// The text of a lab file for the servers at these URLs.
-pub(crate) fn init(urls: &[String]) -> Result<String, String> {
+pub(super) fn lab_file(urls: &[String]) -> Result<String, String> {
     let servers = urls.iter().map(|url| Server::reach(url)).collect::<Result<Vec<_>, _>>()?;
     let first = servers.first().ok_or("expected a server address, such as localhost:8001")?;
     let mut text = dialect(first.methods()?);
-    if first.path != default_path() {
+    if first.path != DEFAULT_PATH {
         text += &format!("path = {:?}\n", first.path);
     }
+    text += &super::rubric(&[]);
     let start = "start = \"python3 server.py {id} {port} {peers}\"";
     let table = if [3, 5].contains(&servers.len()) {
         let addresses: Vec<_> = servers.iter().map(|server| server.address.to_string()).collect();
@@ -56,10 +57,10 @@ fn dialect(mut methods: Vec<String>) -> String {
     let sample = if has("decided") { textbook } else { course };
     let mut text =
         "# The method names come from the server. The arguments, responses, ballot format and file name\n# are \
-         guesses: check them against your code. 'synod help grading' explains each key.\n"
+         guesses: check them, or infer them from a run with 'synod grade init --start'.\n"
             .to_owned();
     let line = |key| sample.lines().find(|line| line.starts_with(key));
-    methods.retain(|method| !method.starts_with("system.") && encode("/", method, &Value::Array(vec![])).is_some());
+    methods.retain(|method| !method.starts_with("system.") && encode("/", method).is_some());
     methods.sort_by_key(String::len);
     for (key, words) in WORDS {
         let found = words.iter().find_map(|word| methods.iter().position(|name| name.to_lowercase().contains(word)));
@@ -84,6 +85,11 @@ fn dialect(mut methods: Vec<String>) -> String {
     text
 }
 
+/// A call without arguments.
+fn encode(path: &str, method: &str) -> Option<Request> {
+    Endpoint { path: Some(path.to_owned()), ..Endpoint::default() }.encode(&Payload::call(method, Vec::new()))
+}
+
 struct Server {
     address: SocketAddr,
     path: String,
@@ -93,7 +99,7 @@ impl Server {
     fn reach(url: &str) -> Result<Self, String> {
         let rest = url.strip_prefix("http://").unwrap_or(url);
         let (host, path) =
-            rest.find('/').map_or_else(|| (rest, default_path()), |at| (&rest[..at], rest[at..].to_owned()));
+            rest.find('/').map_or_else(|| (rest, DEFAULT_PATH.to_owned()), |at| (&rest[..at], rest[at..].to_owned()));
         let mut why = format!("invalid address '{url}'; expected HOST:PORT or http://HOST:PORT/PATH");
         for address in host.to_socket_addrs().into_iter().flatten() {
             let server = Self { address, path: path.clone() };
@@ -131,13 +137,13 @@ impl Server {
 
     fn call(&self, method: &str) -> Result<Reply, String> {
         let Self { address, path } = self;
-        let request = encode(path, method, &Value::Array(Vec::new())).ok_or("cannot encode the call")?;
+        let request = encode(path, method).ok_or("cannot encode the call")?;
         let response = request
             .send(*address, TIMEOUT)
             .map_err(|error| format!("cannot reach {address}: {error}; start the servers first"))?;
         // Some libraries answer an unknown method with an HTTP error instead of a fault.
         let fault = synod_xmlrpc::Fault { code: 0, string: format!("{NO_XML_RPC} {}", response.status) };
-        Ok(decode(&response).unwrap_or(Err(fault)))
+        Ok(response.reply().unwrap_or(Err(fault)))
     }
 }
 
@@ -149,11 +155,13 @@ mod tests {
     fn methods_are_recognised_by_their_names() {
         let names =
             ["Paxos.onAccept", "Paxos.onPrepare", "submitValue", "getValue", "update_file", "system.listMethods"];
-        let dialect = Dialect::new(None, super::dialect(names.map(String::from).into()).parse().unwrap()).unwrap();
+        let dialect =
+            Dialect::new(None, super::dialect(names.map(String::from).into()).parse().unwrap(), Default::default())
+                .unwrap();
         let Read::Method(read) = dialect.read else { panic!("reads a file") };
         let found =
             [dialect.accept.call, dialect.prepare.call, dialect.propose.call, read.call, dialect.commit.unwrap()];
-        assert_eq!(found.map(|call| call.method), names[..5]);
+        assert_eq!(found.map(|call| call.name), names[..5]);
         assert!(dialect.reset.is_none());
     }
 }

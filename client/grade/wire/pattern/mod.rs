@@ -1,14 +1,23 @@
-//! Patterns: the lab file's syntax for matching and building XML-RPC values.
+//! Patterns: the lab file's syntax for matching and building values.
+
+mod encoding;
+mod parser;
+mod signature;
+mod template;
 
 use std::collections::BTreeMap;
-use std::str::FromStr;
 
 use regex::Regex;
 use serde::Deserialize;
 use synod_xmlrpc::{Fault, Value};
 
+pub(crate) use self::encoding::Encoding;
+use self::parser::Parser;
+pub(crate) use self::signature::Signature;
+use self::template::Template;
+
 /// The names that a pattern may give to parts of a value.
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 15] = [
     "value",
     "ballot",
     "round",
@@ -20,9 +29,13 @@ const NAMES: [&str; 11] = [
     "instance",
     "slot",
     "id",
+    "index",
+    "address",
+    "host",
+    "port",
 ];
-/// Bounds the recursion of the parser.
-const MAX_BYTES: usize = 500;
+/// The names of the lists of servers. Each is bound to an array of structs, whose members are the names of one server.
+pub(crate) const LISTS: [&str; 2] = ["others", "peers"];
 
 /// One of [`NAMES`].
 type Name = &'static str;
@@ -49,6 +62,12 @@ pub(crate) enum Pattern {
     Struct(Vec<Member>),
     /// `/chose (?<value>\w+)/`: a string that contains a match.
     Text(Regex),
+    /// `text('SET {value}')`
+    Template(Template),
+    /// `base64(value)`, `-value`
+    Encoded(Encoding, Box<Self>),
+    /// `others(port)`: one element for each server in one of the [`LISTS`].
+    Servers(Name, Box<Self>),
     /// `fault`
     Fault,
     /// `a | b`
@@ -60,15 +79,6 @@ pub(crate) struct Member {
     name: String,
     is_optional: bool,
     pattern: Pattern,
-}
-
-/// A method with the forms of its arguments: `accept(ballot, value)`.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(try_from = "String")]
-pub(crate) struct Signature {
-    pub(crate) method: String,
-    /// A [`Pattern::Array`].
-    pub(crate) params: Pattern,
 }
 
 /// A regular expression for whole names of methods.
@@ -107,6 +117,10 @@ impl Pattern {
                 known.extend(NAMES.into_iter().filter_map(|name| Some((name, groups.name(name)?.as_str().into()))));
                 Some(known)
             }
+            (Self::Template(template), Value::String(text)) => template.bind(text, known),
+            // The marker for "no value" is seldom encoded.
+            (Self::Encoded(encoding, inner), _) => inner.bind(encoding.decode(value).as_ref().unwrap_or(value), known),
+            (Self::Servers(..), Value::Array(_)) => Some(known),
             (Self::Either(both), _) => both.iter().find_map(|one| one.bind(value, known.clone())),
             _ => None,
         }
@@ -124,14 +138,45 @@ impl Pattern {
                 let built = members.iter().map(|member| Some((member.name.clone(), member.pattern.build(known)?)));
                 built.collect::<Option<_>>().map(Value::Struct)
             }
+            Self::Template(template) => template.build(known, |text| text).map(Value::String),
+            Self::Encoded(encoding, inner) => encoding.encode(&inner.build(known)?),
+            Self::Servers(list, element) => {
+                let Value::Array(servers) = known.get(list)? else { return None };
+                let build = |server: &Value| {
+                    let Value::Struct(names) = server else { return None };
+                    element
+                        .build(&NAMES.into_iter().filter_map(|name| Some((name, names.get(name)?.clone()))).collect())
+                };
+                servers.iter().map(build).collect::<Option<_>>().map(Value::Array)
+            }
             Self::Any | Self::Text(_) | Self::Fault | Self::Either(_) => None,
+        }
+    }
+
+    /// Whether a value has all constants of this pattern, whatever its other parts are. `None` without constants.
+    fn has_constants_of(&self, value: Option<&Value>) -> Option<bool> {
+        match self {
+            Self::Literal(literal) => Some(value == Some(literal)),
+            Self::Array(patterns) => {
+                let element = |at| if let Some(Value::Array(values)) = value { values.get::<usize>(at) } else { None };
+                patterns.iter().enumerate().filter_map(|(at, one)| one.has_constants_of(element(at))).min()
+            }
+            Self::Struct(members) => {
+                let member =
+                    |name| if let Some(Value::Struct(values)) = value { values.get::<String>(name) } else { None };
+                let required = members.iter().filter(|one| !one.is_optional);
+                required.filter_map(|one| one.pattern.has_constants_of(member(&one.name))).min()
+            }
+            _ => None,
         }
     }
 
     /// Whether the name occurs in this pattern.
     pub(crate) fn has(&self, name: &str) -> bool {
         match self {
-            Self::Name(own) => *own == name,
+            Self::Name(own) | Self::Servers(own, _) => *own == name,
+            Self::Template(template) => template.has(name),
+            Self::Encoded(_, inner) => inner.has(name),
             Self::Array(patterns) => patterns.iter().any(|one| one.has(name)),
             Self::Either(both) => both.iter().any(|one| one.has(name)),
             Self::Struct(members) => members.iter().any(|member| member.pattern.has(name)),
@@ -149,18 +194,6 @@ impl TryFrom<String> for Pattern {
     }
 }
 
-impl TryFrom<String> for Signature {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        Parser::whole(&text, |parser| {
-            let method = parser.word()?.to_owned();
-            parser.expect('(')?;
-            Ok(Self { method, params: Pattern::Array(parser.list(')', Parser::pattern)?) })
-        })
-    }
-}
-
 impl TryFrom<String> for MethodPattern {
     type Error = regex::Error;
 
@@ -169,105 +202,31 @@ impl TryFrom<String> for MethodPattern {
     }
 }
 
-/// The text that is left to read.
-struct Parser<'a>(&'a str);
-
-impl<'a> Parser<'a> {
-    fn whole<T>(text: &'a str, read: impl Fn(&mut Self) -> Result<T, String>) -> Result<T, String> {
-        if text.len() > MAX_BYTES {
-            return Err(format!("a pattern must be at most {MAX_BYTES} bytes long"));
-        }
-        let mut parser = Self(text.trim());
-        let found = read(&mut parser).map_err(|why| format!("in \"{text}\": {why}"))?;
-        if parser.0.is_empty() { Ok(found) } else { Err(format!("in \"{text}\": {}", parser.expected("the end"))) }
-    }
-
-    fn pattern(&mut self) -> Result<Pattern, String> {
-        let first = if self.eat('[') {
-            Pattern::Array(self.list(']', Self::pattern)?)
-        } else if self.eat('{') {
-            Pattern::Struct(self.list('}', Self::member)?)
-        } else if self.eat('/') {
-            Pattern::Text(Regex::new(self.until('/')?).map_err(|error| error.to_string())?)
-        } else if let Some(quote) = ['\'', '"'].into_iter().find(|&quote| self.eat(quote)) {
-            Pattern::Literal(self.until(quote)?.into())
-        } else {
-            meaning(self.word()?)?
-        };
-        Ok(if self.eat('|') { Pattern::Either(Box::new([first, self.pattern()?])) } else { first })
-    }
-
-    fn member(&mut self) -> Result<Member, String> {
-        let (name, is_optional) = (self.word()?.to_owned(), self.eat('?'));
-        self.expect(':')?;
-        Ok(Member { name, is_optional, pattern: self.pattern()? })
-    }
-
-    fn list<T>(&mut self, end: char, item: fn(&mut Self) -> Result<T, String>) -> Result<Vec<T>, String> {
-        let mut items = Vec::new();
-        while !self.eat(end) {
-            if !items.is_empty() && !self.eat(',') {
-                return Err(self.expected(&format!("',' or '{end}'")));
-            }
-            items.push(item(self)?);
-        }
-        Ok(items)
-    }
-
-    fn word(&mut self) -> Result<&'a str, String> {
-        let text = self.0.trim_start();
-        self.0 = text.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || "_.-".contains(c));
-        Some(&text[..text.len() - self.0.len()]).filter(|word| !word.is_empty()).ok_or_else(|| self.expected("a name"))
-    }
-
-    fn until(&mut self, end: char) -> Result<&'a str, String> {
-        let (inner, rest) = self.0.split_once(end).ok_or_else(|| format!("missing closing {end}"))?;
-        self.0 = rest;
-        Ok(inner)
-    }
-
-    fn eat(&mut self, sign: char) -> bool {
-        self.0.trim_start().strip_prefix(sign).map(|rest| self.0 = rest).is_some()
-    }
-
-    fn expect(&mut self, sign: char) -> Result<(), String> {
-        if self.eat(sign) { Ok(()) } else { Err(self.expected(&format!("'{sign}'"))) }
-    }
-
-    fn expected(&self, what: &str) -> String {
-        match self.0.trim_start() {
-            "" => format!("expected {what} at the end"),
-            rest => format!("expected {what} before \"{rest}\""),
-        }
-    }
-}
-
-fn meaning(word: &str) -> Result<Pattern, String> {
-    fn literal<T: FromStr + Into<Value>>(word: &str) -> Option<Pattern> {
-        word.parse::<T>().ok().map(|value| Pattern::Literal(value.into()))
-    }
-    let known = match word {
-        "_" => Some(Pattern::Any),
-        "fault" => Some(Pattern::Fault),
-        "nil" => Some(Pattern::Literal(Value::Nil)),
-        _ => NAMES.into_iter().find(|name| *name == word).map(Pattern::Name),
-    };
-    known.or_else(|| [literal::<bool>, literal::<i64>, literal::<f64>].iter().find_map(|read| read(word))).ok_or_else(
-        || {
-            format!(
-                "unknown name '{word}'; use _ for any value, quotes for a string literal, or one of {}",
-                NAMES.join(", ")
-            )
-        },
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use synod_xmlrpc::{Limits, from_json};
 
     use super::*;
     use crate::wire::show;
+
+    #[test]
+    fn patterns_build_values() {
+        let addresses = [1, 2, 3].map(|node| ([127, 0, 0, 1], 8000 + node).into());
+        let mut known = crate::wire::server_names(2, &addresses);
+        known.insert("value", Value::Int(5));
+        for (pattern, expected) in [
+            ("[-value, value, -1]", "[-5,5,-1]"),
+            ("base64(text('x={value}'))", r#""eD01""#),
+            ("others", r#"["127.0.0.1:8001","127.0.0.1:8003"]"#),
+            (
+                "others([id, text('http://{host}:{port}')])",
+                r#"[[1,"http://127.0.0.1:8001"],[3,"http://127.0.0.1:8003"]]"#,
+            ),
+            ("{me: index, all: peers(port)}", r#"{"all":[8001,8002,8003],"me":1}"#),
+        ] {
+            assert_eq!(show(&Pattern::try_from(pattern.to_owned()).unwrap().build(&known).unwrap()), expected);
+        }
+    }
 
     #[test]
     fn patterns_recognise_values() {
@@ -281,6 +240,12 @@ mod tests {
             (r"/chose (?<value>\w+)/", r#""we chose a.""#, Some(r#""a""#)),
             ("[ballot, ballot]", "[1, 2]", None),
             ("fault", "false", None),
+            ("{'the value': base64(value)}", r#"{"the value": "YQ=="}"#, Some(r#""a""#)),
+            ("[bytes(value)]", r#"[{"base64": "YQ=="}]"#, Some(r#""a""#)),
+            ("base64(value)", "null", Some("null")),
+            ("json({v: value})", r#""{\"v\": 3}""#, Some("3")),
+            ("text('{_}. SET {value}')", r#""12. SET 111\n""#, Some("111")),
+            ("text('SET {value}')", r#""UNSET a""#, None),
         ] {
             let parsed = from_json(value.as_bytes(), &Limits::default()).unwrap();
             let found = Pattern::try_from(pattern.to_owned()).unwrap().read(&Ok(parsed), Bindings::new());

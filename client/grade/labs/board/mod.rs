@@ -8,18 +8,22 @@
 //!
 //! The grader finds its posts in a page by their content, so servers may use any markup and any peer protocol.
 
-use std::cell::Cell;
+mod page;
 
-use regex::Regex;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
-use serde_json::Value;
 
-use super::calls::describe;
-use super::script::{Abort, Action, Outcome, Run, Script, Scripts, case, require};
-use crate::engine::{Case, RequestId};
+use self::page::{Fields, PageParser, Post};
+use super::calls::{Query, describe};
+use super::script::{Abort, Action, Outcome, Run, Script, Scripts, case, fits, require};
+use crate::defects::Cause;
+use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
 use crate::servers::Stop;
-use crate::wire::http::Request;
+use crate::wire::message::{Endpoint, Request, Response};
 
 /// The dialect: the paths of the two boards. The cases of a board without a path are skipped.
 #[derive(Deserialize)]
@@ -27,6 +31,9 @@ use crate::wire::http::Request;
 pub(super) struct Board {
     strong: Option<String>,
     eventual: Option<String>,
+    /// Further fields of every form.
+    #[serde(default)]
+    fields: Fields,
 }
 
 impl Scripts for Board {
@@ -52,45 +59,87 @@ impl Scripts for Board {
             lab.eventual(run)?.late(run)
         }),
     ];
+
+    fn queries(&self) -> Vec<&Query> {
+        Vec::new()
+    }
+
+    fn validate(&self, endpoint: &Endpoint) -> Result<(), String> {
+        let paths: Vec<_> = self.strong.iter().chain(&self.eventual).collect();
+        if paths.is_empty() || paths.iter().any(|path| !path.starts_with('/') || path.contains(char::is_whitespace)) {
+            return Err("set `strong` or `eventual` to the path of a board, such as \"/board\"".to_owned());
+        }
+        if endpoint.transport.is_http() { Ok(()) } else { Err("a board uses HTTP; remove transport".to_owned()) }
+    }
+
+    fn handshake(&self, run: &mut Run) -> Outcome {
+        run.start_all()?;
+        let boards = [("strong", &self.strong), ("eventual", &self.eventual)];
+        boards.into_iter().filter(|(_, path)| path.is_some()).try_for_each(|(key, path)| {
+            run.cluster.network.transcript.start();
+            self.client(run, path.as_deref(), key)?.handshake(run, key)
+        })
+    }
 }
 
 impl Board {
     fn strong(&self, run: &mut Run) -> Outcome<Client> {
-        Client::open(run, self.strong.as_deref(), "strong")
+        self.client(run, self.strong.as_deref(), "strong")?.start(run)
     }
 
     fn eventual(&self, run: &mut Run) -> Outcome<Client> {
-        Client::open(run, self.eventual.as_deref(), "eventual")
+        self.client(run, self.eventual.as_deref(), "eventual")?.start(run)
+    }
+
+    fn client(&self, run: &Run, path: Option<&str>, key: &str) -> Outcome<Client> {
+        let path = path.ok_or_else(|| Abort::Skipped(format!("the lab file does not set {key} = \"/PATH\"")))?;
+        // Servers that run already still have the posts of earlier cases.
+        let nonce = run.submission().why_no_restarts().and_then(|_| getrandom::u32().ok()).unwrap_or(0);
+        let (prefix, root) = (format!("post{nonce}"), run.endpoint.path.as_deref().unwrap_or("").trim_end_matches('/'));
+        Ok(Client {
+            path: format!("{root}{path}"),
+            home: format!("{root}/"),
+            parser: PageParser::new(path, &prefix).map_err(|error| Stop::Setup(format!("{key}: {error}")))?,
+            prefix,
+            fields: self.fields.clone(),
+            hidden: RefCell::default(),
+            probes: Cell::new(0),
+        })
     }
 }
 
 /// A user of one board. Its posts are named by letters; post A has the text `post0A`.
 struct Client {
     path: String,
+    /// The page that has the form for a new post, if the list has none.
+    home: String,
     /// What all texts of this case begin with.
     prefix: String,
-    /// Finds the ids and the texts in a page.
-    pattern: Regex,
+    parser: PageParser,
+    fields: Fields,
+    /// The hidden fields of each server's form for a new post.
+    hidden: RefCell<BTreeMap<usize, Fields>>,
     probes: Cell<usize>,
 }
 
-struct Post {
-    name: char,
-    id: Option<String>,
-}
-
 impl Client {
-    fn open(run: &mut Run, path: Option<&str>, key: &str) -> Outcome<Self> {
-        let path = path.ok_or_else(|| Abort::Skipped(format!("the lab file does not set {key} = \"/PATH\"")))?;
-        // Servers that run already still have the posts of earlier cases.
-        let nonce = run.submission().why_no_restarts().and_then(|_| getrandom::u32().ok()).unwrap_or(0);
-        let (prefix, route) = (format!("post{nonce}"), regex::escape(path.trim_matches('/')));
-        let pattern = Regex::new(&format!(r#"action=["']?[^"'\s>]*{route}/(?<id>[^/"'\s>]+)|{prefix}(?<name>[A-Z])"#));
-        let pattern = pattern.map_err(|error| Stop::Setup(format!("{key}: {error}")))?;
-        let client = Self { path: path.to_owned(), prefix, pattern, probes: Cell::new(0) };
+    fn start(self, run: &mut Run) -> Outcome<Self> {
         run.start_all()?;
-        client.await_service(run, &REPLICATED)?;
-        Ok(client)
+        self.await_service(run, &REPLICATED).map(|()| self)
+    }
+
+    /// Some server must show some post.
+    fn handshake(&self, run: &mut Run, key: &'static str) -> Outcome {
+        let text = self.probe_text();
+        run.eventually(|run| {
+            for node in run.running() {
+                self.offer(run, node, &text)?;
+                if run.request(node, get(&self.path))?.is_some_and(|page| contains(&page.body, &text)) {
+                    return Ok(());
+                }
+            }
+            fits(false, key, format!("A post to {} did not appear there on any server.", self.path))
+        })
     }
 
     fn posts(&self, run: &mut Run) -> Outcome {
@@ -113,13 +162,13 @@ impl Client {
         let request_ids = self.post_concurrently(run)?;
         run.step("Read all boards.");
         // A strong board may make a reader wait for the held messages.
-        let reads = (1..=3).map(|node| run.send(node, self.get())).collect::<Outcome<Vec<_>>>()?;
+        let reads = (1..=3).map(|node| run.send(node, get(&self.path))).collect::<Outcome<Vec<_>>>()?;
         run.settle()?;
         run.heal()?;
         self.expect_acknowledged(run, request_ids, &ONE_ORDER)?;
         let last = names(&self.read(run, 1, &ONE_ORDER)?);
         for (read, node) in reads.into_iter().zip(1..) {
-            let early = run.response(read)?.map(|page| names(&self.parse(&page.body))).unwrap_or_default();
+            let early = run.response(read)?.map(|page| names(&self.parser.posts(&page.body))).unwrap_or_default();
             let evidence = format!("Server {node} showed {}; the final order is {}.", listed(&early), listed(&last));
             require(last.starts_with(&early), &ONE_ORDER, evidence)?;
         }
@@ -192,24 +241,57 @@ impl Client {
         self.expect(run, &["BC"], &IDEMPOTENT)
     }
 
-    /// Posts until a post of each server reaches all. During an election a correct board may refuse or lose posts.
+    /// Posts until a post of each server reaches all. During an election a correct board may refuse or lose posts, and it
+    /// may begin that election only after every server has had a request.
     fn await_service(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
         run.step("Wait until each server accepts and replicates a post.");
         let running = run.running();
-        running.iter().try_for_each(|&from| {
-            let text = format!("{}probe{}x", self.prefix, self.probes.replace(self.probes.get() + 1));
-            run.eventually(|run| {
-                let answer = run.request(from, form(&self.path, format!("entry={text}")))?;
-                let evidence = format!("Server {from} did not accept a post: it {}.", describe(answer.as_ref()));
-                require(answer.is_some_and(|answer| answer.status < 400), rule, evidence)?;
+        let mut pending: VecDeque<_> = running.iter().map(|&node| (node, self.probe_text())).collect();
+        while !pending.is_empty() {
+            run.within(2 * run.patience, |run| {
+                let (from, text) = pending[0].clone();
+                pending.rotate_left(1);
+                let response = self.offer(run, from, &text)?;
+                let evidence = format!("Server {from} did not accept a post: it {}.", describe(response.as_ref()));
+                require(response.is_none_or(|response| response.status < 400), rule, evidence)?;
                 run.within(run.patience / 5, |run| {
                     running.iter().try_for_each(|&to| {
-                        let is_shown = String::from_utf8_lossy(&self.page(run, to, rule)?).contains(&text);
+                        let is_shown = contains(&self.page(run, to, rule)?, &text);
                         require(is_shown, rule, format!("Posts on server {from} do not appear on server {to}."))
                     })
                 })
-            })
-        })
+            })?;
+            pending.pop_back();
+        }
+        Ok(())
+    }
+
+    fn probe_text(&self) -> String {
+        format!("{}probe{}x", self.prefix, self.probes.replace(self.probes.get() + 1))
+    }
+
+    /// Loads the form and submits a post, as a browser does. It does not wait long for a server without a leader.
+    fn offer(&self, run: &mut Run, node: usize, text: &str) -> Outcome<Option<Response>> {
+        let mut request = |request| {
+            let id = run.send(node, request)?;
+            run.wait(run.patience / 5, |run| run.cluster.is_completed(id))?;
+            Outcome::Ok(run.cluster.take_response(id))
+        };
+        for path in [&self.path, &self.home] {
+            if let Some(hidden) = request(get(path))?.and_then(|page| self.parser.new_post_fields(&page.body)) {
+                self.hidden.borrow_mut().insert(node, hidden);
+                break;
+            }
+        }
+        request(self.new_post(node, text))
+    }
+
+    fn new_post(&self, node: usize, text: &str) -> Request {
+        form(&self.path, &self.filled(self.hidden.borrow().get(&node).cloned().unwrap_or_default(), text))
+    }
+
+    fn filled(&self, hidden: Fields, text: &str) -> Fields {
+        hidden.into_iter().chain(self.fields.clone()).chain([("entry".to_owned(), text.to_owned())]).collect()
     }
 
     /// Posts A, B and C on three servers that do not hear each other yet.
@@ -253,83 +335,51 @@ impl Client {
     fn post(&self, run: &mut Run, node: usize, name: char) -> Outcome<RequestId> {
         run.step(&format!("Post {name} on server {node}."));
         run.mark(node, &format!("request: post {name}"));
-        run.send(node, form(&self.path, format!("entry={}{name}", self.prefix)))
+        run.send(node, self.new_post(node, &format!("{}{name}", self.prefix)))
     }
 
     /// Changes a post, or deletes it if there is no `new` one.
     fn edit(&self, run: &mut Run, node: usize, old: char, new: Option<char>) -> Outcome {
-        let id = self.read(run, node, &REPLICATED)?.into_iter().find(|post| post.name == old);
-        let Some(id) = id.and_then(|post| post.id) else {
-            return require(
-                false,
-                &REPLICATED,
-                format!("Server {node} shows neither a form nor an ID for post {old}."),
-            );
+        let post = self.read(run, node, &REPLICATED)?.into_iter().find(|post| post.name == old);
+        let Some(Post { id: Some(id), hidden, .. }) = post else {
+            return Err(Abort::Skipped(format!("server {node} shows neither a form nor an ID for post {old}")));
         };
         let what = new.map_or_else(|| format!("delete {old}"), |new| format!("change {old} to {new}"));
         run.step(&format!("On server {node}, {what}."));
         run.mark(node, &format!("request: {what}"));
-        let fields = format!("entry={}{}&delete={}", self.prefix, new.unwrap_or(old), u8::from(new.is_none()));
-        run.send(node, form(&format!("{}/{id}/", self.path.trim_end_matches('/')), fields)).map(drop)
-    }
-
-    fn get(&self) -> Request {
-        Request { method: "GET".to_owned(), ..form(&self.path, String::new()) }
+        let mut fields = self.filled(hidden, &format!("{}{}", self.prefix, new.unwrap_or(old)));
+        fields.insert("delete".to_owned(), u8::from(new.is_none()).to_string());
+        run.send(node, form(&format!("{}/{id}/", self.path.trim_end_matches('/')), &fields)).map(drop)
     }
 
     fn page(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<u8>> {
-        let answer = run.request(node, self.get())?;
+        let answer = run.request(node, get(&self.path))?;
         let evidence = format!("GET {} failed: server {node} {}.", self.path, describe(answer.as_ref()));
         answer.filter(|page| page.status == 200).map(|page| page.body).ok_or(Abort::Violated(rule, evidence))
     }
 
     fn read(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<Post>> {
-        Ok(self.parse(&self.page(run, node, rule)?))
-    }
-
-    /// The grader's posts in a page. In HTML, a post's id is in the `action` of the form around its text.
-    fn parse(&self, page: &[u8]) -> Vec<Post> {
-        let (page, json) = (String::from_utf8_lossy(page), serde_json::from_slice::<Value>(page).ok());
-        let (mut posts, mut form) = (Vec::<Post>::new(), None);
-        for found in self.pattern.captures_iter(&page) {
-            let Some(name) = found.name("name").and_then(|name| name.as_str().chars().next()) else {
-                form = found.name("id").map(|id| (id.as_str().to_owned(), id.end()));
-                continue;
-            };
-            form.take_if(|(_, at)| page[*at..found.get_match().start()].contains("</form"));
-            let id = json.as_ref().and_then(|json| id_in(json, &found[0])).or_else(|| Some(form.clone()?.0));
-            match posts.last_mut() {
-                // A page may show a text, and have it again in the form that changes it.
-                Some(last)
-                    if json.is_none() && last.name == name && (last.id.is_none() || id.is_none() || last.id == id) =>
-                {
-                    last.id = last.id.take().or(id);
-                }
-                _ => posts.push(Post { name, id }),
-            }
-        }
-        posts
+        Ok(self.parser.posts(&self.page(run, node, rule)?))
     }
 }
 
-/// The id of a text in JSON: the member `id` beside it, or else its key.
-fn id_in(json: &Value, text: &str) -> Option<String> {
-    match json {
-        Value::Array(items) => items.iter().find_map(|item| id_in(item, text)),
-        Value::Object(members) => members.iter().find_map(|(key, member)| match members.get("id") {
-            _ if member != text => id_in(member, text),
-            Some(Value::String(id)) => Some(id.clone()),
-            Some(id) => Some(id.to_string()),
-            None => Some(key.clone()),
-        }),
-        _ => None,
-    }
-}
-
-fn form(path: &str, fields: String) -> Request {
-    let mut request = Request::new("POST", path, "application/x-www-form-urlencoded", fields.into_bytes());
+fn form(path: &str, fields: &Fields) -> Request {
+    const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
+    let pair = |(name, value)| [name, value].map(|text: &String| utf8_percent_encode(text, KEPT).to_string()).join("=");
+    // Servers that split the body by hand expect the order of the usual form.
+    let mut pairs: Vec<_> = fields.iter().map(pair).collect();
+    pairs.sort_by_key(|pair| (!pair.starts_with("entry="), !pair.starts_with("delete=")));
+    let mut request = Request::http("POST", path, "application/x-www-form-urlencoded", pairs.join("&").into_bytes());
     request.headers.push(("Accept".to_owned(), "application/json, */*;q=0.5".to_owned()));
     request
+}
+
+fn get(path: &str) -> Request {
+    Request { method: "GET".to_owned(), ..form(path, &Fields::new()) }
+}
+
+fn contains(page: &[u8], text: &str) -> bool {
+    String::from_utf8_lossy(page).contains(text)
 }
 
 fn names(posts: &[Post]) -> String {
@@ -346,6 +396,7 @@ const DATA_TYPES: &str = "Shapiro et al., Conflict-free Replicated Data Types";
 
 const REPLICATED: Rule = Rule {
     name: "replicated",
+    cause: Cause::liveness("An update does not reach all servers"),
     source: MACHINES,
     statement: "Every running server receives every post, edit and deletion.",
     hints: [
@@ -355,6 +406,7 @@ const REPLICATED: Rule = Rule {
 };
 const ONE_ORDER: Rule = Rule {
     name: "one-order",
+    cause: Cause::safety("Servers show posts in different orders"),
     source: MACHINES,
     statement: "All servers apply posts in the same order, so each board is always a prefix of the final board.",
     hints: [
@@ -364,18 +416,21 @@ const ONE_ORDER: Rule = Rule {
 };
 const SURVIVES: Rule = Rule {
     name: "survives",
+    cause: Cause::liveness("One crash stops the board"),
     source: MACHINES,
     statement: "After one server crashes, the others keep their posts and accept new ones.",
     hints: ["Which role did only the crashed server have?", "Look at what happens after a call to the leader fails."],
 };
 const AVAILABLE: Rule = Rule {
     name: "available",
+    cause: Cause::liveness("A partition stops the board"),
     source: DATA_TYPES,
     statement: "A server accepts and shows a post without waiting for another server.",
     hints: ["What does a server need to assign an ID to a post?", "Look for calls that run before the post is stored."],
 };
 const CONVERGES: Rule = Rule {
     name: "converges",
+    cause: Cause::liveness("The boards do not converge"),
     source: DATA_TYPES,
     statement: "Every update eventually reaches all servers, and servers with the same updates show the same board.",
     hints: [
@@ -385,6 +440,7 @@ const CONVERGES: Rule = Rule {
 };
 const IDEMPOTENT: Rule = Rule {
     name: "idempotent",
+    cause: Cause::safety("A duplicated message undoes a later update"),
     source: DATA_TYPES,
     statement: "Receiving an update a second time has no effect.",
     hints: [

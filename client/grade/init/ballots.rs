@@ -1,0 +1,201 @@
+//! Finds the ballot and the forms of all votes, by experiments on a fresh acceptor.
+//!
+//! Any number that Prepare and Accept share may be the ballot. It is the ballot if the acceptor reports it in a later
+//! promise. If two numbers are reported, they are the round and the node.
+
+use synod_xmlrpc::Value;
+
+use super::calls::{Proposal, Sample};
+use super::quoted;
+use super::recording::Recording;
+use super::shape::{self, Location, Purpose, Roles, leaves};
+use crate::servers::Stop;
+use crate::wire::pattern::{Bindings, Pattern, Reply};
+use crate::wire::{mentions, to_text};
+
+/// What an experiment adds to a candidate, to avoid a coincidence with another number. A server ID may have only one digit.
+const OFFSETS: [i64; 2] = [700, 5];
+/// Each experiment restarts the servers.
+const MAX_CANDIDATES: usize = 12;
+
+/// A part that may be the ballot.
+#[derive(Clone)]
+pub(super) struct Candidate {
+    offset: i64,
+    value: Value,
+    in_prepare: Location,
+    in_accept: Location,
+}
+
+/// The responses of an acceptor that has reported the candidate.
+struct Votes {
+    ballot: Candidate,
+    empty_promise: Value,
+    acceptance: Value,
+    full_promise: Value,
+    in_promise: Location,
+    low_prepare: Option<Reply>,
+    low_accept: Option<Reply>,
+}
+
+/// The keys `prepare`, `accept` and `ballots`.
+pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<[String; 3], Stop> {
+    let mut found = Vec::<Votes>::new();
+    let all = candidates(&proposal.prepare, &proposal.accept, &proposal.value);
+    for candidate in all.iter().flat_map(|it| OFFSETS.map(|offset| Candidate { offset, ..it.clone() })) {
+        let overlaps = |Votes { ballot, .. }: &Votes| {
+            candidate.in_prepare.starts_with(&ballot.in_prepare) || candidate.in_accept.starts_with(&ballot.in_accept)
+        };
+        if !found.iter().any(overlaps) && proposal.instance.as_ref() != Some(&candidate.value) {
+            match experiment(recording, proposal, candidate) {
+                Err(Stop::Server(_)) => {}
+                votes => found.extend(votes?),
+            }
+        }
+    }
+    let names: &[&str] = match &mut found[..] {
+        [] => return Err(recording.error("no promise reported the accepted ballot and value; write the file by hand")),
+        [_] => &["ballot"],
+        [round, node, ..] => {
+            if !outweighs(recording, proposal, round, node)? {
+                std::mem::swap(round, node);
+            }
+            &["round", "node"]
+        }
+    };
+    let roles = |prefix: &str, location: fn(&Votes) -> &Location| -> Roles {
+        found.iter().zip(names).map(|(votes, name)| (location(votes).clone(), format!("{prefix}{name}"))).collect()
+    };
+    let (votes, mut report) = (&found[0], roles("accepted_", |votes| &votes.in_promise));
+    report.extend(shape::find_word(&votes.full_promise, &proposal.value, "accepted_value", Purpose::Match));
+    let promises = responses(proposal, [&votes.full_promise, &votes.empty_promise], report, votes.low_prepare.as_ref());
+    // Some acceptors only return the highest ballot that they have promised.
+    let accepted = raised(&votes.ballot.value, votes.ballot.offset);
+    let echo = shape::parts(&votes.acceptance).into_iter().find(|(_, part)| Some(*part) == accepted.as_ref());
+    let echo = echo.filter(|_| proposal.markers(&votes.acceptance).is_empty()).map(|(at, _)| (at, names[0].to_owned()));
+    let acceptances =
+        responses(proposal, [&votes.acceptance; 2], echo.into_iter().collect(), votes.low_accept.as_ref());
+    let order = match &votes.ballot.value {
+        Value::Double(_) => "float",
+        number if names.len() == 1 && to_text(number).parse::<i64>().is_ok() => "int",
+        _ => "pair",
+    };
+    let prepare = proposal.peer_call(&proposal.prepare, roles("", |votes| &votes.ballot.in_prepare));
+    let accept = proposal.peer_call(&proposal.accept, roles("", |votes| &votes.ballot.in_accept));
+    Ok([
+        format!("prepare = {{ call = {}, {promises} }}", quoted(&prepare)),
+        format!("accept = {{ call = {}, {acceptances} }}", quoted(&accept)),
+        format!("ballots = \"{order}\""),
+    ])
+}
+
+/// The likeliest first: pairs before their elements, and those with the same location in both calls.
+pub(super) fn candidates(prepare: &Sample, accept: &Sample, proposed: &str) -> Vec<Candidate> {
+    let mut all = Vec::new();
+    for (in_prepare, value) in shape::parts(&prepare.payload.body) {
+        if raised(value, 0).is_some() && !mentions(value, proposed) {
+            let equal = shape::parts(&accept.payload.body).into_iter().filter(|(_, part)| *part == value);
+            all.extend(equal.map(|(in_accept, _)| Candidate {
+                offset: 0,
+                value: value.clone(),
+                in_prepare: in_prepare.clone(),
+                in_accept,
+            }));
+        }
+    }
+    all.sort_by_key(|it| (!matches!(it.value, Value::Array(_)), it.in_prepare != it.in_accept));
+    all.truncate(MAX_CANDIDATES);
+    all
+}
+
+fn experiment(recording: &mut Recording, proposal: &Proposal, ballot: Candidate) -> Result<Option<Votes>, Stop> {
+    recording.cluster.recreate()?;
+    let (prepare, accept) = ((&proposal.prepare, &ballot.in_prepare), (&proposal.accept, &ballot.in_accept));
+    let mut send = |(sample, location), by: i64| replay(recording, proposal, sample, location, ballot.offset + by);
+    let votes = [send(prepare, 0)?, send(accept, 0)?, send(prepare, 2)?];
+    let [Some(Ok(empty_promise)), Some(Ok(acceptance)), Some(Ok(full_promise))] = votes else { return Ok(None) };
+    let accepted = raised(&ballot.value, ballot.offset);
+    let reported = shape::parts(&full_promise).into_iter().find(|(_, part)| Some(*part) == accepted.as_ref());
+    let Some((in_promise, _)) = reported.filter(|_| mentions(&full_promise, &proposal.value)) else { return Ok(None) };
+    let (low_accept, low_prepare) = (send(accept, 1)?, send(prepare, 1)?);
+    Ok(Some(Votes { ballot, empty_promise, acceptance, full_promise, in_promise, low_prepare, low_accept }))
+}
+
+/// Whether a ballot with a higher first part is accepted after a promise with a higher second part.
+fn outweighs(recording: &mut Recording, proposal: &Proposal, first: &Votes, second: &Votes) -> Result<bool, Stop> {
+    recording.cluster.recreate()?;
+    replay(recording, proposal, &proposal.prepare, &second.ballot.in_prepare, second.ballot.offset)?;
+    let promise = replay(recording, proposal, &proposal.prepare, &first.ballot.in_prepare, first.ballot.offset)?;
+    let acceptance = replay(recording, proposal, &proposal.accept, &first.ballot.in_accept, first.ballot.offset)?;
+    Ok([promise, acceptance] == [&first.empty_promise, &first.acceptance].map(|vote| Some(Ok(vote.clone()))))
+}
+
+/// Sends a recorded call again, with one part raised.
+fn replay(
+    recording: &mut Recording,
+    proposal: &Proposal,
+    sample: &Sample,
+    part: &Location,
+    by: i64,
+) -> Result<Option<Reply>, Stop> {
+    let mut payload = sample.payload.clone();
+    if let Some(part) = shape::get_mut(&mut payload.body, part) {
+        *part = raised(part, by).unwrap_or_default();
+    }
+    let request = sample.exchange.request.with(&payload);
+    request.map_or(Ok(None), |request| recording.call(proposal.prepare.exchange.to, request))
+}
+
+/// Adds to the leading number of anything that can be a ballot.
+fn raised(value: &Value, by: i64) -> Option<Value> {
+    match value {
+        Value::Int(number) => number.checked_add(by).map(Value::Int),
+        // By its digits, so that 1.1 becomes exactly 701.1.
+        Value::Double(number) => to_text(&raised(&number.to_string().into(), by)?).parse().ok().map(Value::Double),
+        Value::String(text) => {
+            let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+            Some(format!("{}{rest}", text[..text.len() - rest.len()].parse::<i64>().ok()?.checked_add(by)?).into())
+        }
+        Value::Array(pair) => {
+            let [round @ Value::Int(_), node] = &pair[..] else { return None };
+            Some(vec![raised(round, by)?, node.clone()].into())
+        }
+        _ => None,
+    }
+}
+
+/// `yes` and `no` for two positive responses, of which the first has the roles, and the response to a low ballot.
+fn responses(proposal: &Proposal, [full, empty]: [&Value; 2], roles: Roles, low: Option<&Reply>) -> String {
+    let marker_at = |value, at: &Location| shape::get(value, at).map(shape::marker);
+    let differs = |(at, leaf): &(Location, &Value)| {
+        let own = Some(shape::marker(leaf));
+        matches!(leaf, Value::Boolean(_) | Value::String(_) | Value::Int(-1..=1 | 200))
+            && !roles.keys().any(|role| at.starts_with(role))
+            && marker_at(empty, at) == own
+            && matches!(low, Some(Ok(low)) if marker_at(low, at) != own)
+    };
+    let marker =
+        leaves(full).filter(differs).min_by_key(|(_, leaf)| (matches!(leaf, Value::Int(_)), to_text(leaf).len()));
+    let mut markers = marker.map_or_else(|| proposal.markers(full), |(at, leaf)| [(at, shape::marker(leaf))].into());
+    markers.retain(|at, marker| marker_at(empty, at).as_ref() == Some(marker));
+
+    let matches = |pattern: &str, value| {
+        Pattern::try_from(pattern.to_owned()).is_ok_and(|it| it.bind(value, Bindings::new()).is_some())
+    };
+    let mut yes = shape::write(full, &markers.clone().into_iter().chain(roles).collect(), Purpose::Match);
+    if !matches(&yes, empty) {
+        let markers = if markers.is_empty() { proposal.markers(empty) } else { markers.clone() };
+        yes += &format!(" | {}", shape::write(empty, &markers, Purpose::Match));
+    }
+    let no = match low {
+        Some(Err(_)) => Some("fault".to_owned()),
+        Some(Ok(low)) => {
+            let own: Roles =
+                markers.into_keys().filter_map(|at| marker_at(low, &at).map(|marker| (at, marker))).collect();
+            let no = shape::write(low, &if own.is_empty() { proposal.markers(low) } else { own }, Purpose::Match);
+            Some(no).filter(|no| !matches(no, full) && !matches(no, empty))
+        }
+        None => None,
+    };
+    format!("yes = {}{}", quoted(&yes), no.map(|no| format!(", no = {}", quoted(&no))).unwrap_or_default())
+}

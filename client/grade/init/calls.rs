@@ -1,0 +1,230 @@
+//! Identifies the calls of a recorded proposal by their order and content. Method names play no part.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use synod_xmlrpc::Value;
+
+use super::quoted;
+use super::recording::{Files, Recording, carries};
+use super::shape::{self, Location, Purpose, Roles, leaves};
+use crate::servers::Stop;
+use crate::wire::message::Payload;
+use crate::wire::pattern::{Bindings, LISTS, Pattern};
+use crate::wire::transcript::{CLIENT, Exchange};
+use crate::wire::{from_text, mentions, occurrences, to_text};
+
+#[derive(Clone)]
+pub(super) struct Sample {
+    pub(super) exchange: Arc<Exchange>,
+    pub(super) payload: Payload,
+}
+
+pub(super) struct Proposal {
+    pub(super) value: String,
+    /// An argument of the client that both phases repeat.
+    pub(super) instance: Option<Value>,
+    pub(super) propose: Sample,
+    pub(super) prepare: Sample,
+    pub(super) accept: Sample,
+    commit: Option<Sample>,
+    read: Option<Sample>,
+}
+
+impl Proposal {
+    pub(super) fn find(recording: &Recording, value: &str) -> Result<Self, Stop> {
+        let sample = |it: &Arc<Exchange>| Some(Sample { exchange: it.clone(), payload: it.request.payload().ok()? });
+        let samples: Vec<Sample> = recording.exchanges.iter().filter_map(sample).collect();
+        let has_value = |sample: &Sample| carries(&sample.exchange.request, value);
+        let start = samples.iter().position(|it| it.exchange.from == CLIENT && has_value(it)).ok_or_else(|| {
+            recording.error(&format!("no XML-RPC or JSON call of the client contained {value}; check --value"))
+        })?;
+        let (propose, later) = (samples[start].clone(), &samples[start + 1..]);
+        // The first call of each kind, without the heartbeats that began earlier.
+        let mut kinds: Vec<_> = samples[..start].iter().map(|it| it.kind(value)).collect();
+        let mut calls = Vec::new();
+        for call in later.iter().filter(|it| it.exchange.from == propose.exchange.to) {
+            if !kinds.contains(&call.kind(value)) {
+                kinds.push(call.kind(value));
+                calls.push(call.clone());
+            }
+        }
+        let phases = (1..calls.len()).filter(|at| has_value(&calls[*at])).find_map(|at| {
+            let shares_number = |call: &&Sample| !super::ballots::candidates(call, &calls[at], value).is_empty();
+            Some((calls[..at].iter().rfind(shares_number)?.clone(), at))
+        });
+        let (prepare, at) = phases.ok_or_else(|| {
+            recording.error(
+                "the called server sent no Prepare and Accept with a common ballot; if it has fixed addresses, list them",
+            )
+        })?;
+        let (accept, commit) = (calls[at].clone(), calls[at + 1..].iter().find(|it| has_value(it)).cloned());
+        let shows_value = |it: &Sample| it.result().is_some_and(|result| mentions(&result, value));
+        let read = later.iter().find(|it| it.exchange.from == CLIENT && !has_value(it) && shows_value(it)).cloned();
+        let is_instance = |leaf: &&Value| {
+            // Small numbers are too often ballots and server IDs.
+            matches!(leaf, Value::String(_) | Value::Int(6..))
+                && !mentions(leaf, value)
+                && [&prepare, &accept].iter().all(|call| leaves(&call.payload.body).any(|(_, it)| it == *leaf))
+        };
+        let arguments = leaves(&propose.payload.body).filter(|(at, _)| at != &["jsonrpc"] && at != &["0"]);
+        let instance = arguments.map(|(_, leaf)| leaf).find(is_instance).cloned();
+        Ok(Self { value: value.to_owned(), instance, propose, prepare, accept, commit, read })
+    }
+
+    pub(super) fn propose_key(&self, recording: &Recording) -> String {
+        self.client_key("propose", &self.propose, recording)
+    }
+
+    pub(super) fn commit_key(&self) -> Option<String> {
+        self.commit.as_ref().map(|commit| format!("commit = {}", quoted(&self.peer_call(commit, Roles::new()))))
+    }
+
+    /// A call of the client, or else the line that the last phase added to a file.
+    pub(super) fn read_key(&self, recording: &Recording) -> Option<String> {
+        if let Some(read) = &self.read {
+            return Some(self.client_key("read", read, recording));
+        }
+        let last = &self.commit.as_ref().unwrap_or(&self.accept).exchange;
+        let (before, node) = (self.lines(&recording.files_before(last)), last.to);
+        let mut added = self.lines(&recording.files(node));
+        added.retain(|line| !before.contains(line));
+        // A file that has also held the accepted value is the acceptor's state.
+        let is_state = |file: &String| before.iter().any(|(known, _)| known == file);
+        let (file, line) = added.into_iter().min_by_key(|(file, line)| (is_state(file), line.len()))?;
+        let servers = &recording.cluster.servers;
+        let names = ["{port}", "{id}", "{index}"].into_iter();
+        let mut general = names.filter_map(|name| Some(file.replace(&servers.expand(node, name).ok()?, name)));
+        let is_everywhere = |file: &String| {
+            servers.nodes().iter().all(|&at| servers.expand(at, file).is_ok_and(|it| servers.dir(at).join(it).exists()))
+        };
+        let file = self.with_instance(&general.find(is_everywhere).unwrap_or_else(|| file.clone()));
+        Some(format!("read = {{ file = {}, line = {} }}", quoted(&file), quoted(&line)))
+    }
+
+    /// Each file with a regular expression for each occurrence of the value: the word before it, and the sign after it.
+    fn lines(&self, files: &Files) -> Vec<(String, String)> {
+        let mut found = Vec::new();
+        for (path, line) in files.iter().flat_map(|(path, text)| text.lines().map(move |line| (path, line.trim_end())))
+        {
+            for word in spellings(&self.value) {
+                for at in occurrences(line, &word) {
+                    let before = self.with_instance(&line[..at]);
+                    let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
+                    let skipped = before.trim_end_matches(|letter| !is_word(letter)).trim_end_matches(is_word).len();
+                    let skipped = before.find("{instance}").map_or(skipped, |at| at.min(skipped));
+                    let label = shape::without_numbers(&regex::escape(&before[skipped..]), r"\d+");
+                    let label = label.replace(r"\{instance\}", "{instance}");
+                    let next = line[at + word.len()..].chars().next().map(|sign| regex::escape(&sign.to_string()));
+                    let (start, end) = (if skipped == 0 { "^" } else { r"\b" }, next.as_deref().unwrap_or("$"));
+                    found.push((path.display().to_string(), format!(r"{start}{label}(\S+?){end}")));
+                }
+            }
+        }
+        found
+    }
+
+    fn with_instance(&self, text: &str) -> String {
+        let replaced = |instance| shape::template(text, &to_text(instance), "instance", Purpose::Build);
+        self.instance.as_ref().map_or_else(|| text.to_owned(), replaced)
+    }
+
+    fn client_key(&self, key: &str, sample: &Sample, recording: &Recording) -> String {
+        let names = recording.cluster.servers.names(sample.exchange.to);
+        let lists = shape::parts(&sample.payload.body).into_iter();
+        let lists = lists.filter_map(|(at, part)| Some((at, server_list(part, &names)?))).collect();
+        let (call, result) = (self.call(sample, lists, Purpose::Build), sample.result().unwrap_or_default());
+        let mut roles = self.markers(&result);
+        roles.extend(shape::find_word(&result, &self.value, "value", Purpose::Match));
+        format!(
+            "{key} = {{ call = {}, yes = {} }}",
+            quoted(&call),
+            quoted(&shape::write(&result, &roles, Purpose::Match))
+        )
+    }
+
+    /// The part of a positive response that most likely marks it: a boolean, or else its shortest string.
+    pub(super) fn markers(&self, result: &Value) -> Roles {
+        let rank = |leaf: &Value| match leaf {
+            Value::Boolean(flag) => Some((false, usize::from(!flag))),
+            Value::String(text) if text.contains(char::is_alphabetic) && !mentions(leaf, &self.value) => {
+                (self.instance.as_ref() != Some(leaf)).then_some((text.contains(char::is_numeric), 2 + text.len()))
+            }
+            _ => None,
+        };
+        let ranked = leaves(result).filter_map(|(at, leaf)| Some((rank(leaf)?, at, shape::marker(leaf))));
+        ranked.min().map(|(_, at, marker)| (at, marker)).into_iter().collect()
+    }
+
+    /// The signature of a call between servers, with these further roles.
+    pub(super) fn peer_call(&self, sample: &Sample, roles: Roles) -> String {
+        let tags = [&self.prepare, &self.accept].map(|call| call.tags(&self.value));
+        // What both phases share is no tag, but perhaps the sender's name.
+        let own = sample.tags(&self.value).into_iter().filter(|tag| !tags.iter().all(|tags| tags.contains(tag)));
+        self.call(sample, own.chain(roles).collect(), Purpose::Match)
+    }
+
+    fn call(&self, Sample { payload, .. }: &Sample, further: Roles, purpose: Purpose) -> String {
+        let mut roles = shape::find_word(&payload.body, &self.value, "value", purpose);
+        for (at, leaf) in leaves(&payload.body) {
+            if self.instance.as_ref() == Some(leaf) {
+                roles.insert(at, if matches!(leaf, Value::Int(_)) { "slot" } else { "instance" }.to_owned());
+            } else if to_text(leaf) == self.value && *leaf != from_text(&self.value) {
+                // A number that travels as a string.
+                roles.insert(at, "text('{value}')".to_owned());
+            }
+        }
+        roles.extend(further);
+        let route = payload
+            .route
+            .as_ref()
+            .map(|it| shape::template(&self.with_instance(it), &self.value, "value", Purpose::Build));
+        shape::write_call(&Payload { route, body: payload.body.clone() }, &roles, purpose)
+    }
+}
+
+impl Sample {
+    pub(super) fn result(&self) -> Option<Value> {
+        self.exchange.reply()?.ok()
+    }
+
+    /// The words at the top level, one of which names the method.
+    fn tags(&self, value: &str) -> Vec<(Location, String)> {
+        let is_word = |leaf: &Value| {
+            matches!(leaf, Value::String(text) if text.starts_with(char::is_alphabetic) && !text.contains(':'))
+                && !mentions(leaf, value)
+        };
+        let words = leaves(&self.payload.body).filter(|(at, leaf)| at.len() == 1 && is_word(leaf));
+        words.map(|(at, leaf)| (at, shape::quote(&to_text(leaf)))).collect()
+    }
+
+    fn kind(&self, value: &str) -> impl PartialEq + use<> {
+        (self.payload.route.clone(), self.tags(value), carries(&self.exchange.request, value))
+    }
+}
+
+/// How a file may contain the value.
+pub(super) fn spellings(value: &str) -> [String; 2] {
+    [value.to_owned(), STANDARD.encode(value)]
+}
+
+/// The pattern of an array with one element for each server, or each other server.
+fn server_list(part: &Value, names: &Bindings) -> Option<String> {
+    let Value::Array(elements) = part else { return None };
+    LISTS.into_iter().find_map(|list| {
+        let Value::Array(servers) = &names[list] else { return None };
+        let (element, server) = (elements.last()?, servers.last()?);
+        let own = |name: &str| shape::get(server, &[name.to_owned()]);
+        let port = to_text(own("port")?);
+        let role =
+            |leaf: &Value| match ["port", "address", "id", "index"].into_iter().find(|name| own(name) == Some(leaf)) {
+                Some(name) => Some(name.to_owned()),
+                None => mentions(leaf, &port)
+                    .then(|| format!("text({})", shape::quote(&to_text(leaf).replace(&port, "{port}")))),
+            };
+        let roles = leaves(element).filter_map(|(at, leaf)| Some((at, role(leaf)?))).collect();
+        let text = format!("{list}({})", shape::write(element, &roles, Purpose::Build));
+        (Pattern::try_from(text.clone()).ok()?.build(names)? == *part).then_some(text)
+    })
+}

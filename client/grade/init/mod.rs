@@ -1,0 +1,127 @@
+//! `synod grade init`: infers a Paxos lab file from a run of the submission.
+//!
+//! 1. `recording` starts the servers behind proxies, and records one proposal of the submission's own client.
+//! 2. `calls` follows the proposed value through the recording to identify the calls.
+//! 3. `ballots` replays Prepare and Accept with other numbers. That reveals the ballot, the report of an accepted value,
+//!    and the rejections, none of which one undisturbed proposal shows.
+//! 4. `shape` writes the messages as patterns, and the handshake checks the result.
+
+mod ballots;
+mod calls;
+mod guess;
+mod recording;
+mod shape;
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use synod_xmlrpc::Value;
+
+use self::calls::Proposal;
+use self::recording::Recording;
+use crate::args::InitArgs;
+use crate::engine::{Lab, Options};
+use crate::labs::paxos::Paxos;
+use crate::report::printable;
+use crate::rubric::Deductions;
+use crate::servers::{Settings, Stop, Submission, supervisor};
+use crate::wire::from_text;
+use crate::wire::message::{DEFAULT_PATH, Endpoint};
+use crate::wire::transport::Transport;
+
+/// The random schedules of servers without instances, which need new processes for each.
+const FEW_SCHEDULES: usize = 40;
+
+/// The text of a lab file.
+pub(crate) fn run(args: &InitArgs) -> Result<String, Stop> {
+    if args.start.is_empty() {
+        return guess::lab_file(&args.urls).map_err(Stop::Setup);
+    }
+    if args.value.len() < 2 || !args.value.chars().all(|letter| letter.is_ascii_alphanumeric()) {
+        return Err(Stop::Setup(
+            "--value must be a word or a number that cannot be a ballot, such as apple or 4711".to_owned(),
+        ));
+    }
+    let mut servers = servers_table(args);
+    let mut recording = Recording::make(&prepare(&servers, |_| {})?, args)?;
+    let proposal = Proposal::find(&recording, &args.value)?;
+    let read = proposal.read_key(&recording);
+    let votes = ballots::infer(&mut recording, &proposal)?;
+    if recording.is_slow {
+        servers += "sleep_scale = 0.01\n";
+    }
+
+    let request = &proposal.propose.exchange.request;
+    let path = Some(request.path.clone()).filter(|path| request.transport == Transport::XmlRpc && path != DEFAULT_PATH);
+    let endpoint = Endpoint { transport: request.transport, path };
+    let mut lines = vec![format!("transport = \"{}\"", endpoint.transport)];
+    lines.extend(endpoint.path.iter().map(|path| format!("path = {}", quoted(path))));
+    lines.push(proposal.propose_key(&recording));
+    lines.extend(votes);
+    lines.extend(proposal.commit_key());
+    lines.push(read.clone().unwrap_or_else(|| "# read = { call = \"get()\", yes = \"value\" }".to_owned()));
+    lines.extend(matches!(from_text(&args.value), Value::Int(_)).then(|| "kinds = [\"int\"]".to_owned()));
+    lines.extend(proposal.instance.is_none().then(|| format!("schedules = {FEW_SCHEDULES}")));
+    lines.push(rubric(if proposal.instance.is_some() { &["reset"] } else { &["instances", "reset"] }));
+    let text = format!("{}\n[servers]\n{servers}", lines.join("\n"));
+    drop(recording);
+
+    match read.map(|_| verify(&text, &servers, endpoint)) {
+        Some(Ok(())) => inform("The servers pass the handshake with this lab file."),
+        Some(Err(Stop::Interrupted)) => return Err(Stop::Interrupted),
+        Some(Err(stop)) => inform(&format!("warning: this lab file needs a correction. {}", stop.located_in(&text))),
+        None => inform("warning: no file or response showed the chosen value; complete the key `read`"),
+    }
+    Ok(text)
+}
+
+/// The rubric of a new lab, without the cases that its servers do not support.
+fn rubric(unsupported: &[&str]) -> String {
+    let Deductions { safety, liveness } = Deductions::RECOMMENDED;
+    let cases: String = unsupported.iter().flat_map(|id| [", ", id, " = 0"]).collect();
+    format!("rubric = {{ safety = {safety}, liveness = {liveness}{cases} }}\n")
+}
+
+fn servers_table(args: &InitArgs) -> String {
+    let list = |items: &[String]| format!("[{}]", items.iter().map(|item| quoted(item)).collect::<Vec<_>>().join(", "));
+    let start = if let [command] = &args.start[..] { quoted(command) } else { list(&args.start) };
+    let keys = [
+        ("count", args.count.map(|count| count.to_string())),
+        ("build", args.build.as_deref().map(quoted)),
+        ("start", Some(start)),
+        ("addresses", (!args.urls.is_empty()).then(|| list(&args.urls))),
+    ];
+    keys.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?))).collect()
+}
+
+fn prepare(servers: &str, adjust: impl FnOnce(&mut Settings)) -> Result<Submission, Stop> {
+    let mut settings: Settings = toml::from_str(servers).map_err(|error| Stop::Setup(error.message().to_owned()))?;
+    if ![3, 5].contains(&settings.count()) {
+        return Err(Stop::Setup(format!("a Paxos lab has 3 or 5 servers, not {}", settings.count())));
+    }
+    settings.client_passes_peers = settings.address(1).is_none();
+    adjust(&mut settings);
+    let interrupted = supervisor::stop_flag().map_err(Stop::cannot("install the Ctrl-C handler"))?;
+    Submission::prepare(&settings, Path::new("."), interrupted)
+}
+
+fn verify(text: &str, servers: &str, endpoint: Endpoint) -> Result<(), Stop> {
+    let lab =
+        Paxos::parse(text, Options { endpoint: endpoint.clone(), seed: 0, schedules: None }).map_err(Stop::Setup)?;
+    let adjust = |it: &mut Settings| (it.endpoint, it.client_passes_peers) = (Some(endpoint), lab.passes_peers());
+    lab.start(&prepare(servers, adjust)?).map(drop)
+}
+
+/// A TOML string on one line.
+fn quoted(text: &str) -> String {
+    if text.contains(['"', '\\']) && !text.contains(|letter: char| letter == '\'' || letter.is_control()) {
+        return format!("'{text}'");
+    }
+    // JSON's escapes are also TOML's.
+    serde_json::Value::from(text).to_string()
+}
+
+/// Stdout is for the lab file.
+fn inform(message: &str) {
+    _ = writeln!(io::stderr(), "{}", printable(message));
+}
