@@ -29,7 +29,7 @@ const STYLES: [(&str, &str, &str, f64); 11] = [
 
 /// Styles with a transport that they do not use.
 const MISMATCHES: [(&str, &str); 8] = [
-    ("line", "json-length"),
+    ("sleepy", "json-length"),
     ("length", "json-http"),
     ("length", "multiprocessing"),
     ("connection", "json-line"),
@@ -96,7 +96,6 @@ fn thirty_mixed_submissions_are_graded_by_one_command() {
     for (style, transport) in MISMATCHES {
         let lab =
             format!("transport = '{transport}'\npatience_ms = 1000\n{}", lab_file(style).replace("transport", "#"));
-        let lab = lab.replace("[servers]", "[servers]\nstart_seconds = 3");
         class.push((format!("={style}-{transport}"), lab, json!(["ungraded", null, [], 1])));
     }
     let dir = TempDir::new().unwrap();
@@ -148,6 +147,26 @@ fn a_safety_defect_comes_with_a_run_that_chooses_two_values() {
 }
 
 #[test]
+fn a_participant_that_never_learns_the_decision_is_still_tested_for_safety() {
+    let report = report(&with_defect("signed", "never-asks-forgets-vote"), "decision-lost,participant-restart");
+    let expected = ["A vote or decision is lost in a restart", "A transaction never finishes after a lost message"];
+    assert_eq!(titles(&report), expected);
+}
+
+#[test]
+fn a_rubric_may_waive_durability() {
+    let lab = with_defect("length", "volatile").replace("= 10", "= 10, promise-kept = 0, acceptance-kept = 0");
+    let report = report(&lab, "promise-kept,unique-ballots,random,delays");
+    assert_eq!([&report["score"], &report["possible"]], [6.0, 6.0], "{report:#}");
+}
+
+#[test]
+fn a_failure_that_matches_yes_is_no_safety_defect() {
+    let lab = lab_file("length").replace("{ok: true, result: base64(value)}", "{result: base64(value)}");
+    assert_eq!(report(&lab, "majority-down")["status"], "passed");
+}
+
+#[test]
 fn single_threaded_servers_deadlock_without_the_graders_help() {
     let report = report(&with_defect("http", "one-thread,no-timeout"), "five-clients,no-deadlock");
     assert_eq!([0, 1].map(|at| &report["cases"][at]["verdict"]), ["passed", "failed"], "{report:#}");
@@ -155,7 +174,7 @@ fn single_threaded_servers_deadlock_without_the_graders_help() {
 
 #[test]
 fn random_schedules_stop_before_the_time_limit() {
-    let lab = lab_file("sleepy").replace("0.005", "0.05") + "total_seconds = 40";
+    let lab = lab_file("sleepy").replace("0.005", "0.05") + "total_seconds = 60";
     let ran = grade_one(&lab, &["--case=random", "--schedules=5000"]);
     assert!(ran.good().iter().any(|line| line.contains("of 5000 schedules ran")), "{ran:?}");
 }
@@ -198,8 +217,8 @@ fn init_infers_a_lab_file_that_tells_right_from_wrong() {
         let client = format!("python3 styles.py {style} client {{port}} {{value}} {{others}}");
         let Ran { stdout: lab, stderr, .. } = grade_one("", &["init", "--start", &start, "--client", &client]);
         assert!(stderr.contains("pass the handshake") && lab.lines().count() <= 15, "{style}: {stderr}{lab}");
-        let right = report(&lab, "b-wins,unique-ballots");
-        assert_eq!(right["score"], 22.0, "{lab}: {right:#}");
+        let right = report(&lab, "b-wins,unique-ballots,majority-down");
+        assert_eq!(right["score"], 24.0, "{lab}: {right:#}");
         if style == "xmlrpc" {
             assert!(lab.contains("propose = { call = \"update("), "{lab}");
             let wrong = report(&lab.replace("python3", "DEFECT=hides-value python3"), "a-wins");
@@ -210,7 +229,8 @@ fn init_infers_a_lab_file_that_tells_right_from_wrong() {
 
 #[test]
 fn init_shows_the_recording_if_it_lacks_the_value() {
-    let (start, client) = ("python3 styles.py line {id} {port} {others}", "python3 styles.py line client {port} pear");
+    let (start, client) =
+        ("python3 styles.py line {id} {port} {peer.2},{peer.3}", "python3 styles.py line client {port} pear");
     let ran = grade_one("", &["init", "--start", start, "--client", client]);
     assert!(ran.ended_with(2).is_empty());
     ran.complains(&["check --value", "SUBMIT"]);

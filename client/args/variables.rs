@@ -21,9 +21,10 @@ const SHARED: [&str; 6] = ["connect", "user", "tls-ca", "client-cert", "context"
 
 /// The options without a variable, by their subcommands. They are true of a single run, and a variable that is still
 /// set would have the next one do the same, unasked.
-const OF_ONE_RUN: [(&str, &[&str]); 10] = [
+const OF_ONE_RUN: [(&str, &[&str]); 11] = [
     // The run itself.
     ("", &["command", "file"]),
+    ("grade", &["start", "client", "value", "build", "count"]),
     // Only the first start of a node founds its cluster, and only one that a shell started ends with it.
     ("serve", &["new", "until-stdin-closes", "parent-on-stdout"]),
     // Consent to lose or replace something.

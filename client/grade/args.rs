@@ -120,7 +120,7 @@ pub(crate) struct InitArgs {
 }
 
 const INIT_EXAMPLES: &str = "\
-If the servers write the chosen value to no file, let the client read it too.
+Let the client also read the chosen value, unless the servers only write it to a file.
 
 Examples:
   synod grade init --start 'python3 server.py {id} {port} {peers}' \\

@@ -24,6 +24,11 @@ pub(crate) struct Deductions {
 }
 
 impl Rubric {
+    pub(crate) fn waived(&self) -> Vec<String> {
+        let is_waived = |id: &&String| self.safety.is_some() && self.points[*id] == 0.0;
+        self.points.keys().filter(is_waived).cloned().collect()
+    }
+
     /// Sets the points of the cases, and returns the deductions if the rubric has them.
     pub(crate) fn apply(&self, cases: &mut [CaseResult]) -> Result<Option<Deductions>, String> {
         if let Some((id, points)) = self.points.iter().find(|(_, points)| !(0.0..=1e6).contains(*points)) {

@@ -72,8 +72,10 @@ impl<P: Copy> Case<P> {
 }
 
 /// The settings that all labs share. The command line and the teacher's rubric override a submission's lab file.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Options {
+    /// The cases to which a rubric with deductions gives 0 points.
+    pub(crate) waived: Vec<String>,
     pub(crate) endpoint: Endpoint,
     /// The seed of the first random schedule; the others count up from it.
     pub(crate) seed: u64,

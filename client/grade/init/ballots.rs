@@ -8,9 +8,9 @@ use synod_xmlrpc::Value;
 use super::calls::{Proposal, Sample};
 use super::quoted;
 use super::recording::Recording;
-use super::shape::{self, Location, Purpose, Roles, leaves};
+use super::shape::{self, Location, Purpose, Roles, leaves, matches};
 use crate::servers::Stop;
-use crate::wire::pattern::{Bindings, Pattern, Reply};
+use crate::wire::pattern::Reply;
 use crate::wire::{mentions, to_text};
 
 /// What an experiment adds to a candidate, to avoid a coincidence with another number. A server ID may have only one digit.
@@ -174,14 +174,12 @@ fn responses(proposal: &Proposal, [full, empty]: [&Value; 2], roles: Roles, low:
             && marker_at(empty, at) == own
             && matches!(low, Some(Ok(low)) if marker_at(low, at) != own)
     };
-    let marker =
-        leaves(full).filter(differs).min_by_key(|(_, leaf)| (matches!(leaf, Value::Int(_)), to_text(leaf).len()));
+    let marker = leaves(full).filter(differs).min_by_key(|(at, leaf)| {
+        (shape::is_unlikely_marker(at, leaf), matches!(leaf, Value::Int(_)), to_text(leaf).len())
+    });
     let mut markers = marker.map_or_else(|| proposal.markers(full), |(at, leaf)| [(at, shape::marker(leaf))].into());
     markers.retain(|at, marker| marker_at(empty, at).as_ref() == Some(marker));
 
-    let matches = |pattern: &str, value| {
-        Pattern::try_from(pattern.to_owned()).is_ok_and(|it| it.bind(value, Bindings::new()).is_some())
-    };
     let mut yes = shape::write(full, &markers.clone().into_iter().chain(roles).collect(), Purpose::Match);
     if !matches(&yes, empty) {
         let markers = if markers.is_empty() { proposal.markers(empty) } else { markers.clone() };

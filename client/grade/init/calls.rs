@@ -73,8 +73,8 @@ impl Proposal {
         Ok(Self { value: value.to_owned(), instance, propose, prepare, accept, commit, read })
     }
 
-    pub(super) fn propose_key(&self, recording: &Recording) -> String {
-        self.client_key("propose", &self.propose, recording)
+    pub(super) fn propose_key(&self, recording: &Recording, failure: Option<&Value>) -> String {
+        self.client_key("propose", &self.propose, recording, failure)
     }
 
     pub(super) fn commit_key(&self) -> Option<String> {
@@ -84,7 +84,7 @@ impl Proposal {
     /// A call of the client, or else the line that the last phase added to a file.
     pub(super) fn read_key(&self, recording: &Recording) -> Option<String> {
         if let Some(read) = &self.read {
-            return Some(self.client_key("read", read, recording));
+            return Some(self.client_key("read", read, recording, None));
         }
         let last = &self.commit.as_ref().unwrap_or(&self.accept).exchange;
         let (before, node) = (self.lines(&recording.files_before(last)), last.to);
@@ -130,21 +130,39 @@ impl Proposal {
         self.instance.as_ref().map_or_else(|| text.to_owned(), replaced)
     }
 
-    fn client_key(&self, key: &str, sample: &Sample, recording: &Recording) -> String {
+    fn client_key(&self, key: &str, sample: &Sample, recording: &Recording, failure: Option<&Value>) -> String {
         let names = recording.cluster.servers.names(sample.exchange.to);
         let lists = shape::parts(&sample.payload.body).into_iter();
         let lists = lists.filter_map(|(at, part)| Some((at, server_list(part, &names)?))).collect();
         let (call, result) = (self.call(sample, lists, Purpose::Build), sample.result().unwrap_or_default());
-        let mut roles = self.markers(&result);
+        let difference = failure.and_then(|failure| Some((failure, self.difference(&result, failure)?)));
+        let own = difference.as_ref().and_then(|(_, (at, _))| leaves(&result).find(|(known, _)| known == at));
+        let own = own.filter(|(_, leaf)| !mentions(leaf, &self.value));
+        let mut roles = own.map_or_else(|| self.markers(&result), |(at, leaf)| [(at, shape::marker(leaf))].into());
         roles.extend(shape::find_word(&result, &self.value, "value", Purpose::Match));
-        format!(
-            "{key} = {{ call = {}, yes = {} }}",
-            quoted(&call),
-            quoted(&shape::write(&result, &roles, Purpose::Match))
-        )
+        let yes = quoted(&shape::write(&result, &roles, Purpose::Match));
+        let no = difference.map(|(failure, role)| quoted(&shape::write(failure, &[role].into(), Purpose::Match)));
+        let no = no.map(|no| format!(", no = {no}")).unwrap_or_default();
+        format!("{key} = {{ call = {}, yes = {yes}{no} }}", quoted(&call))
     }
 
-    /// The part of a positive response that most likely marks it: a boolean, or else its shortest string.
+    /// The part that marks a failure, with a pattern that the success does not match.
+    fn difference(&self, success: &Value, failure: &Value) -> Option<(Location, String)> {
+        let role = |(at, leaf): (Location, &Value)| {
+            let pattern = match leaf {
+                Value::String(text) if mentions(leaf, &self.value) => {
+                    format!("text({})", shape::quote(&shape::template(text, &self.value, "_", Purpose::Match)))
+                }
+                Value::String(_) | Value::Boolean(_) | Value::Nil => shape::marker(leaf),
+                _ => return None,
+            };
+            let is_shared = shape::get(success, &at).is_some_and(|part| shape::matches(&pattern, part));
+            (!is_shared).then(|| (shape::is_unlikely_marker(&at, leaf), pattern.len(), at, pattern))
+        };
+        leaves(failure).filter_map(role).min().map(|(.., at, pattern)| (at, pattern))
+    }
+
+    /// The part of a positive response that most likely marks it: a boolean, a status, or else its shortest string.
     pub(super) fn markers(&self, result: &Value) -> Roles {
         let rank = |leaf: &Value| match leaf {
             Value::Boolean(flag) => Some((false, usize::from(!flag))),
@@ -153,15 +171,18 @@ impl Proposal {
             }
             _ => None,
         };
-        let ranked = leaves(result).filter_map(|(at, leaf)| Some((rank(leaf)?, at, shape::marker(leaf))));
+        let ranked = leaves(result).filter_map(|(at, leaf)| {
+            Some(((shape::is_unlikely_marker(&at, leaf), rank(leaf)?), at, shape::marker(leaf)))
+        });
         ranked.min().map(|(_, at, marker)| (at, marker)).into_iter().collect()
     }
 
     /// The signature of a call between servers, with these further roles.
     pub(super) fn peer_call(&self, sample: &Sample, roles: Roles) -> String {
-        let tags = [&self.prepare, &self.accept].map(|call| call.tags(&self.value));
-        // What both phases share is no tag, but perhaps the sender's name.
-        let own = sample.tags(&self.value).into_iter().filter(|tag| !tags.iter().all(|tags| tags.contains(tag)));
+        let [prepare, accept] = [&self.prepare, &self.accept].map(|call| Roles::from_iter(call.tags(&self.value)));
+        // The word that names the method is in both phases, and differs between them.
+        let differs = |at: &Location| prepare.get(at).zip(accept.get(at)).is_some_and(|(one, other)| one != other);
+        let own = sample.tags(&self.value).into_iter().filter(|(at, _)| differs(at));
         self.call(sample, own.chain(roles).collect(), Purpose::Match)
     }
 

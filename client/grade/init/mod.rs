@@ -47,6 +47,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<String, Stop> {
     let proposal = Proposal::find(&recording, &args.value)?;
     let read = proposal.read_key(&recording);
     let votes = ballots::infer(&mut recording, &proposal)?;
+    let failure = recording.call_without_peers(&proposal.propose.exchange)?;
     if recording.is_slow {
         servers += "sleep_scale = 0.01\n";
     }
@@ -56,13 +57,16 @@ pub(crate) fn run(args: &InitArgs) -> Result<String, Stop> {
     let endpoint = Endpoint { transport: request.transport, path };
     let mut lines = vec![format!("transport = \"{}\"", endpoint.transport)];
     lines.extend(endpoint.path.iter().map(|path| format!("path = {}", quoted(path))));
-    lines.push(proposal.propose_key(&recording));
+    lines.push(proposal.propose_key(&recording, failure.as_ref()));
     lines.extend(votes);
     lines.extend(proposal.commit_key());
     lines.push(read.clone().unwrap_or_else(|| "# read = { call = \"get()\", yes = \"value\" }".to_owned()));
     lines.extend(matches!(from_text(&args.value), Value::Int(_)).then(|| "kinds = [\"int\"]".to_owned()));
     lines.extend(proposal.instance.is_none().then(|| format!("schedules = {FEW_SCHEDULES}")));
-    lines.push(rubric(if proposal.instance.is_some() { &["reset"] } else { &["instances", "reset"] }));
+    let is_fixed = recording.cluster.servers.submission().why_not_count(5).is_some();
+    let unsupported =
+        [is_fixed.then_some("two-down"), proposal.instance.is_none().then_some("instances"), Some("reset")];
+    lines.push(rubric(&unsupported.into_iter().flatten().collect::<Vec<_>>()));
     let text = format!("{}\n[servers]\n{servers}", lines.join("\n"));
     drop(recording);
 
@@ -106,8 +110,7 @@ fn prepare(servers: &str, adjust: impl FnOnce(&mut Settings)) -> Result<Submissi
 }
 
 fn verify(text: &str, servers: &str, endpoint: Endpoint) -> Result<(), Stop> {
-    let lab =
-        Paxos::parse(text, Options { endpoint: endpoint.clone(), seed: 0, schedules: None }).map_err(Stop::Setup)?;
+    let lab = Paxos::parse(text, Options { endpoint: endpoint.clone(), ..Options::default() }).map_err(Stop::Setup)?;
     let adjust = |it: &mut Settings| (it.endpoint, it.client_passes_peers) = (Some(endpoint), lab.passes_peers());
     lab.start(&prepare(servers, adjust)?).map(drop)
 }

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use synod_xmlrpc::Value;
+
 use super::inform;
 use crate::args::InitArgs;
 use crate::engine::{Cluster, Driver, Event, Network};
@@ -130,6 +132,24 @@ impl Recording {
         let id = self.cluster.send(node, request)?;
         self.wait(PATIENCE, |this| this.cluster.is_completed(id))?;
         Ok(self.cluster.take_response(id).and_then(|response| response.reply()))
+    }
+
+    /// Repeats a client's call while all other servers are down. They stay down.
+    pub(super) fn call_without_peers(
+        &mut self,
+        Exchange { to, request, .. }: &Exchange,
+    ) -> Result<Option<Value>, Stop> {
+        self.cluster.recreate()?;
+        self.cluster
+            .servers
+            .nodes()
+            .into_iter()
+            .filter(|node| node != to)
+            .for_each(|node| self.cluster.servers.kill(node));
+        match self.call(*to, request.clone()) {
+            Err(Stop::Server(_)) => Ok(None),
+            reply => Ok(reply?.and_then(Result::ok)),
+        }
     }
 
     pub(super) fn files_before(&self, exchange: &Exchange) -> Files {

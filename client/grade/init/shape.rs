@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use synod_xmlrpc::Value;
 
 use crate::wire::message::Payload;
-use crate::wire::pattern::Encoding;
+use crate::wire::pattern::{Bindings, Encoding, Pattern};
 use crate::wire::{mentions, occurrences, show, to_text};
 
 /// The member names and array indexes that lead to a part.
@@ -101,6 +101,16 @@ pub(super) fn marker(leaf: &Value) -> String {
         }
         _ => write(leaf, &Roles::new(), Purpose::Build),
     }
+}
+
+/// Ranks the parts of a response that may mark it as positive or negative.
+pub(super) fn is_unlikely_marker(location: &[String], leaf: &Value) -> bool {
+    let has_usual_name = location.last().is_some_and(|name| ["status", "type", "result"].contains(&&**name));
+    !has_usual_name && !matches!(leaf, Value::Boolean(_))
+}
+
+pub(super) fn matches(pattern: &str, value: &Value) -> bool {
+    Pattern::try_from(pattern.to_owned()).is_ok_and(|pattern| pattern.bind(value, Bindings::new()).is_some())
 }
 
 pub(super) fn write(value: &Value, roles: &Roles, purpose: Purpose) -> String {

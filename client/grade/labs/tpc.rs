@@ -41,9 +41,8 @@ impl Scripts for TwoPhaseCommit {
         case("vote-lost", 10.0, "A vote is lost: abort in time", Self::vote_lost),
         case("decision-lost", 10.0, "A commit is lost and learned later", Self::decision_lost),
         case("decision-doubled", 5.0, "A commit arrives twice", Self::decision_doubled),
-        case("in-doubt", 5.0, "An in-doubt participant blocks", Self::in_doubt).building_on(&["decision-lost"]),
-        case("participant-restart", 10.0, "A participant restarts after its vote", Self::participant_restart)
-            .building_on(&["decision-lost"]),
+        case("in-doubt", 5.0, "An in-doubt participant blocks", Self::in_doubt),
+        case("participant-restart", 10.0, "A participant restarts after its vote", Self::participant_restart),
         case("coordinator-early", 5.0, "The coordinator restarts before it decides", Self::coordinator_early),
         case("coordinator-late", 5.0, "The coordinator restarts between commit messages", Self::coordinator_late)
             .building_on(&["decision-lost"]),
@@ -140,7 +139,7 @@ impl TwoPhaseCommit {
     }
 
     fn decision_lost(&self, run: &mut Run) -> Outcome {
-        self.with_payee_in_doubt(run, &TERMINATES, |_| Ok(()))
+        self.with_payee_in_doubt(run, &BLOCKS, |_| Ok(()))
     }
 
     fn decision_doubled(&self, run: &mut Run) -> Outcome {
@@ -199,7 +198,8 @@ impl TwoPhaseCommit {
         self.expect(run, before, amount, &ISOLATED)
     }
 
-    /// Commits a transfer; the payee learns the decision only after `meanwhile`.
+    /// Commits a transfer; the payee learns the decision only after `meanwhile`. It violates `rule` if it can
+    /// no longer commit then.
     fn with_payee_in_doubt(&self, run: &mut Run, rule: &'static Rule, meanwhile: fn(&mut Run) -> Outcome) -> Outcome {
         let before = self.begin(run)?;
         let (commit, mut is_decided) = (self.commit.clone(), false);
@@ -212,7 +212,17 @@ impl TwoPhaseCommit {
         run.settle()?;
         meanwhile(run)?;
         run.heal()?;
-        self.expect(run, before, 1, rule)
+        let outcome = self.expect(run, before, 1, &TERMINATES);
+        let commits: Vec<_> = self.commit.sent(run).filter(|it| it.to == PAYEE).cloned().collect();
+        let is_undelivered = commits.iter().all(|commit| !commit.progress.is_received.get());
+        if let (Err(Abort::Violated(..)), Some(commit)) = (&outcome, commits.last()) {
+            if is_undelivered {
+                run.step("The balances are wrong. Deliver the lost commit, to see whether server 3 still can commit.");
+                run.redeliver(commit)?;
+            }
+            self.expect(run, before, 1, rule)?;
+        }
+        outcome
     }
 
     /// Begins a transfer of 2, and restarts the coordinator when exactly one participant has received `method`.
@@ -310,7 +320,8 @@ impl TwoPhaseCommit {
         let request_id = self.transfer(run, amount)?;
         let answer = run.response(request_id)?;
         let is_committed = self.transfer.read(answer.as_ref()).is_some() || self.commit.sent(run).next().is_some();
-        require(!is_committed, &UNANIMOUS, format!("Server 1 committed the transfer, although {reason}."))?;
+        let evidence = format!("Server 1 committed the transfer, although {reason}. It {}.", describe(answer.as_ref()));
+        require(!is_committed, &UNANIMOUS, evidence)?;
         require(answer.is_some(), &TERMINATES, format!("Server 1 did not respond within {:?}.", run.patience))
     }
 
@@ -345,7 +356,12 @@ const BOOK: &str = "Bernstein, Hadzilacos and Goodman, Concurrency Control and R
 
 const ATOMIC: Rule = Rule {
     name: "atomic",
-    cause: Cause::safety("The participants end with different outcomes").or_symptom_of(&[UNANIMOUS.cause, ONCE.cause]),
+    cause: Cause::safety("The participants end with different outcomes").or_symptom_of(&[
+        UNANIMOUS.cause,
+        ONCE.cause,
+        BLOCKS.cause,
+        DURABLE.cause,
+    ]),
     source: BOOK,
     statement: "All participants reach the same decision, and only a commit changes an account.",
     hints: ["Which message changes a balance?", "Trace one transfer through both participants from start to finish."],
@@ -372,7 +388,7 @@ const COMMITS: Rule = Rule {
 };
 const TERMINATES: Rule = Rule {
     name: "terminates",
-    cause: Cause::liveness("A transaction never finishes after a lost message"),
+    cause: Cause::liveness("A transaction never finishes after a lost message").or_symptom_of(&[BLOCKS.cause]),
     source: BOOK,
     statement: "A missing vote leads to an abort, and once failures are repaired every participant learns the \
                 decision.",
@@ -407,7 +423,7 @@ const ONCE: Rule = Rule {
 };
 const ISOLATED: Rule = Rule {
     name: "isolated",
-    cause: Cause::safety("Concurrent transfers overdraw an account"),
+    cause: Cause::safety("Concurrent transfers overdraw an account").or_symptom_of(&[BLOCKS.cause, ATOMIC.cause]),
     source: BOOK,
     statement: "A yes vote guarantees that the participant can still commit, whatever other transactions do.",
     hints: [

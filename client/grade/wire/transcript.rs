@@ -19,6 +19,8 @@ pub(crate) struct Exchange {
     pub(crate) from: usize,
     pub(crate) to: usize,
     pub(crate) request: Request,
+    /// Whether a client was waiting for a response when it was sent.
+    pub(crate) has_waiting_client: bool,
     /// Empty while the request is pending.
     pub(crate) result: OnceLock<Result<Response, String>>,
 }
@@ -47,7 +49,9 @@ impl Transcript {
         if !self.reserve(size_of::<Exchange>() + request.path.len() + request.body.len()) {
             return send().ok();
         }
-        let exchange = Arc::new(Exchange { from, to, request: request.clone(), result: OnceLock::new() });
+        let has_waiting_client = self.0.lock().0.iter().any(|it| it.from == CLIENT && it.result.get().is_none());
+        let exchange =
+            Arc::new(Exchange { from, to, has_waiting_client, request: request.clone(), result: OnceLock::new() });
         self.0.lock().0.push(exchange.clone());
         let result = send().map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => "the connection was closed".to_owned(),
@@ -83,7 +87,7 @@ impl Exchange {
 
 impl fmt::Display for Exchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { from, to, request, result } = self;
+        let Self { from, to, request, result, .. } = self;
         let sender = if *from == CLIENT { "client".to_owned() } else { format!("server {from}") };
         let result = match result.get() {
             Some(Ok(response)) => response.to_string(),

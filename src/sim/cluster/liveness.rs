@@ -77,7 +77,7 @@ impl World {
         }
         // Safety must hold in a cluster that cannot recover, too.
         let (began, mut patience) = (self.now, 2 * SECOND + 10 * self.setup.round());
-        // The second estimate includes the entries of the calls that were waiting for a leader.
+        // The second estimate includes what was appended meanwhile, such as the calls that waited for a leader.
         for _ in 0..2 {
             patience = if promise == Promise::Nothing { patience } else { patience.max(self.patience()) };
             let is_missing = |world: &Self| world.missing_progress(core, promise.max(Promise::Log), &probes).is_some();

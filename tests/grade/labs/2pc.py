@@ -11,7 +11,7 @@ FILE = Path("state.json")
 lock = threading.RLock()
 state = json.loads(FILE.read_text()) if FILE.exists() else {"balance": 100, "last": 0, "prepared": {}, "committed": []}
 running, finished = set(), {}
-if DEFECT == "forgets-vote":
+if DEFECT in ("forgets-vote", "never-asks-forgets-vote"):
     state["prepared"] = {}
 if DEFECT == "forgets-decision":
     state["committed"] = []
@@ -72,7 +72,7 @@ def balance():
 
 
 def inquire():
-    for txn in [] if DEFECT == "never-asks" else list(state["prepared"]):
+    for txn in [] if DEFECT in ("never-asks", "never-asks-forgets-vote") else list(state["prepared"]):
         answer = call(1, "outcome", txn)
         if answer == "commit" and txn in state["prepared"]:
             commit(txn)

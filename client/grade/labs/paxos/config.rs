@@ -22,6 +22,7 @@ pub(crate) struct Paxos {
     pub(super) patience: Duration,
     /// How often each of two proposers pre-empts the other before the grader releases them.
     pub(super) livelock_rounds: usize,
+    pub(super) requires_durability: bool,
     /// The one member that is the group's server; the others are Synod's nodes.
     pub(super) pair: Option<usize>,
 }
@@ -59,6 +60,9 @@ impl Paxos {
             seed: options.seed,
             patience: Duration::from_millis(keys.patience_ms.unwrap_or(DEFAULT_PATIENCE_MS).into()),
             livelock_rounds: keys.livelock_rounds.unwrap_or(3).into(),
+            requires_durability: !["promise-kept", "acceptance-kept"]
+                .iter()
+                .all(|id| options.waived.iter().any(|it| it == id)),
             pair: keys.pair,
         })
     }

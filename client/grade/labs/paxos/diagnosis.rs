@@ -56,7 +56,8 @@ impl Session<'_> {
 
     fn stops_at_failed_call(&mut self) -> Result<bool, Stop> {
         for steps in cases::one_failing_link(self.lab) {
-            if self.skip_reason(&steps).is_none() && self.play(&steps, None)?.is_some_and(|it| it.follows_failed_call())
+            if self.skip_reason(&steps).is_none()
+                && self.experiment(&steps, None)?.is_some_and(|it| it.follows_failed_call())
             {
                 return Ok(true);
             }
@@ -72,13 +73,21 @@ impl Session<'_> {
             if would_stop || self.must_give_up(timeouts) || self.skip_reason(&steps).is_some() {
                 continue;
             }
-            let Some(found) = self.play(&steps, requirement)? else { continue };
+            let Some(found) = self.experiment(&steps, requirement)? else { continue };
             if found.violation.rule == rules::AGREEMENT && found.first_rule == Some(rule) {
                 return self.minimize(found, requirement).map(Some);
             }
             timeouts += usize::from(found.is_timeout);
         }
         Ok(None)
+    }
+
+    /// Plays a schedule that is not part of a case. A defect may provoke messages there that no lab file describes.
+    fn experiment(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
+        match self.play(steps, requirement) {
+            Err(Stop::Mismatch(_)) => Ok(None),
+            result => result,
+        }
     }
 
     /// A better explanation is not worth the time limit.
@@ -96,7 +105,7 @@ impl Session<'_> {
             if stop.is_some() || self.must_give_up(timeouts) || self.skip_reason(&steps).is_some() {
                 return None;
             }
-            let found = self.play(&steps, requirement).map_err(|error| stop = Some(error)).ok()??;
+            let found = self.experiment(&steps, requirement).map_err(|error| stop = Some(error)).ok()??;
             timeouts += usize::from(found.is_timeout);
             let (before, now) = (best.violation.rule.name, found.violation.rule.name);
             // If an acceptor errs without the restart, too, then its disk is not to blame.

@@ -59,19 +59,26 @@ impl Handshake<'_> {
         if is_alone && Mismatch::check_transport(node, &request, response.as_ref())?.is_err() {
             return mismatch("propose", format!("Server {node} rejected the client's call with {answer}."));
         }
-        if is_alone && self.cluster.has_proxies() {
+        if self.cluster.has_proxies()
+            && !self.cluster.wait(self.lab.patience / 10, |cluster| peer_calls(cluster) > 0)?
+        {
             let problem = format!(
                 "Server {node} returned {answer} to its client without calling another server.\nEither this is not the \
                  call that proposes, it is not implemented yet, or the server ignores the peer addresses that it was given."
             );
             return mismatch("propose", problem);
         }
-        // A proposer may respond before the last votes arrive.
-        let is_quiet =
-            |cluster: &Cluster<_>| cluster.network.transcript.exchanges().iter().all(|it| it.result.get().is_some());
-        self.cluster.wait(self.lab.patience / 10, is_quiet)?;
-        self.check_phase(Phase::Prepare)?;
-        self.check_phase(Phase::Accept)?;
+        self.eventually(|this| this.check_phase(Phase::Prepare))?;
+        self.eventually(|this| this.check_phase(Phase::Accept))?;
+        // With a value in it, an early response is a claim that the cases can judge.
+        let is_accept = |payload| Phase::of(&payload, &self.lab.dialect) == Some(Phase::Accept);
+        let exchanges = self.cluster.network.transcript.exchanges();
+        let has_waited = exchanges.iter().any(|it| it.has_waiting_client && it.request.payload().is_ok_and(is_accept));
+        if self.cluster.has_proxies() && !has_waited && !propose.yes.has("value") {
+            let problem =
+                format!("Server {node} returned {answer} before phase 2. The call must wait for the outcome.");
+            return mismatch("propose", problem);
+        }
         match reply.and_then(|reply| propose.granted(&reply, &Bindings::new())) {
             Some(_) => Ok(()),
             None => mismatch(

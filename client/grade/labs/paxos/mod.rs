@@ -288,7 +288,10 @@ impl<'a> Session<'a> {
             _ => (if plan.is_random { lab.schedules } else { 0 }, |_| false),
         };
         for seed in (0..count).map(|at| lab.seed.wrapping_add(at as u64)) {
-            let steps = schedule::random(lab, seed).into_iter().map(|step| step.delivering(is_avoided));
+            let steps = schedule::random(lab, seed)
+                .into_iter()
+                .filter(|step| lab.requires_durability || !matches!(step, Step::Restart(_)));
+            let steps = steps.map(|step| step.delivering(is_avoided));
             schedules.push((Some(seed), steps.collect()));
         }
         Ok(schedules)
@@ -303,6 +306,9 @@ impl<'a> Session<'a> {
             );
         }
         steps.iter().find_map(|step| match step {
+            Step::Restart(_) if !self.lab.requires_durability => {
+                Some("the rubric does not require durability".to_owned())
+            }
             Step::Restart(_) => no_restarts.clone(),
             Step::Down(_) => no_links.as_ref().and_then(|_| no_restarts.clone()),
             _ => no_links.clone().filter(|_| step.needs_links()),

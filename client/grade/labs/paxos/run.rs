@@ -594,13 +594,20 @@ impl<'a> Run<'a> {
         let reply = response.as_ref().and_then(Response::reply);
         let granted = reply.as_ref().and_then(|reply| self.lab.dialect.propose.granted(reply, &Bindings::new()));
         let value = granted.as_ref().and_then(|names| self.recognise(names.get("value")?));
+        // A loose `yes` also matches failures, and then captures something that is no value.
+        let has_failed = value.is_none() && self.checker.sees_all && !self.checker.may_be_chosen(None);
+        let granted = granted.filter(|names| !has_failed || !names.contains_key("value"));
         let outcome = if granted.is_some() { "success" } else { "failure" };
         self.record(node, Kind::Tell, "Answered", Some(value.as_deref().unwrap_or(outcome)));
         if latest.is_some() {
             self.on_client_response(node, &show_reply(reply.as_ref()), granted.is_some());
         }
         if granted.is_some() {
+            let earlier = self.checker.violations.len();
             self.checker.decides(node, "responded to its client with", value.as_deref());
+            for violation in self.checker.violations[earlier..].iter_mut().filter(|it| it.rule == rules::CHOSEN) {
+                violation.evidence += &format!(" Its response matches `yes`: {}.", show_reply(reply.as_ref()));
+            }
         }
     }
 
