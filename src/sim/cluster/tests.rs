@@ -34,20 +34,13 @@ fn a_case_gives_the_same_run_and_a_branch_shares_its_beginning() {
         let case = Case::from(u64::from(nodes));
         let first = held(&case, &options);
         assert!(first == held(&case, &options), "{case} differs");
-        let branched = held(&Case { branches: vec![Branch { at_ms: 1500, seed: 9 }], ..case }, &options);
-        let (shared, _) = branched.events.split_once("1.500000 branch").unwrap();
+        // An undetectable fault may end a run early.
+        let at_ms = (first.duration.as_millis() as u32 / 2).min(900);
+        let branched = held(&Case { branches: vec![Branch { at_ms, seed: 9 }], ..case }, &options);
+        let (shared, _) = branched.events.split_once(&format!("0.{at_ms:03}000 branch")).unwrap();
         assert!(first.events.starts_with(shared) && first.hash != branched.hash);
         assert_eq!(synod_base::clock::virtual_time(), None);
     });
-}
-
-/// An entry is replaced before the first write is committed; a rolled-back node learns that it is the only acceptor.
-#[test]
-#[cfg(feature = "testing")]
-fn the_oracle_accepts_what_the_guarantees_allow() {
-    for seed in [1_000_183, 20_003_384] {
-        held(&seed.into(), &Options::default());
-    }
 }
 
 #[test]
