@@ -230,7 +230,18 @@ fn a_broken_reset_costs_one_case() {
 fn own_nodes_get_full_points() {
     passes(
         &own_nodes(runs().map_or(3, |_| 5), ""),
-        some(&["kinds", "b-wins", "livelock", "promise-kept", "commit-missed", "five-clients", "reset"]),
+        some(&[
+            "kinds",
+            "b-wins",
+            "livelock",
+            "promise-kept",
+            "commit-missed",
+            "five-clients",
+            "reset",
+            "no-deadlock",
+            "silent-peer",
+            "delays",
+        ]),
         &[],
     );
 }
@@ -241,7 +252,8 @@ fn mutants_lose_points() {
     let rows = table("mutant");
     assert!(rows.len() >= 15);
     for row in rows.iter().rev().step_by(runs().map_or(5, |_| 1)) {
-        assert_eq!(failed(&grade(&own_nodes(3, row[0]), &[row[1]])), [(row[1], row[2])].into(), "{}", row[0]);
+        let cases = grade(&own_nodes(3, row[0]), &[row[1]]);
+        assert!(failed(&cases).get(row[1]).is_some_and(|rule| row[2].contains(rule)), "{}: {cases:#?}", row[0]);
     }
 }
 

@@ -51,7 +51,14 @@ pub(super) fn listens(process: u32, address: SocketAddrV4) -> bool {
         let mut listening = rows.take_while(|row: &Vec<String>| row.get(3).is_some_and(|state| state == LISTEN));
         Some(listening.any(|row| endings.iter().any(|ending| row[1].ends_with(ending))))
     };
-    ["tcp", "tcp6"].into_iter().any(|table| is_in(table) == Some(true))
+    // Each table costs the kernel milliseconds.
+    may_have_socket(process) && ["tcp", "tcp6"].into_iter().any(|table| is_in(table) == Some(true))
+}
+
+fn may_have_socket(process: u32) -> bool {
+    let is_socket =
+        |file: fs::DirEntry| fs::read_link(file.path()).is_ok_and(|it| it.to_string_lossy().starts_with("socket:"));
+    fs::read_dir(format!("/proc/{process}/fd")).map_or(true, |files| files.flatten().any(is_socket))
 }
 
 /// Whether [`listens`] works here. Some sandboxes have a procfs without sockets or children.

@@ -159,7 +159,7 @@ fn listens(address: SocketAddr) -> bool {
     static LISTS_SOCKETS: LazyLock<bool> = LazyLock::new(procfs::lists_sockets);
     match address {
         SocketAddr::V4(address) if *LISTS_SOCKETS => {
-            procfs::descendants(process::id()).first().is_some_and(|&server| procfs::listens(server, address))
+            procfs::descendants(process::id()).into_iter().any(|server| procfs::listens(server, address))
         }
         _ => TcpStream::connect_timeout(&address, INTERVAL).is_ok(),
     }

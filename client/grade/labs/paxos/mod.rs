@@ -195,7 +195,10 @@ impl<'a> Session<'a> {
         let passed = if is_safety_only { 0 } else { self.screen(&schedules, plan.requirement) };
         let (mut failures, mut note, mut timeouts) = (Vec::<Failure>::new(), None, 0);
         for (at, (seed, steps)) in schedules.iter().enumerate().skip(passed) {
-            if at > 0 && seed.is_some() && (timeouts >= MAX_TIMEOUTS || self.is_out_of_time(plan.requirement)) {
+            if at > 0
+                && plan.is_random
+                && (seed.is_some() && timeouts >= MAX_TIMEOUTS || self.is_out_of_time(plan.requirement))
+            {
                 note = Some(format!("Only {at} of {} schedules ran, to stay within the time limit.", schedules.len()));
                 break;
             }

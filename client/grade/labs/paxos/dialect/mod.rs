@@ -68,7 +68,7 @@ pub(crate) struct Method {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "toml::Table")]
 pub(crate) enum Read {
-    Method(Method),
+    Method(Box<Method>),
     File(File),
 }
 
