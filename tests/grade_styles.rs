@@ -180,6 +180,18 @@ fn random_schedules_stop_before_the_time_limit() {
 }
 
 #[test]
+fn a_timeout_is_no_defect_of_servers_that_sleep_for_most_of_the_patience() {
+    let report =
+        report(&format!("patience_ms = 4000\n{}", lab_file("sleepy").replace("sleep_scale", "#")), "majority-down");
+    assert!(report["score"].is_null() && report["mismatch"]["key"] == "patience_ms", "{report:#}");
+}
+
+#[test]
+fn one_board_is_graded_without_the_other() {
+    assert_eq!(report(&lab_file("forms").replace("/eventual", "/missing"), "strong-post")["score"], 10.0);
+}
+
+#[test]
 fn the_other_labs_name_the_line_that_does_not_fit() {
     for (style, right, wrong, case) in [
         ("fixed", "amount = 30", "amount = 10", "commit"),

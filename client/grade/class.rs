@@ -101,8 +101,14 @@ impl Grader<'_> {
         let endpoint: Endpoint = toml::from_str(&text).map_err(|error| in_file(error.to_string()))?;
         endpoint.validate().map_err(in_file)?;
         let schedules = self.args.schedules.or(keys.schedules).map(usize::from);
-        let options =
-            Options { waived: keys.rubric.waived(), endpoint: endpoint.clone(), seed: self.args.seed, schedules };
+        let selected = graded.cases.iter().map(|case| case.id.clone()).collect();
+        let options = Options {
+            selected,
+            waived: keys.rubric.waived(),
+            endpoint: endpoint.clone(),
+            seed: self.args.seed,
+            schedules,
+        };
         let lab = (self.suite(keys).load)(&text, options).map_err(in_file)?;
         (common.servers.endpoint, common.servers.client_passes_peers) = (Some(endpoint), lab.passes_peers());
         self.bar.set_message(format!("{}: starting", printable(&graded.name)));

@@ -74,6 +74,8 @@ impl<P: Copy> Case<P> {
 /// The settings that all labs share. The command line and the teacher's rubric override a submission's lab file.
 #[derive(Clone, Default)]
 pub(crate) struct Options {
+    /// The cases that will run.
+    pub(crate) selected: Vec<String>,
     /// The cases to which a rubric with deductions gives 0 points.
     pub(crate) waived: Vec<String>,
     pub(crate) endpoint: Endpoint,

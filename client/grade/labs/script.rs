@@ -44,6 +44,9 @@ pub(super) trait Scripts: DeserializeOwned + 'static {
     /// Refuses a lab file that omits something that the rules depend on.
     fn validate(&self, endpoint: &Endpoint) -> Result<(), String>;
 
+    /// Drops the parts of the lab file that none of these cases needs, so that the handshake skips them.
+    fn restrict_to(&mut self, _cases: &[String]) {}
+
     /// Starts the servers, and checks with [`fits`] that the lab file describes them.
     fn handshake(&self, run: &mut Run) -> Outcome;
 }
@@ -65,14 +68,15 @@ impl<D: Scripts> Lab for Scripted<D> {
 
     const CASES: &'static [Case<Script<D>>] = D::CASES;
 
-    fn parse(text: &str, Options { endpoint, .. }: Options) -> Result<Self, String> {
+    fn parse(text: &str, Options { endpoint, selected, .. }: Options) -> Result<Self, String> {
         let mut table: toml::Table = toml::from_str(text).map_err(|error| error.to_string())?;
         table.retain(|key, _| !COMMON_KEYS.contains(&key));
         let patience_ms = table.remove("patience_ms").map_or(Ok(DEFAULT_PATIENCE_MS), u32::deserialize);
         let patience = Duration::from_millis(patience_ms.map_err(|error| format!("patience_ms: {error}"))?.into());
-        let dialect = D::deserialize(table).map_err(|error| error.to_string())?;
+        let mut dialect = D::deserialize(table).map_err(|error| error.to_string())?;
         dialect.validate(&endpoint)?;
         dialect.queries().iter().try_for_each(|query| query.validate(&endpoint))?;
+        dialect.restrict_to(&selected);
         Ok(Self { dialect, endpoint, patience })
     }
 

@@ -72,6 +72,12 @@ impl Scripts for Board {
         if endpoint.transport.is_http() { Ok(()) } else { Err("a board uses HTTP; remove transport".to_owned()) }
     }
 
+    fn restrict_to(&mut self, cases: &[String]) {
+        for (key, path) in [("strong", &mut self.strong), ("eventual", &mut self.eventual)] {
+            path.take_if(|_| !cases.iter().any(|id| id.starts_with(key)));
+        }
+    }
+
     fn handshake(&self, run: &mut Run) -> Outcome {
         run.start_all()?;
         let boards = [("strong", &self.strong), ("eventual", &self.eventual)];

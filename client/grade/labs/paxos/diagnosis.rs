@@ -1,6 +1,7 @@
 //! Turns a failed run into failures for the report: shrinks it, finds its cause, and looks for the harm that it can do.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use synod_base::shrink::shrink;
 use synod_lab::diagram::{Picture, Scope};
@@ -9,13 +10,19 @@ use super::cases::{self, Requirement};
 use super::schedule::Step;
 use super::{Counterexample, MAX_TIMEOUTS, Session, rules};
 use crate::results::{Failure, Rule};
-use crate::servers::Stop;
+use crate::servers::{Mismatch, Stop};
 
 const MAX_ROWS: usize = 60;
+/// A proposal that takes longer contains deliberate pauses.
+const SLOW_PROPOSAL: Duration = Duration::from_secs(1);
+/// How many such proposals the patience must cover, because a correct proposer retries.
+const ATTEMPTS: u32 = 10;
 
 /// What experiments have shown about a submission.
 #[derive(Clone, Default)]
 pub(super) struct Findings {
+    /// The duration of an undisturbed proposal.
+    pub(super) proposal_time: Duration,
     /// Whether failed calls to one server stop a single proposer; `None` until that matters.
     stops_at_failed_call: Option<bool>,
     /// The rules for which a run with two chosen values was sought.
@@ -30,6 +37,16 @@ impl Session<'_> {
         seed: Option<u64>,
         requirement: Option<Requirement>,
     ) -> Result<Vec<Failure>, Stop> {
+        let usual = self.findings.proposal_time;
+        if found.is_timeout && usual > SLOW_PROPOSAL.max(self.lab.patience / ATTEMPTS) {
+            let problem = format!(
+                "{} But even an undisturbed proposal takes {usual:.1?}.\nSet patience_ms above {}, or sleep_scale = 0.01 \
+                 in [servers] for Python servers.",
+                found.violation.evidence,
+                (ATTEMPTS * usual).as_millis()
+            );
+            return Err(Mismatch::new("patience_ms", problem).into());
+        }
         let unshrunk = found.steps.clone();
         // These two cases have nothing to shrink, and each attempt would wait for a timeout.
         if !self.is_explained(&found) && !matches!(requirement, Some(Requirement::Concurrency | Requirement::Timeouts))

@@ -29,17 +29,21 @@ pub(super) struct Handshake<'a> {
 }
 
 impl Handshake<'_> {
-    pub(super) fn run(&mut self) -> Result<(), Stop> {
+    /// Returns how long the proposal took.
+    pub(super) fn run(&mut self) -> Result<Duration, Stop> {
         // Servers that the grader does not start may have chosen a value already.
         if self.cluster.servers.submission().why_no_restarts().is_some() && !self.lab.dialect.has_instances() {
             (1..=self.lab.count).try_for_each(|node| self.check_reset(node))?;
         }
         // The last server has the highest first ballot, which even an acceptor with a wrong initial state promises.
         let node = self.lab.pair.unwrap_or(self.lab.count);
+        let began = self.cluster.now();
         self.check_proposal(node)?;
+        let duration = self.cluster.now() - began;
         self.eventually(|this| this.check_phase(Phase::Commit))?;
         self.eventually(Self::check_read).map_err(|stop| stop.blaming("read"))?;
-        self.check_reset(node).map_err(|stop| stop.blaming("reset"))
+        self.check_reset(node).map_err(|stop| stop.blaming("reset"))?;
+        Ok(duration)
     }
 
     fn check_proposal(&mut self, node: usize) -> Result<(), Stop> {

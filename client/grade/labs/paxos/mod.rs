@@ -156,7 +156,8 @@ impl<'a> Session<'a> {
         (self.instance, self.state) = (self.instance + 1, State::Suspect);
         transcript.start();
         let result = Handshake { lab, cluster: &mut self.cluster, instance: self.instance }.run();
-        result.map_err(|stop| stop.blaming("transport").after(transcript.summary()))
+        self.findings.proposal_time = result.map_err(|stop| stop.blaming("transport").after(transcript.summary()))?;
+        Ok(())
     }
 
     /// Finds the fastest isolation that works, so that a broken reset costs the points of one case only.
@@ -167,10 +168,9 @@ impl<'a> Session<'a> {
         {
             let Ok(schedules) = schedules else { continue };
             self.isolation = isolation;
-            match self.play(&schedules[0], None) {
-                Ok(Some(found)) if found.steps.iter().any(|step| matches!(step, Step::NextInstance | Step::Reset)) => {}
-                Ok(_) => break,
-                Err(stop) => return Err(stop),
+            match self.play(&schedules[0], None)? {
+                Some(found) if found.steps.iter().any(|step| matches!(step, Step::NextInstance | Step::Reset)) => {}
+                _ => break,
             }
             (self.isolation, self.state) = (Isolation::NewProcesses, State::Suspect);
         }
