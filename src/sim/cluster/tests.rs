@@ -44,6 +44,14 @@ fn a_case_gives_the_same_run_and_a_branch_shares_its_beginning() {
 }
 
 #[test]
+#[cfg(feature = "testing")]
+fn the_oracle_accepts_what_the_guarantees_allow() {
+    for seed in [1_000_183, 20_003_384] {
+        held(&seed.into(), &Options::default());
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_campaign_holds_and_reaches_every_condition() {
     let totals = campaign(0..384, &Options::default());

@@ -89,11 +89,15 @@ impl World {
         let count = setup.members + SPARES;
         let mut machines: Vec<Machine> =
             (0..count).map(|at| Machine::new(at, root.path(), &setup, &mut dice)).collect();
+        let mut oracle = Oracle::new(count, setup.members, 1);
         for (machine, data) in machines.iter_mut().zip(options.data.iter().cycle()) {
             let old = data.join(machine.id.to_string());
             (machine.is_in_use, machine.is_new) = (old.exists(), false);
             if machine.is_in_use {
                 Image::of(&old)?.write_to(&machine.dir)?;
+            } else {
+                // An initial member once had a directory.
+                oracle.nodes[index(machine.id)].was_wiped = oracle.initial.contains(machine.id);
             }
         }
         let mut queue = Queue::new();
@@ -112,7 +116,7 @@ impl World {
             echoes: Echoes::default(),
             clients: Clients::new(options.data.is_none()),
             operator: Operator::default(),
-            oracle: Oracle::new(count, setup.members, 1),
+            oracle,
             coverage: Coverage::default(),
             queue,
             hash: 0,

@@ -60,7 +60,7 @@ pub(super) struct Observed {
     pub(super) last_harm: Option<Action>,
     /// The nodes whose messages have reached its present process.
     reached_by: BTreeSet<usize>,
-    was_wiped: bool,
+    pub(super) was_wiped: bool,
     /// Whether its present disk has ever held client data or a membership change.
     was_used: bool,
     /// Whether its directory was rolled back, and it does not know that yet.
