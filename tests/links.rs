@@ -116,6 +116,26 @@ fn a_partition_from_the_shell_and_back() {
     session.leave();
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+fn pause_returns_once_the_node_has_stopped() {
+    use synod::api::Version;
+    use synod::rpc::client::Client;
+
+    let sandbox = Sandbox::new();
+    let (port, mut session) = (sandbox.port(0), sandbox.shell().session());
+    session.tell("put color red", "Key 'color'");
+    let client = Client::new(&format!("127.0.0.1:{port}"), crate::support::PATIENCE);
+    for _ in 0..50 {
+        let Version { process, .. } = client.call("synod.version", &()).unwrap();
+        session.tell(&format!("pause {port}"), &format!("Node {port} is paused"));
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+        assert!(status.contains("T (stopped)"), "{status}");
+        session.tell(&format!("resume {port}"), &format!("Node {port} has resumed"));
+    }
+    session.leave();
+}
+
 /// One message at a time, in the order in which they were held.
 #[test]
 fn held_messages_are_delivered_step_by_step() {

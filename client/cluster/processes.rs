@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use log::{debug, info, warn};
 use parking_lot::Mutex;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use synod::api::Version;
 use synod::lab::parent::{self, Request};
 use synod::rpc::client::Client;
@@ -173,9 +173,12 @@ impl Process {
         let (port, mut state) = (self.port, self.state.lock());
         let child = state.child.as_ref().ok_or_else(|| ClusterError::NotOurs(format!("node {port} is down")))?;
         let doing = format!("cannot signal node {port}");
-        kill_process(Pid::from_child(child), signal)
-            .map_err(|errno| ClusterError::Io { doing, source: errno.into() })?;
+        let pid = Pid::from_child(child);
+        kill_process(pid, signal).map_err(|errno| ClusterError::Io { doing, source: errno.into() })?;
         state.paused = signal == Signal::STOP;
+        if state.paused {
+            wait_until_suspended(pid);
+        }
         Ok(())
     }
 
@@ -202,6 +205,15 @@ impl State {
         let status = self.child.as_mut()?.try_wait().ok()??;
         (self.child, self.paused) = (None, false);
         Some(status)
+    }
+}
+
+/// SIGSTOP is asynchronous: a node keeps responding until one of its threads has handled the signal.
+fn wait_until_suspended(pid: Pid) {
+    let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while matches!(waitid(WaitId::Pid(pid), options), Ok(None)) && Instant::now() < deadline {
+        thread::sleep(POLL);
     }
 }
 

@@ -4,6 +4,8 @@ use std::io::{Read, Write};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
 use super::until;
 
 /// A child process; dropping it kills it.
@@ -30,6 +32,12 @@ impl Process {
         // The shell's built-in command: minimal systems have no `kill` program.
         let status = Command::new("sh").args(["-c", &format!("kill -{name} {}", self.0.id())]).status().unwrap();
         assert!(status.success(), "kill -{name} {}", self.0.id());
+        if name == "STOP" {
+            // Its threads keep running until one of them has handled the signal.
+            let options =
+                WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+            until("a process to stop", || waitid(WaitId::Pid(Pid::from_child(&self.0)), options).unwrap());
+        }
     }
 
     /// Waits until it ends by itself.

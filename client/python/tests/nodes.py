@@ -89,6 +89,8 @@ class Nodes:
     def pause(self, port):
         """Stops a node without its noticing, until `resume`."""
         self._processes[port].send_signal(signal.SIGSTOP)
+        # Its threads keep responding until one of them has handled the signal.
+        os.waitpid(self._processes[port].pid, os.WUNTRACED)
 
     def resume(self, port):
         self._processes[port].send_signal(signal.SIGCONT)
