@@ -483,11 +483,7 @@ impl Host {
         // The commit index is saved once in a while. Entries that are on disk stay committed, so reads of this node's
         // state do not go back behind what they have shown.
         if let Some(strong) = &self.strong {
-            let (memory, saved) = (strong.log().memory(), &mut durable.log);
-            let slot = memory.committed.min(saved.length());
-            if slot > saved.committed && memory.entries.hash_at(slot) == saved.entries.hash_at(slot) {
-                saved.committed = slot;
-            }
+            durable.log.committed = strong.log().committed_in(&durable.log);
         }
         // Only memory knew how much of the log a repair must fetch, so the node asks again, as it does after a start. It has not
         // voted in this incarnation, and so needs no new one, for which there would be no room.

@@ -448,6 +448,21 @@ impl Log {
         }
     }
 
+    /// The commit index of `saved`, the part of this log that is on disk after a failed save.
+    pub(crate) fn committed_in(&self, saved: &DurableState) -> u64 {
+        let DurableState { entries, committed, .. } = &self.durable;
+        let mut slot = saved.length().min(*committed);
+        // A leader that is the only new member chooses the repetition of a change by its own vote. If that vote was not
+        // saved, the change is uncommitted again; otherwise no leader would ever repeat it.
+        if let Some((lost, repetition)) = entries.members(slot, *committed)
+            && entries.get(lost).is_some_and(|entry| entry.epoch.node == self.id)
+            && let Some((change, _)) = entries.members(saved.committed, slot).filter(|(_, last)| *last == repetition)
+        {
+            slot = change - 1;
+        }
+        if entries.hash_at(slot) == saved.entries.hash_at(slot) { slot.max(saved.committed) } else { saved.committed }
+    }
+
     fn holding(&self) -> Holding {
         let DurableState { accepted, committed, .. } = self.durable;
         Holding { accepted, length: self.durable.length(), committed }

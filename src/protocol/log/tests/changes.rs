@@ -432,3 +432,21 @@ pub(crate) fn what_a_node_has_lost_is_not_fetched_from_it() {
         assert_eq!(one.log.memory().length(), u64::from(!has_forgotten));
     }
 }
+
+#[test]
+fn a_change_is_uncommitted_again_if_its_only_repetition_is_not_saved() {
+    let mut one = TestNode::elected(2, &[2]);
+    one.accepted(2);
+    one.change(&remove(2)).unwrap();
+    one.step(Log::flush);
+    let saved = DurableState { committed: 0, ..one.log.memory().clone() };
+    one.accepted(2);
+    one.step(Log::flush);
+    assert_eq!((saved.length(), one.committed()), (2, 3));
+    assert_eq!(one.log.committed_in(&saved), 1);
+
+    let saved = DurableState { committed: 0, ..one.log.memory().clone() };
+    one.log.append(Command::Noop);
+    one.step(Log::flush);
+    assert_eq!((one.committed(), one.log.committed_in(&saved)), (4, 3));
+}
