@@ -12,7 +12,7 @@ use crate::{Answer, Op};
 /// considers a grant expired as soon as an answer implies it and the clock allows it. The grant took effect no earlier
 /// than its call began, so it lasts at least from then for the time to live; an answer that implies its end must come
 /// later. The model tolerates one tick of the log's clock. A grant that lasts longer than its time to live is never
-/// wrong.
+/// wrong. One whose call has an unknown outcome may end at any time.
 ///
 /// A holder that acquires the lock again may get the same token or a new one. `busy` means that the caller is not in
 /// the queue either; if the service told the caller to come back, the operation's outcome is unknown.
@@ -104,7 +104,7 @@ impl LockState {
             return None;
         }
         after.token = self.token.next(told)?;
-        let lasts_until_ns = lasts_until_ns(call, ttl_ms);
+        let lasts_until_ns = granted_until_ns(call, ttl_ms);
         after.grants.push(Grant { owner: owner.to_owned(), token: after.token, most, lasts_until_ns });
         Some(after)
     }
@@ -143,7 +143,12 @@ pub(super) fn may_be_over(lasts_until_ns: u64, call: &Call<'_>) -> bool {
     ends_ns.saturating_add(TICK_NS) >= lasts_until_ns
 }
 
-/// Until when a grant lasts at least that this call brings.
+/// The earliest end of a new grant. A node may release one at once if its client did not receive it.
+pub(super) fn granted_until_ns(call: &Call<'_>, ttl_ms: u64) -> u64 {
+    lasts_until_ns(call, if call.answer().is_some() { ttl_ms } else { 0 })
+}
+
+/// The earliest expiry of a TTL that this call sets.
 pub(super) fn lasts_until_ns(call: &Call<'_>, ttl_ms: u64) -> u64 {
     call.invoked().time_ns.saturating_add(ttl_ms.saturating_mul(1_000_000))
 }

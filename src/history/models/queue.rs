@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::lock::{lasts_until_ns, may_be_over};
+use super::lock::{granted_until_ns, may_be_over};
 use super::{Call, Model, Monotonic};
 use crate::{Answer, Op, Post};
 
@@ -10,7 +10,7 @@ use crate::{Answer, Op, Post};
 ///
 /// Who takes an item has it at least for its time to live from the beginning of the call. After that the item may be
 /// delivered again, or not yet: no client observes the moment. A client that is told to come back has a place in a queue; the
-/// outcome of that operation is unknown.
+/// outcome of that operation is unknown. An item taken with unknown outcome may be delivered again at any time.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Queue;
 
@@ -70,7 +70,7 @@ impl Model for Queue {
                 }
                 after.token = state.token.next(told.map(|(_, token)| token))?;
                 item.id = told.map_or_else(|| item.id.take(), |(post, _)| Some(post.id.clone()));
-                item.taken = Some(Taken { token: after.token, lasts_until_ns: lasts_until_ns(call, *ttl_ms) });
+                item.taken = Some(Taken { token: after.token, lasts_until_ns: granted_until_ns(call, *ttl_ms) });
             }
             (Op::Acknowledge { token, .. }, answer) => {
                 // Who was told no token cannot acknowledge: that of an open call is no one's here.
