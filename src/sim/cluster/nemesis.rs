@@ -6,7 +6,7 @@ use super::clients::Task;
 use super::corruption::Corruption;
 use super::coverage::Sometimes;
 use super::disk::{CrashPoint, Image, Space};
-use super::machine::Crash;
+use super::machine::{Crash, DirectoryCopy};
 use super::network::NetworkEvent;
 use super::swarm::{FaultMix, MS, SECOND};
 use super::world::{Event, Step, Stop, World, index, node_id};
@@ -314,7 +314,10 @@ impl World {
             .then(|| self.dice.choose(&self.machines[at].copies))
             .flatten();
         self.copy_directory(at)?;
-        let machine = &self.machines[at];
+        // A rolled-back seal cannot reveal a stale database, so the two faults amount to a second rollback.
+        let action =
+            if earlier.as_ref().is_some_and(|copy| copy.predates_rollback) { Action::Rollback } else { action };
+        let (machine, earlier) = (&mut self.machines[at], earlier.map(|copy| copy.image));
         let mut corrupt = |how: Corruption| how.apply(&machine.dir, earlier.as_ref(), &mut self.dice);
         let what = match (action, &earlier) {
             (Action::CorruptEntry, _) => corrupt(Corruption::Entry)?,
@@ -322,6 +325,7 @@ impl World {
             (Action::CorruptFile, _) => corrupt(Corruption::File)?,
             (Action::Stale, _) => corrupt(Corruption::Stale)?,
             (Action::Rollback, Some(earlier)) => {
+                machine.copies.iter_mut().for_each(|copy| copy.predates_rollback = !self.setup.has_seal_disk);
                 earlier.write_to(&machine.dir).map(|()| Some("rolled back".to_owned()))?
             }
             (Action::Wipe, _) => self.wipe(at).map(|()| Some("wiped".to_owned()))?,
@@ -343,7 +347,7 @@ impl World {
             if machine.copies.len() == COPIES {
                 machine.copies.swap_remove(self.dice.index(COPIES));
             }
-            machine.copies.push(Image::of(&machine.dir)?);
+            machine.copies.push(DirectoryCopy { image: Image::of(&machine.dir)?, predates_rollback: false });
         }
         Ok(())
     }

@@ -43,12 +43,29 @@ fn a_case_gives_the_same_run_and_a_branch_shares_its_beginning() {
     });
 }
 
+/// Parses the options that name a case, after `--seed`.
+#[cfg(feature = "testing")]
+fn case(options: &str) -> Case {
+    let mut parts = options.split(" --branch ");
+    Case { seed: parts.next().unwrap().parse().unwrap(), branches: parts.map(|part| part.parse().unwrap()).collect() }
+}
+
+/// These cases reach their states only while the random draws stay the same.
 #[test]
 #[cfg(feature = "testing")]
-fn the_oracle_accepts_what_the_guarantees_allow() {
-    for seed in [1_000_183, 20_003_384] {
-        held(&seed.into(), &Options::default());
-    }
+fn rare_states_hold() {
+    let cases = [
+        // The last member's disk fills while it repeats a membership change.
+        "100000477",
+        // A wiped sole member bootstraps during a power failure, or with a corrupt empty disk.
+        "70000021",
+        "100000318",
+        // A node releases a queue item that its client never received.
+        "90000239 --branch 2900:90000402",
+        // A stale database follows a rollback.
+        "3000086 --branch 4936:3000186",
+    ];
+    cases.into_par_iter().for_each(|options| _ = held(&case(options), &Options::default()));
 }
 
 #[test]
@@ -89,8 +106,7 @@ fn seeds_find_the_known_bugs() {
     let record = std::fs::read_to_string(record).unwrap();
     let recorded = |bug: Mutant| {
         let line = record.lines().find_map(|line| line.strip_prefix(&format!("{bug:?} --seed ")))?;
-        let mut parts = line.split(": ").next()?.split(" --branch ");
-        Some(Case { seed: parts.next()?.parse().ok()?, branches: parts.map(|part| part.parse().unwrap()).collect() })
+        line.split(": ").next().map(case)
     };
     let cases: Vec<(Mutant, Case)> = bugs::KNOWN.iter().filter_map(|bug| Some((*bug, recorded(*bug)?))).collect();
     assert_eq!([cases.len(), record.lines().count()], [bugs::KNOWN.len(); 2]);

@@ -50,6 +50,12 @@ impl World {
         Ok(())
     }
 
+    /// The power has failed during a turn, whose records may have reached the disk.
+    pub(crate) fn assume_interrupted_turn(&self, at: usize) -> Step {
+        let Some(view) = self.machines[at].host().map(View::of) else { return Ok(()) };
+        self.assume_contact(at, &self.oracle.nodes[at].view, &view)
+    }
+
     /// A node goes on without the state that it once had, because no peer that knows better has reached it.
     pub(super) fn assume_contact(&self, at: usize, before: &View, view: &View) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &self.oracle.nodes[at]) else { return Ok(()) };
@@ -70,7 +76,10 @@ impl World {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
         let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);
-        let was_empty = |other| self.oracle.nodes[index(other)].was_empty_since(node.started);
+        // Corruption of a disk that never held anything leaves the node empty.
+        let is_unused = before.health == Health::Empty && !node.was_used;
+        let was_empty =
+            |other| other == host.id() && is_unused || self.oracle.nodes[index(other)].was_empty_since(node.started);
         let knows_of_data = host.recovery().memory().cluster.is_used;
         let bootstraps = has_lost(before) && !has_lost(view) && !knows_of_data && host.members().iter().all(was_empty);
         let is_second =
