@@ -12,7 +12,8 @@ use crate::{Answer, Op};
 /// considers a grant expired as soon as an answer implies it and the clock allows it. The grant took effect no earlier
 /// than its call began, so it lasts at least from then for the time to live; an answer that implies its end must come
 /// later. The model tolerates one tick of the log's clock. A grant that lasts longer than its time to live is never
-/// wrong. One whose call has an unknown outcome may end at any time.
+/// wrong. One that its owner never received may end at any time, because a node releases the grant of an abandoned call;
+/// a history does not show which calls are abandoned.
 ///
 /// A holder that acquires the lock again may get the same token or a new one. `busy` means that the caller is not in
 /// the queue either; if the service told the caller to come back, the operation's outcome is unknown.
@@ -39,6 +40,8 @@ struct Grant {
     most: u64,
     /// The earliest time at which it may expire.
     lasts_until_ns: u64,
+    /// Whether the owner has learned that it holds the lock.
+    is_received: bool,
 }
 
 impl Model for Lock {
@@ -97,6 +100,7 @@ impl LockState {
         // Those who want to be alone, or another number, are gone. A holder that is told a new token has lost the old one.
         let is_gone = |grant: &Grant| grant.most != most || most == 1;
         let mut after = self.without(call, |_, grant| is_gone(grant) && grant.owner != owner)?;
+        let is_received = told.is_some() || after.grants.iter().any(|grant| is_gone(grant) && grant.is_received);
         after.grants.retain(|grant| !is_gone(grant));
         // Any of the others may be gone as well, if its time is over.
         let certain = after.grants.iter().filter(|grant| !grant.may_be_over(call)).count() as u64;
@@ -104,8 +108,8 @@ impl LockState {
             return None;
         }
         after.token = self.token.next(told)?;
-        let lasts_until_ns = granted_until_ns(call, ttl_ms);
-        after.grants.push(Grant { owner: owner.to_owned(), token: after.token, most, lasts_until_ns });
+        let lasts_until_ns = lasts_until_ns(call, ttl_ms);
+        after.grants.push(Grant { owner: owner.to_owned(), token: after.token, most, lasts_until_ns, is_received });
         Some(after)
     }
 
@@ -118,6 +122,7 @@ impl LockState {
             held.token = Monotonic::Is(token);
         }
         held.grants[at].token = Monotonic::Is(token);
+        held.grants[at].is_received = true;
         Some((at, held))
     }
 
@@ -131,9 +136,9 @@ impl LockState {
 }
 
 impl Grant {
-    /// Whether the grant can have expired when this call takes effect.
+    /// Whether the grant can have ended when this call takes effect.
     fn may_be_over(&self, call: &Call<'_>) -> bool {
-        may_be_over(self.lasts_until_ns, call)
+        !self.is_received || may_be_over(self.lasts_until_ns, call)
     }
 }
 
@@ -143,12 +148,7 @@ pub(super) fn may_be_over(lasts_until_ns: u64, call: &Call<'_>) -> bool {
     ends_ns.saturating_add(TICK_NS) >= lasts_until_ns
 }
 
-/// The earliest end of a new grant. A node may release one at once if its client did not receive it.
-pub(super) fn granted_until_ns(call: &Call<'_>, ttl_ms: u64) -> u64 {
-    lasts_until_ns(call, if call.answer().is_some() { ttl_ms } else { 0 })
-}
-
-/// The earliest expiry of a TTL that this call sets.
+/// Until when a grant lasts at least that this call brings.
 pub(super) fn lasts_until_ns(call: &Call<'_>, ttl_ms: u64) -> u64 {
     call.invoked().time_ns.saturating_add(ttl_ms.saturating_mul(1_000_000))
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::lock::{granted_until_ns, may_be_over};
+use super::lock::{lasts_until_ns, may_be_over};
 use super::{Call, Model, Monotonic};
 use crate::{Answer, Op, Post};
 
@@ -70,7 +70,8 @@ impl Model for Queue {
                 }
                 after.token = state.token.next(told.map(|(_, token)| token))?;
                 item.id = told.map_or_else(|| item.id.take(), |(post, _)| Some(post.id.clone()));
-                item.taken = Some(Taken { token: after.token, lasts_until_ns: granted_until_ns(call, *ttl_ms) });
+                let lasts_until_ns = lasts_until_ns(call, if told.is_some() { *ttl_ms } else { 0 });
+                item.taken = Some(Taken { token: after.token, lasts_until_ns });
             }
             (Op::Acknowledge { token, .. }, answer) => {
                 // Who was told no token cannot acknowledge: that of an open call is no one's here.
