@@ -21,7 +21,7 @@ pub(crate) struct SimArgs {
     pub(crate) branch: Vec<Branch>,
 
     /// The protocol to exercise and check: paxos, log (with election and services),
-    /// eventual, register or overlay (hash table, flooding, index).
+    /// bully, eventual, register, tpc or overlay (hash table, flooding, index).
     #[arg(long, value_name = "NAME", default_value_t)]
     pub(crate) protocol: Protocol,
 

@@ -480,8 +480,8 @@ impl Host {
     /// started again, and is short of room; waiting clients are told what is known. Nothing in `out` needs a save. Gives the
     /// slot up to which an entry of the log may be on our disk, or on another node.
     pub fn on_disk_full(&mut self, mut durable: Durable, out: &mut Out) -> u64 {
-        // The commit index is saved once in a while. Entries that are on disk stay committed, so reads of this node's
-        // state do not go back behind what they have shown.
+        // The commit index is saved once in a while. Entries that are on disk stay committed, so local reads go
+        // back only if the failed save replaced entries or installed a snapshot.
         if let Some(strong) = &self.strong {
             durable.log.committed = strong.log().committed_in(&durable.log);
         }

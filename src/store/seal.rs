@@ -23,7 +23,8 @@
 //!   batches from those seconds goes undetected. (Corruption within them is detected as usual.)
 //! - An unreadable or missing seal proves nothing; the store reports and logs this.
 //! - The store cannot detect a rollback of the whole directory together with its seal. Peers can, because they persist
-//!   this node's progress; so can a seal kept in another directory.
+//!   this node's progress; so can a seal kept in another directory. The same holds for a stale database that counts more
+//!   batches than a rolled-back seal.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};

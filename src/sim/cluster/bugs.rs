@@ -36,6 +36,7 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::LatencyIgnored,
     Mutant::SoleMemberLeadsAtOnce,
     Mutant::VoteByPosition,
+    Mutant::ChangeNotRepeated,
     Mutant::AcceptorsStay,
     Mutant::RowLostWhole,
     // Elections and recovery.

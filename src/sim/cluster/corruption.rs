@@ -9,6 +9,7 @@ use super::disk::{DATABASE, Image, WAL};
 use super::swarm::Dice;
 
 const PAGE_BYTES: usize = 4096;
+pub(super) const EARLIER_DATABASE: &str = "an earlier database";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Corruption {
@@ -101,7 +102,7 @@ fn put_back(image: &mut Image, earlier: &Image, dice: &mut Dice) -> Option<Strin
     if dice.one_in(3) {
         now.clone_from(old);
         image.0.remove(WAL);
-        return Some("an earlier database".to_owned());
+        return Some(EARLIER_DATABASE.to_owned());
     }
     let pages = now.chunks_exact_mut(PAGE_BYTES).zip(old.chunks_exact(PAGE_BYTES)).enumerate();
     let mut stale = dice.shuffled(pages.filter(|(_, (now, old))| now != old).collect());

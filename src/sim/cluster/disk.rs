@@ -178,6 +178,15 @@ impl Image {
         Ok(Self(files))
     }
 
+    /// Whether this image's seal counts more synced batches of some kind than the other's.
+    pub(super) fn is_ahead_of(&self, other: &Self) -> bool {
+        let counts = |image: &Self| -> Vec<u64> {
+            let seal = String::from_utf8_lossy(image.0.get("seal").map_or(&[], Vec::as_slice));
+            seal.split(' ').skip(1).take(2).map_while(|count| count.parse().ok()).collect()
+        };
+        counts(self).into_iter().zip(counts(other)).any(|(own, other)| own > other)
+    }
+
     /// Replaces the contents of a directory.
     pub(super) fn write_to(&self, dir: &Path) -> io::Result<()> {
         if dir.exists() {

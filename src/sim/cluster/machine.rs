@@ -34,7 +34,8 @@ pub(super) struct Machine {
     pub(super) dir: PathBuf,
     pub(super) seal_dir: Option<PathBuf>,
     pub(super) disk: Arc<Mutex<Disk>>,
-    pub(super) copies: Vec<DirectoryCopy>,
+    /// Earlier contents of the directory.
+    pub(super) copies: Vec<Image>,
     /// The start options `--member`, `--join` and `--new`.
     pub(super) contacts: Vec<NodeId>,
     pub(super) joins: bool,
@@ -46,14 +47,6 @@ pub(super) struct Machine {
     pub(super) boot: u64,
     pub(super) process: Option<Process>,
     drift: u64,
-}
-
-/// Earlier contents of a data directory.
-#[derive(Clone)]
-pub(super) struct DirectoryCopy {
-    pub(super) image: Image,
-    /// Whether the seal has been rolled back since, so that it may count fewer batches than this database.
-    pub(super) predates_rollback: bool,
 }
 
 pub(super) struct Process {
@@ -265,8 +258,10 @@ impl World {
         self.send_requests(at);
         let Err(error) = result else { return self.observe_turn(at, &received) };
         let Some(point) = self.machines[at].disk.lock().crash_point else { return Err(store_failure(at, error)) };
-        self.reach_if(matches!(point, disk::CrashPoint::Torn(_)), Sometimes::TornWrite);
-        self.assume_interrupted_turn(at)?;
+        if matches!(point, disk::CrashPoint::Torn(_)) {
+            self.reach(Sometimes::TornWrite);
+            self.assume_interrupted_turn(at)?;
+        }
         // What the driver released before the write has left the machine.
         self.send_responses(at);
         self.crash(at, Crash::Power)

@@ -111,6 +111,7 @@ pub fn run(case: &Case, options: &Options) -> io::Result<Report> {
         Ok(()) => world.check_history(),
         Err(Stop::Violation(broken)) => Err(broken),
         Err(Stop::Undetectable(fault)) => {
+            world.log(|_| fault.name().to_owned());
             world.reach(fault);
             world.check_history()
         }

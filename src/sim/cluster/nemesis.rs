@@ -3,10 +3,10 @@
 use synod_protocol::types::Ballot;
 
 use super::clients::Task;
-use super::corruption::Corruption;
+use super::corruption::{Corruption, EARLIER_DATABASE};
 use super::coverage::Sometimes;
 use super::disk::{CrashPoint, Image, Space};
-use super::machine::{Crash, DirectoryCopy};
+use super::machine::Crash;
 use super::network::NetworkEvent;
 use super::swarm::{FaultMix, MS, SECOND};
 use super::world::{Event, Step, Stop, World, index, node_id};
@@ -302,7 +302,7 @@ impl World {
 
     /// Stops a node and damages its disk. Most seeds seldom destroy more than the cluster can recover, because nothing
     /// happens in a cluster that waits for an operator.
-    fn harm_disk(&mut self, action: Action, at: usize) -> Step {
+    fn harm_disk(&mut self, mut action: Action, at: usize) -> Step {
         let is_survivable = self.can_spare(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
         let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
         // One fault could hide another on the same disk, as a lost seal hides a stale database.
@@ -314,23 +314,26 @@ impl World {
             .then(|| self.dice.choose(&self.machines[at].copies))
             .flatten();
         self.copy_directory(at)?;
-        // A rolled-back seal cannot reveal a stale database, so the two faults amount to a second rollback.
-        let action =
-            if earlier.as_ref().is_some_and(|copy| copy.predates_rollback) { Action::Rollback } else { action };
-        let (machine, earlier) = (&mut self.machines[at], earlier.map(|copy| copy.image));
+        let machine = &self.machines[at];
         let mut corrupt = |how: Corruption| how.apply(&machine.dir, earlier.as_ref(), &mut self.dice);
-        let what = match (action, &earlier) {
+        let mut what = match (action, &earlier) {
             (Action::CorruptEntry, _) => corrupt(Corruption::Entry)?,
             (Action::CorruptRow, _) => corrupt(Corruption::Row)?,
             (Action::CorruptFile, _) => corrupt(Corruption::File)?,
             (Action::Stale, _) => corrupt(Corruption::Stale)?,
             (Action::Rollback, Some(earlier)) => {
-                machine.copies.iter_mut().for_each(|copy| copy.predates_rollback = !self.setup.has_seal_disk);
                 earlier.write_to(&machine.dir).map(|()| Some("rolled back".to_owned()))?
             }
             (Action::Wipe, _) => self.wipe(at).map(|()| Some("wiped".to_owned()))?,
             _ => None,
         };
+        // A seal that is older than a stale database cannot reveal it, so the fault amounts to a rollback.
+        if let Some(earlier) = earlier.filter(|_| what.as_deref() == Some(EARLIER_DATABASE))
+            && earlier.is_ahead_of(&Image::of(&self.machines[at].dir)?)
+        {
+            earlier.write_to(&self.machines[at].dir)?;
+            (action, what) = (Action::Rollback, Some("rolled back".to_owned()));
+        }
         if let Some(what) = what {
             self.log(|_| format!("the disk of node {}: {what}", node_id(at)));
             self.coverage.count(action.name());
@@ -347,7 +350,7 @@ impl World {
             if machine.copies.len() == COPIES {
                 machine.copies.swap_remove(self.dice.index(COPIES));
             }
-            machine.copies.push(DirectoryCopy { image: Image::of(&machine.dir)?, predates_rollback: false });
+            machine.copies.push(Image::of(&machine.dir)?);
         }
         Ok(())
     }

@@ -50,22 +50,25 @@ fn case(options: &str) -> Case {
     Case { seed: parts.next().unwrap().parse().unwrap(), branches: parts.map(|part| part.parse().unwrap()).collect() }
 }
 
-/// These cases reach their states only while the random draws stay the same.
+/// Each case has an event that shows that it still reaches its state. Other random draws need other cases.
 #[test]
 #[cfg(feature = "testing")]
 fn rare_states_hold() {
     let cases = [
         // The last member's disk fills while it repeats a membership change.
-        "100000477",
+        ("100000477", "accepted 3.1, length 8, committed 7, snapshot 0, changing members"),
         // A wiped sole member bootstraps during a power failure, or with a corrupt empty disk.
-        "70000021",
-        "100000318",
+        ("70000021", Sometimes::SecondBootstrap.name()),
+        ("100000318", Sometimes::SecondBootstrap.name()),
         // A node releases a queue item that its client never received.
-        "90000239 --branch 2900:90000402",
-        // A stale database follows a rollback.
-        "3000086 --branch 4936:3000186",
+        ("90000239 --branch 2900:90000402", r#""deliveries":2,"id":18"#),
+        // A stale database is ahead of a rolled-back seal.
+        ("3000086 --branch 4936:3000186", "7.860599 the disk of node 1: rolled back"),
     ];
-    cases.into_par_iter().for_each(|options| _ = held(&case(options), &Options::default()));
+    cases.into_par_iter().for_each(|(options, event)| {
+        let report = held(&case(options), &Options { logs_events: true, ..Options::default() });
+        assert!(report.events.contains(event), "{options} no longer reaches: {event}");
+    });
 }
 
 #[test]

@@ -76,7 +76,7 @@ impl World {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
         let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);
-        // Corruption of a disk that never held anything leaves the node empty.
+        // Corruption of a disk without client data leaves the node empty.
         let is_unused = before.health == Health::Empty && !node.was_used;
         let was_empty =
             |other| other == host.id() && is_unused || self.oracle.nodes[index(other)].was_empty_since(node.started);
