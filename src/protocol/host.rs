@@ -262,6 +262,7 @@ impl Host {
             if from != self.id && !self.meet_cluster(&sender, &message, out) {
                 return;
             }
+            self.note_caller(&sender, &message, out);
             if !self.hears(from, &message) && !mutant!(StrangersHeard) {
                 return out.ignore(from, "the sender is not a member");
             }

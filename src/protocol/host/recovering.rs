@@ -4,7 +4,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
-use super::{Host, Message, Out};
+use super::{Host, Message, Out, Sender};
 use crate::cluster::{Cluster, Stored};
 use crate::durable::InstanceState;
 use crate::log::members::{MAX_MEMBERS, Membership};
@@ -150,6 +150,19 @@ impl Host {
             && memory.damages.is_empty()
             && self.strong.as_ref().is_none_or(|strong| strong.log().is_unused())
             && !self.has_accepted()
+    }
+
+    /// A caller other than the initial members may hold the last copy of the data. It must therefore confirm a bootstrap,
+    /// even if its message is ignored.
+    pub(super) fn note_caller(&mut self, sender: &Sender, message: &Message, out: &mut Out) {
+        let (from, Some(identity)) = (sender.from, &sender.identity) else { return };
+        let is_outsider = from != self.id && !self.members().contains(from);
+        if is_outsider && sender.generation == Some(self.generation) && self.strong.is_some() && self.is_unused() {
+            if self.recovery.note_caller(from, identity.life, out) {
+                self.renewed(from);
+            }
+            self.ask_caller(from, message, out);
+        }
     }
 
     /// A recovering node may have no address of the present members. It can still ask one that calls it, in its response.

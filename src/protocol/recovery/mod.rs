@@ -373,6 +373,16 @@ impl Recovery {
         Disposition::Counts
     }
 
+    /// Saves the boot ID of a node that has not called before. Returns whether its incarnation is newer than known.
+    pub(super) fn note_caller(&mut self, from: NodeId, life: BootId, out: &mut Out) -> bool {
+        let known = self.durable.heard.get(&from).copied().unwrap_or_default();
+        if known.is_first_hand() || !is_newer(life, known.life, known.progress) {
+            return false;
+        }
+        self.save(Record::Hear { node: from, heard: PeerState { life, progress: life.progress } }, out);
+        life.incarnation > known.life.incarnation
+    }
+
     /// A node has lost its memory, and with it this node's incarnation. So its answers no longer count, and it is asked again.
     pub fn renewed(&mut self, node: NodeId) {
         if mutant!(EarlierAnswersCount) {

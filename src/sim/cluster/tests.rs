@@ -62,6 +62,8 @@ fn rare_states_hold() {
         ("100000318", Sometimes::SecondBootstrap.name()),
         // A node releases a queue item that its client never received.
         ("90000239 --branch 2900:90000402", r#""deliveries":2,"id":18"#),
+        // Both members are wiped, and ignore the first message of a joiner that has their log.
+        ("130003888", "12.163797 5 -> 2: Registered(Overlay(Flood(Hello)))"),
         // A stale database is ahead of a rolled-back seal.
         ("3000086 --branch 4936:3000186", "7.860599 the disk of node 1: rolled back"),
     ];

@@ -6,7 +6,7 @@ use super::*;
 use crate::log::entries::{Command, Entries};
 use crate::log::members::Membership;
 use crate::log::{self, Holding};
-use crate::recovery::message::{Inquiry, InquiryResponse, Log, Message as Memories, Page};
+use crate::recovery::message::{Inquiry, InquiryResponse, Log, Message as Memories, Page, Referral};
 use crate::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record as Saved};
 use crate::recovery::{Identity, StartContext};
 
@@ -365,5 +365,44 @@ pub(crate) fn a_third_member_is_asked_until_its_removal_is_chosen() {
                 "{has_itself} {other_has} {committed}"
             );
         }
+    }
+}
+
+/// Both members were wiped while a third node was joining, which has the only copy of the log.
+#[test]
+fn an_ignored_caller_must_confirm_a_bootstrap() {
+    let life = BootId { start: 1, ..BootId::default() };
+    let reminder = Message::from(Memories::Remember { life: BootId::default(), progress: 0 });
+    let later_incarnation = BTreeMap::from([(node(1), LOST)]);
+    let ignored = [
+        (prepare(1, 5), BTreeMap::new()),
+        (Memories::Progress { batches: 0 }.into(), later_incarnation.clone()),
+        (reminder, later_incarnation),
+    ];
+    for ((message, incarnations), is_unused) in ignored.iter().flat_map(|call| [(call, false), (call, true)]) {
+        let (mut host, _) = asking(2, &Part::ALL);
+        let identity = Identity { life, incarnations: incarnations.clone(), ..Identity::default() };
+        let caller = Sender { identity: Some(Arc::new(identity)), ..of(5, host.generation()) };
+        effects(&mut host, |host, out| host.on_message(caller, message.clone(), out));
+        (0..100).for_each(|_| _ = effects(&mut host, Host::on_tick));
+        abstain(&mut host, 2, true);
+        assert!(host.recovery().is_forgotten(Part::Log), "{message:?}");
+
+        let caller = in_life(&host, (5, 0, false));
+        effects(&mut host, |host, out| host.on_message(caller, prepare(1, 5), out));
+        abstain(&mut host, 5, is_unused);
+        assert_eq!(host.recovery().is_forgotten(Part::Log), !is_unused, "{message:?}");
+    }
+}
+
+/// A peer responds to all inquiries without any state.
+fn abstain(host: &mut Host, from: u32, is_unused: bool) {
+    for part in Part::ALL {
+        let initial = Some(Arc::new(host.members().clone().into()));
+        let referral = Some(Box::new(Referral { members: None, initial, is_unused }));
+        let incarnation = host.identity().life.incarnation;
+        let response = InquiryResponse { part, incarnation, after: None, page: None, learned: None, referral };
+        let sender = in_life(host, (from, 0, false));
+        effects(host, |host, out| host.on_message(sender, Memories::Told(response).into(), out));
     }
 }
