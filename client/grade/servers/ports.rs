@@ -1,8 +1,10 @@
 //! Port reservations that last while a server is down.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;
+
+use socket2::{Domain, Socket, Type};
 
 use super::Stop;
 
@@ -24,12 +26,39 @@ impl Reservation {
     pub(super) fn any() -> Result<Self, Stop> {
         let first = getrandom::u32().unwrap_or_default() as usize % PORTS.len();
         let mut locked = PORTS.cycle().skip(first).take(PORTS.len()).filter_map(|port| Self::of(port).ok());
-        // Listening as a test would be wrong: a process that another thread starts just then inherits the socket.
-        let free = locked.find(|port| TcpStream::connect(port.address()).is_err());
+        let free = locked.find(|port| is_free(port.address()).unwrap_or(false));
         free.ok_or_else(|| Stop::Setup(format!("no free port between {} and {}", PORTS.start, PORTS.end)))
     }
 
     pub(super) fn address(&self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.port).into()
+    }
+}
+
+/// Whether even a server without `SO_REUSEADDR` can bind the address, which a connection in `TIME_WAIT` prevents.
+fn is_free(address: SocketAddr) -> io::Result<bool> {
+    let probe = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    let is_free = probe.bind(&address.into()).is_ok();
+    // A process that another thread starts just now holds the probe until its `exec`. So the probe never listens, and
+    // shares the port.
+    probe.set_reuse_address(true)?;
+    Ok(is_free)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn a_port_with_a_closed_connection_is_not_free() {
+        let reserved = Reservation::any().ok().unwrap();
+        let listener = TcpListener::bind(reserved.address()).unwrap();
+        assert!(!is_free(reserved.address()).unwrap());
+        let client = TcpStream::connect(reserved.address()).unwrap();
+        // The side that closes first keeps the connection in `TIME_WAIT`.
+        drop((listener.accept().unwrap(), client, listener));
+        assert!(!is_free(reserved.address()).unwrap());
     }
 }
