@@ -40,7 +40,7 @@ fn is_free(address: SocketAddr) -> io::Result<bool> {
     let probe = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     let is_free = probe.bind(&address.into()).is_ok();
     // A process that another thread starts just now holds the probe until its `exec`. So the probe never listens, and
-    // shares the port.
+    // on Linux it shares the port with a server that sets this option too.
     probe.set_reuse_address(true)?;
     Ok(is_free)
 }

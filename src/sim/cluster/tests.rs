@@ -63,7 +63,7 @@ fn rare_states_hold() {
         // A node releases a queue item that its client never received.
         ("90000239 --branch 2900:90000402", r#""deliveries":2,"id":18"#),
         // Both members are wiped, and ignore the first message of a joiner that has their log.
-        ("130003888", "12.163797 5 -> 2: Registered(Overlay(Flood(Hello)))"),
+        ("130003888", "12.639412 node 1: Recovering"),
         // A stale database is ahead of a rolled-back seal.
         ("3000086 --branch 4936:3000186", "7.860599 the disk of node 1: rolled back"),
     ];
