@@ -150,8 +150,66 @@ impl Clock {
 
 #[cfg(test)]
 mod tests {
+    use rand::SeedableRng;
+    use rand_pcg::Pcg64Mcg;
+
     use super::*;
-    use crate::service::command::{Action, Command as ServiceCommand};
+    use crate::bully::{Heartbeat, Message as Election, Rank};
+    use crate::log::entries::Entries;
+    use crate::log::state::{DurableState, Snapshot};
+    use crate::quorum::Members;
+    use crate::service::command::{Action, Command as ServiceCommand, VERSION};
+    use crate::strong::{Options, Position, Strong};
+    use crate::testing::cluster::node;
+    use crate::{Effect, Message, Out};
+
+    #[test]
+    fn a_leader_continues_the_time_of_the_snapshot_that_it_fetched() {
+        const DAY_MS: u64 = 86_400_000;
+        let mut state = Services::default();
+        let command = ServiceCommand { request: None, time_ms: DAY_MS, author: 2, action: Action::Expire };
+        state.apply(Position { epoch: 1, counter: 1 }, &command.encode(), &mut Vec::new());
+        let epoch = Some(Ballot { round: 1, node: node(2) });
+        let behind = DurableState { promised: epoch, proven: true, ..DurableState::default() };
+        let (entries, snapshot) = (Entries::after(1, 7), Some(Snapshot { slot: 1, hash: 7, state, members: None }));
+        let ahead = DurableState { accepted: epoch, committed: 1, entries, snapshot, ..behind.clone() };
+        let mut nodes = [(1, behind), (2, ahead)].map(|(id, durable)| {
+            let rng = Pcg64Mcg::seed_from_u64(1);
+            (
+                Strong::new(node(id), Members::new([1, 2].map(node)).unwrap(), Options::default(), durable, rng),
+                Out::default(),
+            )
+        });
+
+        let (candidate, out) = &mut nodes[0];
+        let heartbeat = Heartbeat {
+            rank: Rank { epoch, counter: 1, id: node(2) },
+            coordinator: None,
+            hears_coordinator: false,
+            eligible: false,
+            hears: [node(1)].into(),
+            asks: false,
+            version: VERSION,
+            time: None,
+        };
+        candidate.on_message(node(2), Election::Heartbeat(heartbeat).into(), out);
+        candidate.campaign(out);
+        for from in [0, 1].repeat(10) {
+            let sender = nodes[from].0.id;
+            for effect in nodes[from].1.drain().collect::<Vec<_>>() {
+                // The election would prefer node 2.
+                if let Effect::Send { to, message: message @ Message::Log(_) } = effect {
+                    let (receiver, out) = nodes.iter_mut().find(|(strong, _)| strong.id == to).unwrap();
+                    receiver.on_message(sender, message, out);
+                }
+            }
+        }
+
+        let (leader, out) = &mut nodes[0];
+        leader.on_tick(out);
+        assert!(leader.log.leads().is_some());
+        assert_eq!(leader.time_ms(), DAY_MS + TICK_MS);
+    }
 
     #[test]
     fn an_entry_after_a_snapshot_advances_the_time() {

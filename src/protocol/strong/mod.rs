@@ -413,6 +413,8 @@ impl Strong {
         match notice {
             LogNotice::Established(epoch) => {
                 debug!("{} is leader in epoch {epoch}", self.id);
+                // The campaign may have fetched a snapshot, which has the log time and the cluster's version.
+                self.apply_snapshot(out);
                 // Starts this epoch's clock.
                 self.time_ms();
                 (self.expiring, self.master.pending) = (None, 0);
@@ -458,13 +460,8 @@ impl Strong {
         }
     }
 
-    /// Applies the committed entries in order, each once.
-    fn apply(&mut self, out: &mut Out) {
-        let durable = self.log.memory();
-        let committed = if mutant!(AppliesUncommitted) { durable.length() } else { durable.committed };
-        if self.applied >= committed {
-            return;
-        }
+    /// Replaces the state by the log's snapshot, if that is ahead.
+    fn apply_snapshot(&mut self, out: &mut Out) {
         if let Some(snapshot) = self.log.memory().snapshot.as_ref().filter(|snapshot| snapshot.slot > self.applied) {
             (self.services, self.applied) = (snapshot.state.clone(), snapshot.slot);
             self.reported.snapshot = self.applied;
@@ -472,6 +469,16 @@ impl Strong {
             // This node does not know the answers to entries that the snapshot covers.
             self.drop_slots_through(self.applied, out);
         }
+    }
+
+    /// Applies the committed entries in order, each once.
+    fn apply(&mut self, out: &mut Out) {
+        let durable = self.log.memory();
+        let committed = if mutant!(AppliesUncommitted) { durable.length() } else { durable.committed };
+        if self.applied >= committed {
+            return;
+        }
+        self.apply_snapshot(out);
         while self.applied < committed && self.bulk_left > 0 {
             let slot = self.applied + 1;
             let Some(entry) = self.log.memory().entries.get(slot) else { break };

@@ -90,7 +90,11 @@ impl Expiry {
         });
         self.leases = leases.collect();
         self.slot = slot;
-        let Ok(Command { action, .. }) = Command::decode(command) else { return Ok(()) };
+        let Ok(Command { action, time_ms, .. }) = Command::decode(command) else { return Ok(()) };
+        // Log time would stand still until this leader's clock has caught up.
+        ensure(time_ms >= after.time_ms, rule::LATE, || {
+            format!("entry {slot} has the time {time_ms} ms, but the log has reached {} ms", after.time_ms)
+        })?;
         match action {
             Action::SessionOpen { .. } => _ = self.idle.insert(slot, None),
             Action::SessionsIdle => self.idle.values_mut().for_each(|since| _ = since.get_or_insert(after.time_ms)),
