@@ -31,7 +31,7 @@ fn any_two_nodes_may_be_killed_and_learn_later_what_was_decided() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn a_node_that_was_down_for_many_decisions_learns_them_all() {
     let mut nodes = Nodes::lab(5);
     nodes.kill(2);
@@ -81,7 +81,7 @@ fn with_three_of_five_down_it_says_unavailable_and_recovers() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn a_value_that_was_sent_out_to_a_minority_has_an_unknown_outcome() {
     let mut nodes = Nodes::lab(5);
     // Its promises are all there; its Accepts reach only itself.

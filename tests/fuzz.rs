@@ -2,7 +2,7 @@
 //!
 //! The seeds in `tests/corpus` are replayed as they are. Then the seeds are bent, by edits that mostly keep to the joints
 //! of the markup, because bytes at random hardly ever get past the first tag. The slow tests try some thousands of such
-//! bends, and names the seed of the one that fails; `cargo bolero test --features slow-tests fuzz::bent_calls` searches for as long as one likes.
+//! bends, and names the seed of the one that fails; `cargo bolero test fuzz::bent_calls` searches for as long as one likes.
 
 use std::fs;
 use std::path::Path;

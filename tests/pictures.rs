@@ -1,4 +1,4 @@
-//! Golden pictures of recorded traces: `UPDATE_GOLDENFILES=1 cargo test --features slow-tests pictures` writes them again; review the diff.
+//! Golden pictures of recorded traces: `UPDATE_GOLDENFILES=1 cargo test --test slow pictures` writes them again; review the diff.
 
 mod claims;
 mod elections;

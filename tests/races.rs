@@ -1,12 +1,5 @@
 //! The four textbook races, through the shell's stdin, on five processes.
 
-#[cfg(feature = "slow-tests")]
-mod exact;
-#[cfg(feature = "slow-tests")]
-mod resets;
-#[cfg(feature = "slow-tests")]
-mod walks;
-
 use crate::support::files::decided_file;
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
@@ -36,7 +29,7 @@ const VALUES: [[(&str, &str); 2]; 4] = [
 ];
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn races_end_as_they_must_with_any_proposers_and_values() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
@@ -94,7 +87,7 @@ fn ports_in(status: &[String], decided: &str) -> Vec<u16> {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn livelock_shows_as_many_rounds_as_it_is_asked_for_and_their_ballots_climb() {
     let sandbox = Sandbox::new();
     let [p1, p2] = [sandbox.port(3), sandbox.port(1)];

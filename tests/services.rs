@@ -31,7 +31,7 @@ fn epoch_in(sentence: &str) -> u64 {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn the_usual_script_of_a_file_store_runs_unchanged() {
     let sandbox = Sandbox::new();
     let script = "create file.txt\nsleep 0.3\nappend file.txt Lorem ipsum dolor sit amet, consectetur\n\
@@ -83,7 +83,7 @@ fn the_leader_is_killed_between_two_commands_and_nothing_is_lost() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn keys_are_set_compared_listed_and_deleted() {
     let sandbox = Sandbox::new();
     let script = "put color blue\nput n 5\nput t \"5\"\ncas color 1 green\ncas color 1 red\ncas new 0 x\nget color\n\
@@ -109,7 +109,7 @@ fn keys_are_set_compared_listed_and_deleted() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn a_script_watches_for_a_time() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
@@ -155,7 +155,7 @@ fn a_lock_is_for_one_owner_until_it_is_released() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn a_program_runs_only_while_the_lock_is_held() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
@@ -192,7 +192,7 @@ fn a_program_runs_only_while_the_lock_is_held() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn a_program_whose_lock_is_lost_gets_sigterm_and_its_writes_are_refused() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
@@ -219,7 +219,7 @@ fn a_program_whose_lock_is_lost_gets_sigterm_and_its_writes_are_refused() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn without_a_majority_a_write_is_unavailable_or_unknown_and_never_done_twice() {
     let sandbox = Sandbox::new();
     let ports = sandbox.ports.all();

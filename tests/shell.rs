@@ -94,7 +94,7 @@ fn set_prints_the_response_and_says_plainly_when_another_value_had_been_chosen()
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn values_are_kept_as_typed() {
     let nodes = Nodes::lab(3);
     let port = nodes.ports.at(1);
@@ -202,7 +202,7 @@ fn crash_and_start_keep_what_was_decided_and_tell_when_too_few_are_left() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn unavailable_ends_with_3() {
     let sandbox = Sandbox::new();
     let ports = sandbox.ports.all();
@@ -223,7 +223,7 @@ fn unavailable_ends_with_3() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn usage_errors_end_with_2_and_say_where_and_how() {
     let sandbox = Sandbox::new();
     let port = sandbox.port(0);
@@ -282,7 +282,7 @@ fn a_script_stops_at_its_first_error_unless_told_to_go_on() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn arguments_a_file_and_a_pipe_say_the_same() {
     let sandbox = Sandbox::new();
     let port = sandbox.port(1);
@@ -398,7 +398,7 @@ fn json_tells_of_a_cluster_that_cannot_be_reached() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow-tests"), ignore = "slow")]
+#[ignore = "slow"]
 fn a_pipe_gets_no_escape_bytes() {
     let sandbox = Sandbox::new();
     let [p0, p1] = [0, 1].map(|node| sandbox.port(node));

@@ -1,7 +1,7 @@
 //! Two-phase commit on processes that are killed: scripts of what is typed in the shell, and what it says then.
 //!
 //! The scripts stand in `tests/scripts/tpc`. A line behind `>` goes to the shell; the others are commands of [`Script`].
-//! `UPDATE_GOLDENFILES=1 cargo test --features slow-tests --test main two_phase_commit` writes the outputs anew; review the diff.
+//! `UPDATE_GOLDENFILES=1 cargo test --test slow two_phase_commit` writes the outputs anew; review the diff.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -187,7 +187,7 @@ fn a_leader_dies_when_it_has_replaced_a_node() {
     }
 }
 
-/// All of it, a while long: `cargo test --features slow-tests --test main every_loss -- --ignored --nocapture` tells how long each took.
+/// All of it, a while long: `cargo test --test slow every_loss -- --ignored --nocapture` tells how long each took.
 #[test]
 #[ignore = "takes ten minutes"]
 fn every_loss_of_a_leader_after_a_change() {

@@ -1,7 +1,7 @@
 //! Every sentence about a random run is true. The test reads the text as a reader does: each sentence must match one
 //! of the forms below, and the form's check looks its claim up in the trace. An unknown sentence fails the test.
 //!
-//! `SYNOD_TEST_EXPLAINED_RUNS=10000 cargo test --features slow-tests --test main pictures::claims -- --nocapture` checks more runs.
+//! `SYNOD_TEST_EXPLAINED_RUNS=10000 cargo test --test slow pictures::claims -- --nocapture` checks more runs.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
