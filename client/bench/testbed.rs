@@ -30,7 +30,7 @@ pub(super) const POLL: Duration = Duration::from_millis(2);
 
 /// How long a node may take to say who leads; one that hangs must not hold up the others' word for long.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
-/// The timeout of calls that may take several round trips between the nodes.
+/// The timeout of calls that set up a run, or may take several round trips between the nodes.
 const PATIENT_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long the cluster may take to have a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -103,7 +103,7 @@ impl Testbed {
             return Err(Failure::Usage("this cluster uses TLS, which the benchmark does not support".to_owned()));
         }
         let calling = Calling { timeout: STATUS_TIMEOUT, ..calling.clone() };
-        let cluster = Cluster::connect(addresses, &calling)?;
+        let cluster = Cluster::connect(addresses, &Calling { timeout: PATIENT_TIMEOUT, ..calling.clone() })?;
         let nodes = Arc::new(Nodes::of(&cluster, &calling)?);
         Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: None })
     }
@@ -185,7 +185,7 @@ impl Nodes {
         &self.nodes[node].client
     }
 
-    /// A client for calls that may take several round trips between the nodes.
+    /// A client for calls that set up a run, or may take several round trips between the nodes.
     pub(super) fn patient_client(&self, node: usize) -> &Client {
         &self.nodes[node].patient_client
     }
@@ -198,7 +198,10 @@ impl Nodes {
 
     /// The cluster's limits of keys and values, from the first node that answers.
     pub(super) fn limits(&self) -> Result<KvLimits, Failure> {
-        let status = (0..self.count()).find_map(|node| self.status(node));
+        // The short timeout skips a hung node; the long one is for a cluster in which all are slow.
+        let status = (0..self.count())
+            .find_map(|node| self.status(node))
+            .or_else(|| self.nodes.iter().find_map(|node| node.patient_client.call("bully.status", &()).ok()));
         let status =
             status.ok_or_else(|| Failure::Unavailable("cannot fetch the storage limits from any node".to_owned()))?;
         Ok(status.kv.limits)

@@ -103,7 +103,7 @@ pub(super) fn run(testbed: &Testbed, args: &LoadArgs, interrupted: &AtomicBool) 
 
 fn switch(testbed: &Testbed, on: bool) -> Result<(), Failure> {
     for node in 0..testbed.nodes.count() {
-        let answer: Result<Value, _> = testbed.nodes.client(node).call("lab.trace.switch", &(on,));
+        let answer: Result<Value, _> = testbed.nodes.patient_client(node).call("lab.trace.switch", &(on,));
         answer.map_err(|error| Failure::Refused(format!("{}: {error}", testbed.nodes.port(node))))?;
     }
     Ok(())
@@ -121,7 +121,8 @@ fn measure(testbed: &Testbed, args: &LoadArgs, processes: &[u32], interrupted: &
 fn processes(testbed: &Testbed) -> Vec<u32> {
     let process = |node| -> Option<u32> {
         let is_here = testbed.nodes.address(node).ip().is_loopback();
-        let version: Version = testbed.nodes.client(node).call("synod.version", &()).ok().filter(|_| is_here)?;
+        let version: Version =
+            testbed.nodes.patient_client(node).call("synod.version", &()).ok().filter(|_| is_here)?;
         Some(version.process)
     };
     (0..testbed.nodes.count()).filter_map(process).collect()

@@ -128,7 +128,7 @@ fn measure(
     let address = testbed.nodes.address(leader);
     let version: Version = testbed
         .nodes
-        .client(leader)
+        .patient_client(leader)
         .call("synod.version", &())
         .map_err(|error| Failure::Unavailable(format!("{}: {error}", testbed.nodes.port(leader))))?;
     let honest = Honest::introduced(address, &credentials.known)?;
