@@ -212,9 +212,8 @@ fn with_fixed(addresses: &[String]) -> String {
 #[test]
 #[cfg(target_os = "linux")]
 fn fixed_addresses_work_in_namespaces() {
-    let probe = Command::new("unshare").args(["-Urn", "ip", "link", "add", "type", "veth"]).output();
-    if !probe.is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: this machine allows no network namespaces");
+    if !crate::support::tools::runs("unshare", &["-Urn", "ip", "link", "add", "type", "veth"]) {
+        return;
     }
     let class = Class::new();
     class.submit("ports", "2pc", PATIENT, &with_fixed(&[1, 2, 3].map(|node| format!("localhost:800{node}"))));
