@@ -9,7 +9,6 @@ use synod::api::Status;
 use synod::rpc::client::Client;
 use tempfile::TempDir;
 
-use crate::bench::until_measured;
 use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
@@ -31,8 +30,8 @@ fn one_of_the_given_nodes_is_enough_and_may_die_later() {
     session.tell("status", "2 of 3 nodes are up");
     let ran = Shell::bare().with(["status", "--connect", &all]).run("");
     assert!(ran.good().last().unwrap().starts_with("2 of 3 nodes are up"), "{}", ran.stdout);
-    let load = ["bench", "--connect", &all, "--seconds", "0.2", "--warm-up", "0", "--clients", "2", "--json"];
-    let ran = until_measured(|| Shell::bare().with(load).run(""));
+    let load = ["bench", "--connect", &all, "--seconds", "2", "--warm-up", "0", "--clients", "2", "--json"];
+    let ran = Shell::bare().with(load).run("");
     let printed: Json = serde_json::from_str(ran.ended_with(0)[0]).unwrap();
     assert!(printed["operations"].as_u64().unwrap() > 0, "{printed}");
 

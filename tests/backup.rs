@@ -149,11 +149,12 @@ fn backups_and_restored_nodes_have_equal_state_hashes() {
     for night in ["monday", "tuesday", "wednesday"] {
         until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
         let _: Wrote = nodes.call(0, "kv.put", &(night, "x"));
-        let _: Wrote = nodes.call(0, "files.create", &(night,));
+        let last: Wrote = nodes.call(0, "files.create", &(night,));
         // The hash also covers the place in the log, so only those of one place can be compared.
         let logs = until("a backup and all nodes at one place", || {
             good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
             let place = look(&file).unwrap().at.counter;
+            assert!(place >= last.counter, "the backup at {place} lacks the write at {}", last.counter);
             let logs: Vec<StrongStatus> = nodes.all().map(|node| nodes.call(node, "bully.status", &())).collect();
             logs.iter().all(|log| log.applied == place).then_some(logs)
         });

@@ -7,7 +7,7 @@ use synod::api::{Decided, DecisionOptions, FileRow, KvLimitsChange, Listed, List
 use synod::rpc::client::Client;
 use tempfile::TempDir;
 
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{Nodes, once_available};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran, Running};
 use crate::support::{PATIENCE, until, until_so};
@@ -18,34 +18,34 @@ fn synod(words: &[&str]) -> Command {
     command
 }
 
-/// Runs a benchmark until it does not end as unavailable: on a busy machine a short one may see no answer in its time.
-#[track_caller]
-pub(crate) fn until_measured(mut run: impl FnMut() -> Ran) -> Ran {
-    until("a benchmark that is answered in its time", || Some(run()).filter(|ran| ran.code != Some(3)))
-}
-
-/// Runs half a second of load on a running cluster: what it printed, and by how much `count` has grown by it.
+/// Runs a load that must have no errors. Returns its report, and by how much `count` has grown.
+///
+/// A busy machine can cause an election, which fails writes to the log, so those need a cluster of one node.
 #[track_caller]
 fn load(nodes: &Nodes, words: &str, count: fn(&Nodes) -> u64) -> (Json, u64) {
-    let address = format!("127.0.0.1:{}", nodes.ports.first());
-    let mut all = vec!["--connect", &address, "--seconds", "0.5", "--warm-up", "0.1", "--clients", "4", "--json"];
-    all.extend(words.split_whitespace());
-    let epoch = || nodes.status(0).log.and_then(|log| log.epoch);
-    // A busy machine may answer nothing in that time, or elect anew, which leaves the outcome of some writes open.
-    let (ran, grown) = until("a load that one leader answers", || {
-        let (before, first) = (count(nodes), epoch());
-        let ran = Ran::of(&mut synod(&all), "");
-        let after = count(nodes);
-        (ran.code != Some(3) && epoch() == first).then(|| (ran, after - before))
-    });
-    let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
-    assert_eq!((&printed["errors"], &printed["nodes"], &printed["clients"]), (&0.into(), &3.into(), &4.into()));
+    let before = count(nodes);
+    let printed = measure(nodes, words);
+    assert_eq!(printed["errors"], 0, "{printed}");
+    (printed, count(nodes) - before)
+}
+
+/// Runs a load once, and returns its report.
+#[track_caller]
+fn measure(nodes: &Nodes, words: &str) -> Json {
+    let (address, size) = (format!("127.0.0.1:{}", nodes.ports.first()), nodes.all().len());
+    // With several nodes, the measurement must outlast an election.
+    let seconds = if size == 1 { "1" } else { "2" };
+    let common = ["--connect", &address, "--seconds", seconds, "--warm-up", "0.1", "--clients", "4", "--json"];
+    let ran = Ran::of(synod(&common).args(words.split_whitespace()), "");
+    let printed: Json = serde_json::from_str(ran.ended_with(0)[0]).unwrap();
+    assert_eq!(ran.stderr.is_empty(), printed["errors"] == 0, "{ran:?}");
+    assert_eq!((&printed["nodes"], &printed["clients"]), (&size.into(), &4.into()));
     let [operations, acknowledged] = ["operations", "acknowledged"].map(|name| printed[name].as_u64().unwrap());
     assert!(0 < operations && operations <= acknowledged, "{printed}");
     assert!(printed["ops_per_second"].as_f64().unwrap() > 0.0, "{printed}");
     let [p50, p99, max] = ["p50_ms", "p99_ms", "max_ms"].map(|name| printed[name].as_f64().unwrap());
     assert!(0.0 < p50 && p50 <= p99 && p99 <= max, "{printed}");
-    (printed, grown)
+    printed
 }
 
 fn acknowledged(printed: &Json) -> u64 {
@@ -58,7 +58,7 @@ fn client(nodes: &Nodes) -> Client {
 
 /// How often the benchmark's keys have been put: versions count.
 fn puts(nodes: &Nodes) -> u64 {
-    let listed: Listed = client(nodes).call("kv.list", &("bench/",)).unwrap();
+    let listed: Listed = once_available(|| client(nodes).call("kv.list", &("bench/",))).unwrap();
     assert!(!listed.more, "the tests use few keys");
     listed.entries.iter().map(|row| row.version).sum()
 }
@@ -71,8 +71,8 @@ fn lines(nodes: &Nodes) -> u64 {
 
 #[test]
 fn every_operation_that_is_counted_has_been_done() {
-    let nodes = Nodes::service(3);
-    for words in ["--workload put", "--workload put --at any", "--workload multicall --batch 7"] {
+    let nodes = Nodes::service(1);
+    for words in ["--workload put", "--workload multicall --batch 7"] {
         let (printed, put) = load(&nodes, &format!("{words} --keys 100"), puts);
         assert_eq!(put, acknowledged(&printed), "{words}: {printed}");
     }
@@ -95,11 +95,24 @@ fn every_operation_that_is_counted_has_been_done() {
     let decided = |instance: &str| client(&nodes).call::<_, Decided>("decided", &(instance,)).unwrap().decided;
     let count =
         |client: u32| (1_u64..).take_while(|number| decided(&format!("bench-{run}-{client}-{number:08}"))).count();
-    // The node that is asked may learn of the last ones later.
     let known = until("all decisions to be known", || {
         Some((0..4).map(count).sum::<usize>() as u64).filter(|known| *known >= acknowledged(&printed))
     });
     assert_eq!(known, acknowledged(&printed), "{printed}");
+}
+
+#[test]
+fn writes_to_three_nodes_are_counted_and_fail_only_in_an_election() {
+    let nodes = Nodes::service(3);
+    let epoch = || nodes.status(0).log.and_then(|log| log.epoch);
+    for at in ["leader", "any"] {
+        let (before, first_epoch) = (puts(&nodes), epoch());
+        let printed = measure(&nodes, &format!("--workload put --keys 100 --at {at}"));
+        let (put, errors) = (puts(&nodes) - before, printed["errors"].as_u64().unwrap());
+        assert!(errors == 0 || epoch() != first_epoch, "{printed}");
+        // A write with an indefinite fault may have been applied.
+        assert!((acknowledged(&printed)..=acknowledged(&printed) + errors).contains(&put), "{put} puts: {printed}");
+    }
 }
 
 #[test]
@@ -127,10 +140,9 @@ fn contenders_share_their_instances_and_use_different_nodes() {
 
 #[test]
 fn it_uses_no_more_keys_than_the_cluster_allows() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::service(1);
     let limits = KvLimitsChange { keys: Some(50), ..KvLimitsChange::default() };
-    until("a leader", || client(&nodes).call::<_, Wrote>("kv.set_limits", &(&limits,)).ok());
-    until("the node that is asked to know the limit", || nodes.status(0).log.filter(|log| log.kv.limits.keys == 50));
+    once_available(|| client(&nodes).call::<_, Wrote>("kv.set_limits", &(&limits,))).unwrap();
     let address = format!("127.0.0.1:{}", nodes.ports.first());
     let ran = Ran::of(&mut synod(&["--connect", &address, "--keys", "51"]), "");
     assert!(ran.ended_with(2).is_empty());
@@ -145,10 +157,11 @@ fn its_own_nodes_and_their_directory_are_gone_at_the_end() {
     let (ports, data) = (Ports::take(3), TempDir::new().unwrap());
     let (port, dir) = (ports.first().to_string(), data.path().to_str().unwrap());
     let own = ["--base-port", &port, "--nodes", "3", "--data", dir];
-    let ran =
-        until_measured(|| Ran::of(synod(&own).args(["--seconds", "0.2", "--warm-up", "0", "--clients", "2"]), ""));
+    // Proposals need no leader, so an election cannot fail them.
+    let words = ["--workload", "propose", "--seconds", "2", "--warm-up", "0", "--clients", "2"];
+    let ran = Ran::of(synod(&own).args(words), "");
     let lines = ran.good();
-    assert!(lines[0].contains("'put' from 2 clients, 256 bytes each, 3 nodes"), "{lines:?}");
+    assert!(lines[0].contains("'propose' from 2 clients, 256 bytes each, 3 nodes"), "{lines:?}");
     assert!(lines[1].contains("operations per second") && lines[1].ends_with(" 0 errors"), "{lines:?}");
     assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
 
@@ -205,15 +218,12 @@ fn failover_reports_the_gap_at_each_round_trip() {
 
 #[test]
 fn what_traces_cost_is_measured_in_turns() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::service(1);
     let address = format!("127.0.0.1:{}", nodes.ports.first());
     client(&nodes).call::<_, Json>("lab.trace.switch", &(false,)).unwrap();
-    // Slices of a tenth of that, in each of which there are calls also where others take the cores.
+    // Each slice of 0.4 s needs a response. Reads on a single node wait for neither an election nor the disk.
     let words = ["--connect", &address, "--trace-cost", "--seconds", "4", "--warm-up", "0", "--clients", "4", "--json"];
-    // It gives up if a slice has none all the same, or if a node is slow to switch its trace.
-    let ran = until("a run that no node holds up", || {
-        Some(Ran::of(&mut synod(&words), "")).filter(|ran| ran.code != Some(3) && !ran.stderr.contains("no response: "))
-    });
+    let ran = Ran::of(synod(&words).args(["--workload", "get", "--keys", "100"]), "");
     let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
     for (values, count) in [("with", 24), ("without", 24), ("ratios", 12)] {
         let values = printed[values].as_array().unwrap();

@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
 use crate::support::http::get;
-use crate::support::nodes::{Nodes, address_of};
+use crate::support::nodes::{Nodes, address_of, wait_until_settled};
 use crate::support::shell::Shell;
 use crate::support::until;
 
@@ -41,11 +41,9 @@ fn examine(nodes: &Nodes, node: usize) -> (Vec<String>, Json) {
 #[test]
 fn the_doctor_finds_what_was_broken() {
     let mut nodes = Nodes::service(3);
-    until("a leader that all know", || {
-        nodes.all().all(|node| nodes.status(node).log.is_some_and(|log| log.leader.is_some())).then_some(())
-    });
-    // On a busy machine the nodes may miss each other, or their leader, for a moment.
-    let (_, said) = until("the doctor to find nothing", || Some(examine(&nodes, 0)).filter(|seen| seen.0.is_empty()));
+    wait_until_settled(&nodes.ports.all());
+    let (found, said) = examine(&nodes, 0);
+    assert!(found.is_empty(), "{said}");
     assert_eq!(said["nodes"].as_array().unwrap().len(), 3, "{said}");
     // What the rules look for is there.
     let metrics = get(nodes.ports.at(0), "/metrics", &[]).body;

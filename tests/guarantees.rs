@@ -12,8 +12,8 @@ use synod::rpc::client::CallError;
 use tempfile::TempDir;
 
 use crate::backup::{back_up, restored};
-use crate::support::nodes::{Nodes, fault};
-use crate::support::{until, until_so};
+use crate::support::nodes::{Nodes, fault, once_available};
+use crate::support::until_so;
 
 fn try_call(nodes: &Nodes, node: usize, method: &str, params: &Value) -> Result<Value, CallError> {
     nodes.client(node).call(method, params.as_array().unwrap())
@@ -32,7 +32,7 @@ fn fault_of(nodes: &Nodes, method: &str, params: Value) -> i32 {
 /// Repeats a call that a change of leader may interrupt.
 #[track_caller]
 fn insist(nodes: &Nodes, method: &str, params: Value) -> Value {
-    until(method, || try_call(nodes, 0, method, &params).ok())
+    once_available(|| try_call(nodes, 0, method, &params)).unwrap_or_else(|error| panic!("{method}: {error}"))
 }
 
 fn cluster(count: u16) -> Nodes {
@@ -180,18 +180,20 @@ fn nothing_that_was_handed_out_is_valid_after_a_restore() {
 fn a_connected_watch_survives_any_number_of_other_changes() {
     let nodes = cluster(1);
     call(&nodes, "kv.set_limits", json!([{"history_bytes": 200_000}]));
-    // Nothing tells when a watch has arrived. One that arrives after the burst is rightly refused: then try again.
-    let since = until("a watch that outlasts the burst", || {
-        let since = call(&nodes, "kv.put", json!(["busy", 0]))["counter"].clone();
-        let watched = thread::scope(|scope| {
-            let watch = scope.spawn(|| try_call(&nodes, 0, "kv.watch", &json!(["quiet/", since, 60_000])));
-            many(&nodes, "kv.put", (0..5000).map(|number| json!(["busy", number])));
-            call(&nodes, "kv.put", json!(["quiet/key", 1]));
-            watch.join().unwrap()
-        });
-        assert_eq!(watched.ok()?["events"][0]["key"], "quiet/key");
-        Some(since)
+    let since = call(&nodes, "kv.put", json!(["busy", 0]))["counter"].clone();
+    // The calls of a multicall start in order, so the watch is waiting once the second call has taken effect.
+    let calls = json!([
+        {"methodName": "kv.watch", "params": ["quiet/", since, 60_000]},
+        {"methodName": "kv.put", "params": ["watching", true]},
+    ]);
+    let results = thread::scope(|scope| {
+        let watch = scope.spawn(|| call(&nodes, "system.multicall", json!([calls])));
+        until_so("the watch to start", || call(&nodes, "kv.get", json!(["watching"]))["found"] == true);
+        many(&nodes, "kv.put", (0..5000).map(|number| json!(["busy", number])));
+        call(&nodes, "kv.put", json!(["quiet/key", 1]));
+        watch.join().unwrap()
     });
+    assert_eq!(results[0][0]["events"][0]["key"], "quiet/key", "{results}");
     assert_eq!(fault_of(&nodes, "kv.watch", json!(["quiet/", since, 1])), FORGOTTEN.code);
 }
 
@@ -202,7 +204,8 @@ fn history_is_there_from_the_start_on_every_node() {
     for node in nodes.all() {
         let green = insist(&nodes, "kv.put", json!(["colour", "green"]))["counter"].as_u64().unwrap();
         let watch = json!(["colour", green - 1, 30_000, {"prev": true}]);
-        let watched = until("a watch", || try_call(&nodes, node, "kv.watch", &watch).ok());
+        until_so("the node to apply the write", || nodes.status(node).log.is_some_and(|log| log.applied >= green));
+        let watched = try_call(&nodes, node, "kv.watch", &watch).unwrap();
         assert!(watched["events"][0]["previous"]["value"].is_string(), "{watched}");
     }
 }

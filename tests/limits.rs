@@ -2,10 +2,9 @@
 
 use synod::api::{KvLimitsChange, LimitsAnswer, LimitsChange, Proposed, Wrote};
 use synod::protocol::faults::FULL;
-use synod::rpc::client::CallError;
 
 use crate::support::http::get;
-use crate::support::nodes::{Nodes, fault};
+use crate::support::nodes::{Nodes, fault, once_available};
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
@@ -36,11 +35,8 @@ fn all_nodes_refuse_the_same_writes_also_after_a_restart() {
 
     nodes.kill_all();
     nodes.start_those_down();
-    until("a refusal", || match nodes.client(1).call::<_, Wrote>("kv.put", &("one more", 5)) {
-        Ok(wrote) => panic!("the limit is forgotten: {wrote:?}"),
-        Err(CallError::Fault(fault)) => (fault.code == FULL.code).then_some(()),
-        Err(_) => None,
-    });
+    let refusal = fault(once_available(|| nodes.client(1).call::<_, Wrote>("kv.put", &("one more", 5))));
+    assert_eq!(refusal.code, FULL.code, "{refusal}");
     let LimitsAnswer { limits, used, .. } = nodes.call(2, "kv.limits", &());
     assert_eq!((limits.keys, used.keys), (10, 10));
     assert_eq!(used.bytes, 10 * ("key 0".len() + "<int>5</int>".len()) as u64);
@@ -104,13 +100,13 @@ fn instance_limit_applies_on_all_nodes_and_survives_a_restart() {
     let assert_full = |nodes: &Nodes| {
         await_usage(nodes, 2, 2);
         for node in nodes.all() {
-            until("a proposal in an existing instance", || propose(nodes, node, "a").ok());
+            once_available(|| propose(nodes, node, "a")).unwrap();
             let full = fault(propose(nodes, node, "c"));
             assert!(full.code == FULL.code && full.string.contains("kv.set_limits({instances: ...})"), "{full}");
         }
     };
     for instance in ["a", "b"] {
-        until("a decision", || propose(&nodes, 0, instance).ok());
+        once_available(|| propose(&nodes, 0, instance)).unwrap();
     }
     assert_full(&nodes);
     nodes.kill_all();
@@ -128,5 +124,5 @@ fn instance_limit_applies_on_all_nodes_and_survives_a_restart() {
     let ran = Shell::connect(port).commands(["limits instances 10", "limits"]);
     assert!(ran.good().contains(&"Paxos instances: 2 of 10."), "{}", ran.stdout);
     await_usage(&nodes, 2, 10);
-    until("a decision beyond the old limit", || propose(&nodes, 2, "c").ok());
+    once_available(|| propose(&nodes, 2, "c")).unwrap();
 }

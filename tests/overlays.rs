@@ -228,7 +228,9 @@ fn the_shell_shows_routes_and_the_ring() {
     session.leave();
     // For programs; and what is not there is refused.
     let json = |line: &str| sandbox.shell().with(["--output", "json"]).commands([line]);
-    // The nodes were started anew, and have to form their ring first.
+    // This shell restarts the nodes once, and keeps them running while they form their ring.
+    let mut session = sandbox.shell().session();
+    session.tell("status", " nodes are up");
     let ran = until("the ring to find the key", || {
         Some(json(&format!("dht get color {}", port(0)))).filter(|ran| !ran.stdout.contains("key 'color' not found"))
     });
@@ -237,4 +239,5 @@ fn the_shell_shows_routes_and_the_ring() {
     let ran = sandbox.shell().commands(["dht remove nothing"]);
     ran.ended_with(1);
     assert!(ran.stderr.contains("nothing was changed"), "{}", ran.stderr);
+    session.leave();
 }

@@ -112,7 +112,8 @@ fn who_was_stopped_for_too_long_writes_no_more() {
         };
         // On a busy machine so short a grant may be over before its node tells of it.
         let old = until("a short grant", || takes(name, SHORT_MS));
-        let new = until("the next grant", || takes(name, 600_000).filter(|token| *token > old));
+        let new = until("the next grant", || takes(name, 600_000).filter(|token| *token != old));
+        assert!(new > old, "{name}: token {new} after {old}");
         assert_eq!(fault(write("old", old)).code, FENCED.code, "{name}");
         write("new", new).unwrap();
     }

@@ -64,6 +64,7 @@ fn the_servers_modules_form_no_cycle() {
     for (folder, below) in FOLDERS {
         let mut files = rust_files(&source.join(folder));
         files.extend(Some(source.join(format!("{folder}.rs"))).filter(|file| file.exists()));
+        assert!(!files.is_empty(), "the module {folder} does not exist");
         for file in files {
             let text = fs::read_to_string(&file).unwrap();
             let code = without_tests(&text);

@@ -11,7 +11,6 @@ use std::process::Command;
 use synod::rpc::access::basic;
 
 use super::Keys;
-use crate::bench::until_measured;
 use crate::support::http::post;
 use crate::support::nodes::{Nodes, SYNOD};
 use crate::support::process::Ran;
@@ -114,8 +113,8 @@ fn each_command_takes_the_socket_as_an_address() {
     assert!(root.stdout.contains("closed"), "a wrong secret opens no other node: {}", root.stdout);
     let file = keys.path("backup");
     run(&["backup", file.to_str().unwrap()]).good();
-    let load = ["bench", "--connect", &address, "--clients", "2", "--seconds", "0.3", "--warm-up", "0"];
-    until_measured(|| run(&load)).ended_with(0);
+    let load = ["bench", "--connect", &address, "--clients", "2", "--seconds", "2", "--warm-up", "0"];
+    run(&load).ended_with(0);
     // Nothing is sent to a socket that is not there.
     let missing = run(&["-c", "put a 2", "--connect", "unix:/nowhere/synod.sock"]);
     missing.ended_with(3);

@@ -1,15 +1,15 @@
 //! Production nodes choose values in the fast ballot, and serve them from their archives.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::{env, fs, thread};
+use std::{fs, thread};
 
 use rusqlite::Connection;
 use synod::api::{Decided, DecisionOptions, ListedDecisions, Proposed, Status};
 use synod::protocol::values::shown;
 
 use super::cluster::{Cluster, THREE};
-use crate::support::nodes::{Nodes, SYNOD};
+use crate::support::nodes::{Nodes, once_available};
+use crate::support::releases::earlier_binary;
 use crate::support::{until, until_so};
 
 /// More than one page of a catch-up or of the store.
@@ -212,14 +212,12 @@ fn values_are_kept_when_members_are_added_and_removed() {
     wait_until_learned(&cluster, &[3, 4], &chosen);
 }
 
-/// `SYNOD_TEST_EARLIER` names the binary of an earlier release. Without it the nodes are only restarted.
 #[test]
 fn contending_proposers_agree_throughout_a_rolling_upgrade() {
-    let earlier = env::var_os("SYNOD_TEST_EARLIER").map_or_else(|| PathBuf::from(SYNOD), PathBuf::from);
-    let (mut nodes, mut chosen) = (Nodes::of_version(&earlier, 3), Chosen::new());
+    let (mut nodes, mut chosen) = (Nodes::of_version(&earlier_binary(), 3), Chosen::new());
     let propose = |nodes: &Nodes, node: usize, instance: &str| {
         let call = || nodes.client(node).call::<_, Proposed>("propose", &(format!("of {node}"), instance));
-        shown(&until("a decision", || call().ok()).value)
+        shown(&once_available(call).unwrap().value)
     };
     let mut contend = |nodes: &Nodes| {
         for round in 0..12 {

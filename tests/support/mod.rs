@@ -5,6 +5,7 @@ pub(crate) mod http;
 pub(crate) mod nodes;
 pub(crate) mod ports;
 pub(crate) mod process;
+pub(crate) mod releases;
 pub(crate) mod shell;
 pub(crate) mod tools;
 

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 use synod::api::ProposeOptions;
-use synod::api::{Decided, GateRow, InstanceRow, Proposed, RestartOptions, Restarted, Status, Version};
+use synod::api::{Decided, GateRow, InstanceRow, Proposed, RestartOptions, Restarted, Status, StrongStatus, Version};
+use synod::protocol::faults::{UNAVAILABLE, UNKNOWN};
 use synod::protocol::types::{Ballot, Instance};
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Calling, Client};
@@ -19,7 +20,7 @@ use tempfile::TempDir;
 
 use super::ports::Ports;
 use super::process::Process;
-use super::{files, until, until_so};
+use super::{files, http, until, until_so};
 
 /// Longer than any deadline that a test asks a node for.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(80);
@@ -380,6 +381,36 @@ fn run_by(under: &[OsString], command: Command) -> Command {
     let mut outer = Command::new(program);
     outer.args(words).arg(command.get_program()).args(command.get_args()).env_remove("RUST_LOG");
     outer
+}
+
+/// Waits until these nodes are ready, receive each other's heartbeats, and agree on the epoch and the applied index.
+#[track_caller]
+pub(crate) fn wait_until_settled(ports: &[u16]) {
+    let view = |&port: &u16| {
+        let log: StrongStatus = Client::new(&address_of(port), TIMEOUT).call("bully.status", &()).ok()?;
+        let is_settled = ["following", "coordinating"].contains(&log.state.as_str())
+            && log.hears.len() + 1 >= ports.len()
+            && log.votes
+            && is_ready(port);
+        is_settled.then_some((log.epoch?, log.applied))
+    };
+    until_so("the cluster to settle", || {
+        let views: Option<Vec<_>> = ports.iter().map(view).collect();
+        views.is_some_and(|views| views.iter().all(|view| *view == views[0]))
+    });
+}
+
+pub(crate) fn is_ready(port: u16) -> bool {
+    is_listening(port) && http::get(port, "/readyz", &[]).status == 200
+}
+
+/// Repeats a call while the cluster has no leader or no quorum. Returns the first other result.
+#[track_caller]
+pub(crate) fn once_available<T>(mut call: impl FnMut() -> Result<T, CallError>) -> Result<T, CallError> {
+    until("the cluster to be available", || match call() {
+        Err(CallError::Fault(fault)) if (UNAVAILABLE.code..=UNKNOWN.code).contains(&fault.code) => None,
+        result => Some(result),
+    })
 }
 
 /// The fault that a call must end with.
