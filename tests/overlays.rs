@@ -230,7 +230,7 @@ fn the_shell_shows_routes_and_the_ring() {
     let json = |line: &str| sandbox.shell().with(["--output", "json"]).commands([line]);
     // This shell restarts the nodes once, and keeps them running while they form their ring.
     let mut session = sandbox.shell().session();
-    session.tell("status", " nodes are up");
+    session.tell("status", "5 of 5 nodes are up");
     let ran = until("the ring to find the key", || {
         Some(json(&format!("dht get color {}", port(0)))).filter(|ran| !ran.stdout.contains("key 'color' not found"))
     });
