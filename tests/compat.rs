@@ -5,8 +5,9 @@
 //! unless that is volatile. Additions are compatible, and the wording of messages is not compared.
 //! `compat/exceptions.txt` lists the answers that a later release contradicts.
 //!
-//! To add a release, append it to [`RELEASES`], add steps for its new features under `[from RELEASE]`, and run
-//! `tests/compat/record RELEASE BINARY`. Never edit a recording to make a test pass.
+//! To add a release, append it to `releases.txt`, add steps for its new features under `[from RELEASE]`, and run
+//! `tests/compat/record RELEASE BINARY`. Never edit a recording to make a test pass. Releases share a run where
+//! they can, so a new step must differ from the existing ones and must not change their answers.
 //!
 //! # Caveats
 //!
@@ -27,12 +28,10 @@ use std::{env, fs};
 use serde_json::json;
 
 use self::driver::Subject;
-use self::replay::{Exception, replay};
+use self::replay::{Exception, Expected, replay};
 use self::script::{Recording, Step};
 use crate::support::nodes::SYNOD;
-
-/// The releases, oldest first.
-const RELEASES: [&str; 2] = ["2ffe049", "fa7ad32"];
+use crate::support::releases::releases;
 
 #[test]
 fn script_methods() {
@@ -76,7 +75,7 @@ fn script_python() {
 
 #[test]
 fn recordings_call_every_listed_client_method() {
-    for release in RELEASES {
+    for release in releases() {
         let recording = recording(release, "methods");
         let listed = arguments(&recording, "method", 2);
         let successful: Recording =
@@ -90,9 +89,11 @@ fn recordings_call_every_listed_client_method() {
 #[test]
 fn recordings_run_every_listed_shell_command() {
     // `help all` lists the chapters of the guide too.
-    const CHAPTERS: &str = "breaking consistency exploring grading log machines operating protocols python races \
-                            reference scripts seeing simulation teaching walks";
-    for release in RELEASES {
+    const CHAPTERS: &str = "access architecture backups breaking configuration consistency contributing exploring \
+                            glossary grading guarantees histories instances log machines membership monitoring \
+                            operating performance protocols python races reconfiguration recovery reference scripts \
+                            security seeing simulation storage teaching tls upgrading walks";
+    for release in releases() {
         let recording = recording(release, "shell");
         let (_, listed) = recording.iter().find(|(step, _)| step.action.starts_with("commands ")).unwrap();
         let (listed, run) = (pattern::words_of(&listed["names"]).unwrap(), arguments(&recording, "shell", 1));
@@ -111,18 +112,20 @@ fn recordings_run_every_listed_shell_command() {
 
 #[test]
 fn replay_reports_missing_and_changed_members() {
-    let mut recording = recording(RELEASES[0], "methods");
+    let release = "2ffe049";
+    let mut recording = recording(release, "methods");
     let put = recording.iter().position(|(step, _)| step.action.starts_with("rpc 8000 kv.put")).unwrap();
     recording.truncate(put + 1);
+    let intact = Expected { release: "later", recording: recording.clone(), exceptions: Vec::new() };
     let (Step { action, .. }, pattern) = &mut recording[put];
     pattern["result"]["removed"] = json!("<int>");
     pattern["result"]["version"] = json!(2);
     let expected = [
-        format!(r#"{action} => /result/removed: expected "<int>", found nothing"#),
-        format!("{action} => /result/version: expected 2, found 1"),
+        format!(r#"{release}: {action} => /result/removed: expected "<int>", found nothing"#),
+        format!("{release}: {action} => /result/version: expected 2, found 1"),
     ];
-    let failures = replay(&current(), &recording, &[]);
-    assert!(expected.iter().all(|failure| failures.contains(failure)), "{failures:#?}");
+    let altered = Expected { release, recording, exceptions: Vec::new() };
+    assert_eq!(replay(&current(), vec![altered, intact]), expected);
 }
 
 /// Replays the recordings of a script; or records it, if `compat/record` has set the variables.
@@ -140,8 +143,8 @@ fn check(name: &str, script: &str) {
         }
         return;
     }
-    let mut failures = Vec::new();
-    for release in RELEASES.into_iter().filter(|release| !script::parse_script(script, release).is_empty()) {
+    let mut expected = Vec::new();
+    for release in releases().filter(|release| !script::parse_script(script, release).is_empty()) {
         let mut exceptions = Exception::parse_all(&read("exceptions.txt"));
         exceptions.retain(|exception| exception.release == release && exception.script == name);
         let recording = recording(release, name);
@@ -149,10 +152,11 @@ fn check(name: &str, script: &str) {
         for Step { line, .. } in script::parse_script(script, release) {
             assert!(recorded.any(|recorded| *recorded == line), "record {release} again: {name} lacks `{line}`");
         }
-        let found = replay(&current(), &recording, &exceptions);
-        failures.extend(found.iter().map(|failure| format!("{release} {name}: {failure}")));
+        expected.push(Expected { release, recording, exceptions });
     }
-    assert!(failures.is_empty(), "incompatible with a release:\n{}", failures.join("\n"));
+    assert!(!expected.is_empty(), "{name} has no steps");
+    let failures = replay(&current(), expected);
+    assert!(failures.is_empty(), "{name} is incompatible with a release:\n{}", failures.join("\n"));
 }
 
 fn current() -> Subject {

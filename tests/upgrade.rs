@@ -1,7 +1,7 @@
 //! Everything that a release has stored opens whole in the current binary.
 //!
 //! The fixtures are written by the releases' own binaries. Rolling upgrades need those binaries running, so they are
-//! in `tests/upgrade/run`.
+//! in `tests/upgrade/run`. The fixtures of commits between releases are in the slow tier.
 
 mod fixture;
 mod migration;
@@ -13,9 +13,10 @@ use rusqlite::Connection;
 use serde_json::json;
 use synod::api::Status;
 
-use self::fixture::{Fixture, RELEASES, Recorded, call, file};
+use self::fixture::{Fixture, Recorded, call, file};
 use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::process::Ran;
+use crate::support::releases::releases;
 use crate::support::shell::Shell;
 use crate::support::until_so;
 
@@ -29,26 +30,35 @@ fn directories_of_fa7ad32_open_whole() {
     directories_open_whole("fa7ad32", 7);
 }
 
+#[test]
+fn directories_of_eff641d_open_whole() {
+    directories_open_whole("eff641d", 8);
+}
+
 /// The first commit with version 6 of the log's commands in its final form.
 #[test]
+#[ignore = "slow"]
 fn directories_of_1429ac8_open_whole() {
     directories_open_whole("1429ac8", 7);
 }
 
 /// The same for version 7, and for the file `cluster`.
 #[test]
+#[ignore = "slow"]
 fn directories_of_eb0803e_open_whole() {
     directories_open_whole("eb0803e", 7);
 }
 
 /// The same for format 8 of the database, and for the limit on instances.
 #[test]
+#[ignore = "slow"]
 fn directories_of_e129a8c_open_whole() {
     directories_open_whole("e129a8c", 8);
 }
 
 /// The same for version 8 of the log commands.
 #[test]
+#[ignore = "slow"]
 fn directories_of_b6b64eb_open_whole() {
     directories_open_whole("b6b64eb", 8);
 }
@@ -116,7 +126,7 @@ fn decisions_of_fa7ad32_move_to_the_archive_with_their_time() {
 
 #[test]
 fn the_main_job_runs_on_an_upgraded_lab() {
-    for release in RELEASES {
+    for release in releases() {
         let fixture = Fixture::unpack(release, "lab");
         let (first, last) = (fixture.recorded.nodes[0].id, fixture.recorded.nodes[4].id);
         let script = format!(
@@ -133,7 +143,7 @@ fn the_main_job_runs_on_an_upgraded_lab() {
 
 #[test]
 fn a_saved_trace_of_each_release_is_drawn() {
-    for release in RELEASES {
+    for release in releases() {
         let fixture = Fixture::unpack(release, "lab");
         let diagram = format!("diagram --from {}", fixture.dir.path().join("race.jsonl").display());
         let ran = Shell::bare().commands([diagram]);
@@ -147,6 +157,12 @@ fn a_backup_of_fa7ad32_restores_whole() {
 }
 
 #[test]
+fn a_backup_of_eff641d_restores_whole() {
+    backup_restores_whole("eff641d", &["decided", "register.read", "board.eventual.list"]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_backup_of_format_2_restores_whole() {
     backup_restores_whole("b6b64eb", &["decided", "register.read", "board.eventual.list"]);
 }
@@ -175,6 +191,12 @@ fn an_export_of_fa7ad32_imports_whole() {
 }
 
 #[test]
+fn an_export_of_eff641d_imports_whole() {
+    export_imports_whole("eff641d");
+}
+
+#[test]
+#[ignore = "slow"]
 fn an_export_of_format_2_imports_whole() {
     export_imports_whole("b6b64eb");
 }

@@ -5,7 +5,7 @@
 //! | action | what it does |
 //! |---|---|
 //! | `lab N` | starts a shell with `--output json`, and with it N lab nodes from port 8000 on |
-//! | `ready PORT...` | waits until `/readyz` of these nodes answers 200; `lab` does that too |
+//! | `ready PORT...` | waits until these nodes are ready and agree on the log; `lab` does that too |
 //! | `shell COMMAND` | sends a command to that shell |
 //! | `commands COMMAND` | lists the shell commands that this help command prints |
 //! | `serve PORT ARGUMENTS` | starts `synod serve` on a port |
@@ -23,7 +23,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::{env, fs, thread};
 
 use base64::Engine as _;
@@ -37,13 +37,21 @@ use super::pattern::{Variables, words};
 use super::script::Step;
 use super::surface;
 use crate::support::http::{self, Events, Response};
-use crate::support::nodes::{address_of, is_listening};
+use crate::support::nodes::{address_of, is_listening, is_ready, wait_until_settled};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::{PATIENCE, until_so};
 
 const FIRST_PORT: u16 = 8000;
 const PORT_COUNT: u16 = 10;
+
+/// Replacements for recorded arguments with which the response would depend on timing.
+const RELAXED: [(&str, &str); 2] = [
+    // A background message can precede the expected event.
+    ("lab.trace [0, 1]", "lab.trace [0, 1000]"),
+    // A benchmark fails if an election takes up its whole measurement.
+    ("--seconds 0.5", "--seconds 2"),
+];
 
 static NUMBER: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9]+").unwrap());
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\$([a-z_]+)").unwrap());
@@ -98,6 +106,7 @@ impl<'a> Driver<'a> {
             Some((_, value)) => value.to_string(),
             None => panic!("{}: no earlier step saves {}", step.line, &found[0]),
         });
+        let line = RELAXED.iter().fold(line.into_owned(), |line, (recorded, relaxed)| line.replace(recorded, relaxed));
         let answer = self.perform(&Step::new(&renumber(&line, FIRST_PORT, self.ports.first()))).to_string();
         let answer = answer.replace(self.dir.path().to_str().unwrap(), "<dir>");
         serde_json::from_str(&renumber(&answer, self.ports.first(), FIRST_PORT)).unwrap()
@@ -167,7 +176,10 @@ impl<'a> Driver<'a> {
         let (shell, lines) = self.shell.as_mut().expect("a `lab` step comes first");
         // If the shell has exited, the missing answer reports that.
         _ = writeln!(shell.0.stdin.as_mut().unwrap(), "{command}");
-        lines.recv_timeout(PATIENCE).ok().and_then(|line| output_object(&line)).unwrap_or_default()
+        let response = lines.recv_timeout(PATIENCE);
+        // A late response would be mistaken for that of the next command.
+        assert_ne!(response, Err(RecvTimeoutError::Timeout), "shell {command}");
+        response.ok().and_then(|line| output_object(&line)).unwrap_or_default()
     }
 
     fn serve(&mut self, rest: &str) -> Json {
@@ -196,8 +208,10 @@ impl<'a> Driver<'a> {
 }
 
 fn wait_until_ready(ports: impl Iterator<Item = u16>) -> Json {
-    for port in ports {
-        until_so("a node to be ready", || is_listening(port) && http::get(port, "/readyz", &[]).status == 200);
+    match &ports.collect::<Vec<_>>()[..] {
+        // A single node has no peer to agree with, and its status may need credentials.
+        &[port] => until_so("a node to be ready", || is_ready(port)),
+        ports => wait_until_settled(ports),
     }
     json!({})
 }

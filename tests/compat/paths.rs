@@ -1,10 +1,12 @@
 //! Every public Rust path of a release still resolves: modules, items, variants, public fields and associated items.
-//! Signatures are not compared. The test passes if it compiles.
+//! The frozen programs in `programs_COMMIT` also check signatures and struct literals. The test passes if it compiles.
 //!
 //! `generate_paths.py COMMIT` writes the file of a release. `paths_2ffe049_omitted.txt` lists the paths that fa7ad32
 //! removed without an equivalent.
 
-#![allow(dead_code, deprecated, non_snake_case, unused_imports, clippy::all, reason = "generated code that never runs")]
+#![allow(dead_code, deprecated, non_snake_case, unused_imports, clippy::all, reason = "code that never runs")]
+
+mod programs_eff641d;
 
 // The types and traits of other crates that occur in bounds.
 use std::borrow::Cow;
@@ -37,4 +39,10 @@ mod release_fa7ad32 {
     use super::*;
 
     include!("paths_fa7ad32.rs");
+}
+
+mod release_eff641d {
+    use super::*;
+
+    include!("paths_eff641d.rs");
 }

@@ -60,7 +60,7 @@ fn record_step(driver: &mut Driver<'_>, step: &Step, recording: &mut Recording) 
         ["rpc", port, "system.listMethods", ..] => {
             for name in answer["result"].as_array().unwrap().iter().filter_map(Json::as_str) {
                 let help = driver.run(&Step::new(&format!("rpc {port} system.methodHelp {}", json!([name]))));
-                let is_for_peers = help["result"].as_str().unwrap().contains("For nodes among themselves");
+                let is_for_peers = name == "paxos.batch" || help["result"].as_str().unwrap().contains("For nodes");
                 derived.push(format!("{} {port} {name}", if is_for_peers { "peer-method" } else { "method" }));
             }
         }

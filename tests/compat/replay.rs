@@ -1,18 +1,34 @@
-//! Replays a recording against a binary.
+//! Replays recordings against a binary, once. Only `@poll` steps are repeated.
 
 use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
+
+use serde_json::Value as Json;
 
 use super::driver::{Driver, Subject};
 use super::pattern::{Mismatch, mismatches};
 use super::script::{Recording, Step};
 use crate::support::PATIENCE;
 
-/// A stalled machine can make a call time out, which changes the state for all later steps. A real incompatibility
-/// shows in every attempt.
-const ATTEMPTS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The responses of one release to a script.
+pub(super) struct Expected {
+    pub(super) release: &'static str,
+    pub(super) recording: Recording,
+    pub(super) exceptions: Vec<Exception>,
+}
+
+impl Expected {
+    /// This release's pattern for each step of a run; `None` unless its steps are a subsequence of the run's.
+    fn align(&self, run: &[Step]) -> Option<Vec<Option<&Json>>> {
+        let mut own = self.recording.iter().peekable();
+        let pattern = |step: &Step| own.next_if(|(own, _)| own.line == step.line).map(|(_, pattern)| pattern);
+        let patterns = run.iter().map(pattern).collect();
+        own.peek().is_none().then_some(patterns)
+    }
+}
 
 /// A recorded answer that no longer holds, because a later release contradicts it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,37 +61,51 @@ impl Exception {
 }
 
 /// Returns a line for each incompatibility, and for each exception that is not needed.
-pub(super) fn replay(subject: &Subject, recording: &Recording, exceptions: &[Exception]) -> Vec<String> {
-    for _ in 1..ATTEMPTS {
-        let failures = attempt(subject, recording, exceptions);
-        if failures.is_empty() {
-            return failures;
-        }
-        eprintln!("replaying again after:\n{}", failures.join("\n"));
+///
+/// `releases` is ordered oldest first. A release shares the run of a later one that has all its steps.
+pub(super) fn replay(subject: &Subject, mut releases: Vec<Expected>) -> Vec<String> {
+    let mut failures = Vec::new();
+    while let Some(newest) = releases.last() {
+        let steps: Vec<Step> = newest.recording.iter().map(|(step, _)| step.clone()).collect();
+        let covered: Vec<_> = releases.extract_if(.., |expected| expected.align(&steps).is_some()).collect();
+        failures.extend(run(subject, &steps, &covered));
     }
-    attempt(subject, recording, exceptions)
+    failures
 }
 
-fn attempt(subject: &Subject, recording: &Recording, exceptions: &[Exception]) -> Vec<String> {
+fn run(subject: &Subject, steps: &[Step], releases: &[Expected]) -> Vec<String> {
     let (mut driver, mut failures) = (Driver::new(subject), Vec::new());
-    let mut unused: BTreeSet<&Exception> = exceptions.iter().collect();
-    for (step, pattern) in recording {
-        // Once the attempt has failed, the expected state may never come.
+    let patterns: Vec<_> = releases.iter().map(|expected| expected.align(steps).unwrap()).collect();
+    let mut unused: BTreeSet<&Exception> = releases.iter().flat_map(|expected| &expected.exceptions).collect();
+    for (index, step) in steps.iter().enumerate() {
+        // After a failure, the expected state may never come.
         let deadline = Instant::now() + if failures.is_empty() { PATIENCE / 3 } else { Duration::from_secs(1) };
         loop {
             let answer = driver.run(step);
-            let (excepted, found): (Vec<_>, Vec<_>) = mismatches(pattern, &answer, &driver.variables)
-                .into_iter()
-                .partition(|mismatch| exceptions.iter().any(|exception| exception.covers(step, mismatch)));
+            let (mut used, mut found) = (Vec::new(), Vec::new());
+            for (Expected { release, exceptions, .. }, patterns) in releases.iter().zip(&patterns) {
+                let Some(pattern) = patterns[index] else { continue };
+                for mismatch in mismatches(pattern, &answer, &driver.variables) {
+                    match exceptions.iter().find(|exception| exception.covers(step, &mismatch)) {
+                        Some(exception) => used.push(exception),
+                        None => found.push(format!("{release}: {} => {mismatch}", step.action)),
+                    }
+                }
+            }
             if found.is_empty() || !step.has("poll") || Instant::now() >= deadline {
-                unused.retain(|exception| !excepted.iter().any(|mismatch| exception.covers(step, mismatch)));
-                failures.extend(found.iter().map(|mismatch| format!("{} => {mismatch}", step.action)));
+                if !found.is_empty() {
+                    eprintln!("{} => {:.1000}", step.action, answer.to_string());
+                }
+                unused.retain(|exception| !used.contains(exception));
+                failures.extend(found);
                 driver.save(step, &answer);
                 break;
             }
             thread::sleep(POLL_INTERVAL);
         }
     }
-    failures.extend(unused.iter().map(|exception| format!("{}: remove the unused exception", exception.action)));
+    let describe =
+        |Exception { release, action, .. }: &Exception| format!("{release}: {action}: remove the unused exception");
+    failures.extend(unused.into_iter().map(describe));
     failures
 }

@@ -20,7 +20,7 @@
 
 use serde_json::Value as Json;
 
-use super::RELEASES;
+use crate::support::releases::releases;
 
 const WIDTH: usize = 160;
 const INDENT: &str = "  ";
@@ -57,7 +57,7 @@ impl Step {
 /// The steps of a script that apply to a release.
 pub(super) fn parse_script(text: &str, release: &str) -> Vec<Step> {
     let age = |name: &str| {
-        RELEASES.iter().position(|known| *known == name).unwrap_or_else(|| panic!("add {name} to RELEASES"))
+        releases().position(|known| known == name).unwrap_or_else(|| panic!("add {name} to tests/releases.txt"))
     };
     let (mut steps, mut applies) = (Vec::new(), true);
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {

@@ -10,16 +10,14 @@ use flate2::read::GzDecoder;
 use serde::Deserialize;
 use serde_json::Value as Json;
 use synod::rpc::access::basic;
-use synod::rpc::client::{CallError, Calling, Client};
+use synod::rpc::client::{Calling, Client};
 use synod::xmlrpc::{Limits, Value, from_json, to_json};
 use tempfile::TempDir;
 
-use crate::support::nodes::{SYNOD, TIMEOUT};
+use crate::support::nodes::{SYNOD, TIMEOUT, once_available};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
 use crate::support::{until, until_so};
-
-pub(super) const RELEASES: [&str; 2] = ["2ffe049", "fa7ad32"];
 
 /// The contents of `NAME.json`.
 #[derive(Deserialize)]
@@ -163,11 +161,10 @@ pub(super) fn call(client: &Client, method: &str, params: &Json) -> Json {
     let Ok(Value::Array(arguments)) = &from_json(params.to_string().as_bytes(), &Limits::default()) else {
         panic!("not an array of parameters: {params}")
     };
-    until(method, || match client.call::<_, Value>(method, &arguments) {
-        Ok(answer) => Some(serde_json::from_slice(&to_json(&answer)).unwrap()),
-        Err(CallError::Fault(fault)) if (100..=102).contains(&fault.code) => None,
+    match once_available(|| client.call::<_, Value>(method, &arguments)) {
+        Ok(answer) => serde_json::from_slice(&to_json(&answer)).unwrap(),
         Err(error) => panic!("{method}{params}: {error}"),
-    })
+    }
 }
 
 /// Whether two values are equal, except for members that only `found` has.
