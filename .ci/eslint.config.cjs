@@ -1,4 +1,4 @@
-// The recommended rules, for scripts of the pages and for tests under Node. `.ci/run` chooses the files.
+// The recommended rules, for scripts of the pages and for tests under Node. `.ci/style` chooses the files.
 const js = require("@eslint/js");
 const globals = require("globals");
 

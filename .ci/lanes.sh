@@ -1,0 +1,106 @@
+# shellcheck shell=bash
+# Shared by .ci/run and .ci/release: the cache, and named lanes with a table of their results.
+#
+# A script defines a function lane_NAME for each name in the array `all`, then calls `start "$@"`, `lanes` and `finish`.
+
+# Tests fail instead of skipping, and never rewrite what they compare with.
+export CI=true
+unset UPDATE_GOLDENFILES SYNOD SYNOD_TEST_EARLIER
+# On a clean checkout nothing is built twice, so incremental compilation only costs time.
+export CARGO_INCREMENTAL=0
+# Dependencies are cached, so optimising them pays: our crates also reuse their instances of generic functions.
+export CARGO_PROFILE_DEV_OPT_LEVEL=1
+
+# The cache is a target directory per compiler. In it, Cargo keys dependencies by their locked versions, and the scripts
+# key tools by version and earlier releases by commit. It holds no test result.
+open_cache() {
+  cache=${SYNOD_TEST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/synod-ci}/rust-$(rustc -vV | sha256sum | cut -c 1-12)
+  mkdir -p "$cache"
+  cache=$(realpath "$cache")
+  exec 9>"$cache/lock"
+  flock --nonblock 9 || { echo "waiting for another run that uses $cache" && flock 9; }
+  # Cargo compares file times, so it could mistake the crates of another checkout for those of this one.
+  if [ "$(readlink "$cache/checkout")" != "$PWD" ]; then
+    find "$cache" -maxdepth 6 -path '*/.fingerprint/synod-*' -prune -exec rm -r {} +
+    ln -sfn "$PWD" "$cache/checkout"
+  fi
+  export CARGO_TARGET_DIR=$cache
+}
+
+# Selects the lanes that are named, or all of them.
+# shellcheck disable=SC2154
+start() {
+  local name
+  for name; do
+    [[ " ${all[*]} " == *" $name "* ]] || { echo "usage: $0 [LANE...], with the lanes: ${all[*]}" >&2 && exit 2; }
+  done
+  selected=("$@")
+  [ $# != 0 ] || selected=("${all[@]}")
+  open_cache
+  logs=$PWD/target/ci/${0##*/}
+  rm -rf "$logs"
+  mkdir -p "$logs"
+  trap 'for job in $(jobs -p); do kill -- "-$job" 2>/dev/null; done' EXIT
+}
+
+# Whether any of these lanes is selected.
+wants() {
+  local name
+  for name; do [[ " ${selected[*]} " != *" $name "* ]] || return 0; done
+  return 1
+}
+
+# Selects the first lane if any of the others is selected.
+needed_by() { if ! wants "$1" && wants "${@:2}"; then selected+=("$1"); fi; }
+
+# Runs the selected ones of these lanes in order, in the background. The job has its own process group, so that all of
+# it ends with the script.
+lanes() {
+  set -m
+  for name; do if wants "$name"; then run_lane "$name"; fi; done </dev/null 9>&- &
+  set +m
+}
+
+# A lane ends at its first failed command. Bash ignores `set -e` inside conditions, so never call this in one.
+run_lane() {
+  local TIMEFORMAT='%0R %0U %0S' status result=FAILED
+  echo "== $1 started; its output goes to $logs/$1.log"
+  { time (set -e && "lane_$1") >"$logs/$1.log" 2>&1; } 2>"$logs/$1.time"
+  status=$?
+  [ "$status" != 0 ] || result=passed
+  echo "$result $(tail -n 1 "$logs/$1.time")" >"$logs/$1.result"
+  echo "== $1 $result" | flock "$logs" cat "$logs/$1.log" -
+}
+
+# Prints the table. Succeeds only if every selected lane has passed.
+finish() {
+  wait
+  local name result wall user system failed=0
+  printf '\n%-12s %-8s %8s %8s\n' lane result 'wall s' 'CPU s'
+  for name in "${all[@]}"; do
+    wants "$name" || continue
+    result='NOT RUN' wall=0 user=0 system=0
+    [ ! -e "$logs/$name.result" ] || read -r result wall user system <"$logs/$name.result"
+    [ "$result" = passed ] || failed=$((failed + 1))
+    printf '%-12s %-8s %8d %8d\n' "$name" "$result" "$wall" $((user + system))
+  done
+  printf '%-12s %-8s %8d\n' total "$failed failed" "$SECONDS"
+  [ "$failed" = 0 ]
+}
+
+# Gives the rest of this lane only the CPU time that other lanes leave.
+when_idle() { chrt --idle --pid 0 "$BASHPID"; }
+
+# Runs a command with a loopback interface of its own, so that lanes cannot take each other's ports.
+isolated() { timeout --foreground --verbose 30m unshare --net sh -ec 'ip link set lo up; exec "$@"' - "$@"; }
+
+# Installs those of these Debian packages that are missing.
+install_debian() {
+  local package missing=()
+  for package; do
+    [ "$(dpkg-query --show --showformat '${db:Status-Status}' "$package" 2>&1)" = installed ] || missing+=("$package")
+  done
+  [ "${#missing[@]}" != 0 ] || return 0
+  apt-get update -qq || echo "apt-get update failed; trying with the old package lists" >&2
+  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+}
