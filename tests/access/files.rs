@@ -98,7 +98,8 @@ fn a_credentials_file_keeps_its_link_its_mode_and_its_owner() {
     assert_eq!(mode(&target), 0o600, "a new one is private");
     fs::set_permissions(&target, fs::Permissions::from_mode(0o640)).unwrap();
     // Only root can give a file away; everybody else keeps its own.
-    _ = chown(&target, Some(12_345), Some(54_321));
+    let given = chown(&target, Some(12_345), Some(54_321));
+    assert!(given.is_ok() || std::env::var_os("CI").is_none(), "no check may be skipped in CI: {given:?}");
     let owner = || fs::metadata(&target).map(|data| (data.uid(), data.gid())).unwrap();
     let before = owner();
     add("bob").good();

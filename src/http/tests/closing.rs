@@ -56,6 +56,7 @@ fn a_server_on_every_interface_closes_too() {
     for every in ["0.0.0.0:0", "[::]:0"] {
         // On a machine without IPv6 the second address cannot be tested.
         let Ok(listener) = TcpListener::bind(every.parse::<SocketAddr>().unwrap()) else {
+            assert!(std::env::var_os("CI").is_none(), "cannot bind {every}, and no test may be skipped in CI");
             continue;
         };
         let (entered, (_, go_on)) = (channel().0, channel());
