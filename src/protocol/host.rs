@@ -695,5 +695,8 @@ impl Host {
     }
 }
 
+#[cfg(feature = "testing")]
+#[path = "host/tests/model.rs"]
+pub(crate) mod model;
 #[cfg(test)]
 pub(crate) mod tests;

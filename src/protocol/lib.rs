@@ -60,8 +60,9 @@ pub mod registry;
 pub mod restart_count;
 pub mod service;
 pub mod strong;
-#[cfg(test)]
-mod testing;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
 pub mod text;
 pub mod tpc;
 mod trace;
@@ -365,7 +366,7 @@ impl Out {
     }
 
     /// An effect as it stands.
-    #[cfg(all(test, feature = "testing"))]
+    #[cfg(feature = "testing")]
     pub(crate) fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }

@@ -854,7 +854,7 @@ impl Bully {
 
     /// Whether this node recently yielded to that node, and no coordinator resulted.
     fn is_in_vain(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(|peer| peer.vain_until > self.now)
+        self.peers.get(&node).is_some_and(|peer| peer.vain_until > self.now) && !mutant!(YieldsToFailedCandidate)
     }
 
     fn yield_to(&mut self, to: NodeId, candidate: Option<(Rank, u64)>) {
@@ -1055,5 +1055,8 @@ impl Bully {
     }
 }
 
+#[cfg(feature = "testing")]
+#[path = "tests/model.rs"]
+pub(crate) mod model;
 #[cfg(test)]
 pub(crate) mod tests;

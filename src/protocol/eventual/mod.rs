@@ -413,7 +413,7 @@ impl Recoverable for Eventual {
     /// A restart from the disk must not make this node use a lost stamp. It advances its clock at once, but saves that only
     /// when it knows its own operations again: see `repeat_own`.
     fn recovered(&mut self, _: u64, _: &mut Out) -> bool {
-        !self.is_newcomer() && !self.is_unsure()
+        !self.is_newcomer() && (!self.is_unsure() || mutant!(BoardRecoversEarly))
     }
 }
 

@@ -3,4 +3,4 @@
 pub(crate) mod adapter;
 mod properties;
 pub(crate) mod scripts;
-mod state_loss;
+pub(crate) mod state_loss;

@@ -4,8 +4,6 @@
 mod adapter;
 pub(crate) mod instances;
 pub(crate) mod lifecycle;
-#[cfg(feature = "testing")]
-mod model;
 mod progress;
 pub(crate) mod state_loss;
 

@@ -384,4 +384,9 @@ mutants! {
     IndexEntryUnsaved: "never persists an index entry", Overlays;
     IndexEntersUnsaved: "registers a value that it has not persisted", Overlays;
     IndexStrikesNothing: "acknowledges a removal but keeps the entry", Overlays;
+    // New mutants go last, so that the others keep their discriminants.
+    YieldsToFailedCandidate: "keeps yielding to a candidate that never wins", Scripts;
+    NonVoterStands: "becomes a candidate although its log may not vote", Scripts;
+    BoardRecoversEarly: "board: completes a recovery before it has persisted its advanced clock", Scripts;
+    TpcReportsUnsavedId: "reports a transaction ID that a full disk has not reserved", Scripts;
 }

@@ -2,14 +2,16 @@
 
 mod overlays;
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 
 use comfy_table::{Table, presets};
+use parking_lot::Mutex;
 use rayon::prelude::*;
 
 use super::{Finder, Mutant, failure};
-use crate::bully::tests::{non_members, properties as elections, scripts as bully};
-use crate::eventual::tests::scripts as weak;
+use crate::bully::tests::{candidates, non_members, properties as elections, scripts as bully};
+use crate::eventual::tests::{scripts as weak, state_loss as board};
 use crate::host::tests::{self as host, instances, lifecycle, state_loss};
 use crate::log::tests as log;
 use crate::log::tests::{changes, recovering, replicas, state_transfer};
@@ -24,6 +26,7 @@ use crate::strong::disk_full::tests as room;
 use crate::strong::forwarded::tests as forwarded;
 use crate::strong::leadership_transfer::tests as transfer;
 use crate::strong::staleness::tests as age;
+use crate::tpc::tests as tpc;
 
 /// Tables that find what no script is about.
 const TABLES: &[(&str, fn())] = &[
@@ -54,6 +57,10 @@ const TABLES: &[(&str, fn())] = &[
     ("a_stranger_is_not_followed", host::a_stranger_is_not_followed_and_a_guest_has_no_generation),
     ("restarts", host::restarts),
     ("a_node_in_service_stays", host::a_node_in_service_stays_in_its_generation),
+    ("failed_candidate", candidates::a_candidate_that_never_wins_does_not_block_the_others),
+    ("non_voter", candidates::a_node_is_eligible_only_if_its_log_votes),
+    ("unsaved_id", tpc::a_full_disk_hides_the_id_of_an_aborted_transaction),
+    ("board_recovery", board::recovery_lasts_until_the_advanced_clock_is_durable),
     ("log_adopts", log::the_log_of_the_highest_epoch_is_adopted),
     ("log_counts", log::what_belongs_to_another_epoch_is_not_counted),
     ("log_reads", log::reads_wait_for_a_round_of_their_own),
@@ -107,7 +114,6 @@ const TABLES: &[(&str, fn())] = &[
     ("asked_again", changes::who_joined_later_is_asked_again_in_answer),
     ("a_refused_transaction", txn::what_is_too_much_is_refused),
     ("events_of_a_transaction", txn::events_of_a_transaction_stay_together),
-    ("shared_locks_and_queues", locks::shares::all_steps),
     ("a_late_history", history::a_history_that_begins_late_knows_no_earlier_state),
     ("a_deleted_key", history::a_restart_keeps_the_past_of_a_deleted_key),
     ("another_chain", log::a_log_that_continues_another_chain_is_not_acknowledged),
@@ -118,45 +124,68 @@ const TABLES: &[(&str, fn())] = &[
     ("two_clusters", lifecycle::nodes_of_different_clusters_ignore_each_other),
     ("back_off", lifecycle::elections_back_off_until_responses_arrive_in_time),
     ("handoff", lifecycle::old_acceptors_retire_only_after_their_state_is_copied),
+    // The slowest come last.
+    ("shared_locks_and_queues", locks::shares::all_steps),
+    ("forced_elections", elections::elections_by_hand_do_not_set_each_other_off),
 ];
 
-/// The same for elections.
-const ELECTIONS: &[(&str, fn())] = &[
-    ("all_up", elections::all_up),
-    ("one_is_down_from_the_start", elections::one_is_down_from_the_start),
-    ("the_coordinator_dies", elections::the_coordinator_dies_and_another_takes_over),
-    ("an_election_is_short_and_cheap", elections::an_election_is_short_and_cheap),
-    ("elections_by_hand_do_not_set_each_other_off", elections::elections_by_hand_do_not_set_each_other_off),
-    ("quorum_loss_and_back", elections::quorum_loss_and_back),
-];
-
-fn script_fails(mutant: Option<Mutant>, holds: fn(&str) -> bool, name: &str) -> bool {
-    failure(mutant, || if holds(name) { Ok(()) } else { Err(name.to_owned()) }).is_some()
+/// A test with its name.
+#[derive(Clone, Copy)]
+enum Check {
+    Script(&'static str, fn(&str) -> bool),
+    Table(&'static str, fn()),
 }
 
-fn table_fails(mutant: Option<Mutant>, table: fn()) -> bool {
-    let check = || {
-        table();
-        Ok(())
+impl Check {
+    fn scripts(names: &[&'static str], holds: fn(&str) -> bool) -> Vec<Self> {
+        names.iter().map(|name| Self::Script(name, holds)).collect()
+    }
+
+    fn tables(tables: &[(&'static str, fn())]) -> Vec<Self> {
+        tables.iter().map(|&(name, table)| Self::Table(name, table)).collect()
+    }
+
+    const fn name(self) -> &'static str {
+        let (Self::Script(name, _) | Self::Table(name, _)) = self;
+        name
+    }
+
+    fn fails(self, mutant: Option<Mutant>) -> bool {
+        let check = || {
+            match self {
+                Self::Script(name, holds) => assert!(holds(name), "{name}"),
+                Self::Table(_, table) => table(),
+            }
+            Ok(())
+        };
+        failure(mutant, check).is_some()
+    }
+}
+
+/// The tests that may kill a mutant, those of its own protocol first.
+fn checks(mutant: Mutant) -> Vec<Check> {
+    let paxos = Check::scripts(scripts::NAMES, scripts::holds);
+    let bully = Check::scripts(bully::NAMES, bully::holds);
+    let weak = Check::scripts(weak::NAMES, weak::holds);
+    let tables = Check::tables(TABLES);
+    match mutant.finder() {
+        Finder::Elections => [bully, tables].concat(),
+        Finder::Weak => [weak, tables].concat(),
+        _ if mutant.is_single_decree() => [paxos, tables].concat(),
+        _ => [tables, paxos, weak, bully].concat(),
+    }
+}
+
+/// Asserts that each mutant of these finders fails a check that passes without it, and prints their names.
+fn assert_killed(finders: &[Finder], checks: fn(Mutant) -> Vec<Check>) {
+    let controls = Mutex::new(BTreeSet::new());
+    let killer = |mutant| {
+        let check = checks(mutant).into_iter().find(|check| check.fails(Some(mutant)))?;
+        if controls.lock().insert(check.name()) {
+            assert!(!check.fails(None), "{} fails without a mutant", check.name());
+        }
+        Some(check.name())
     };
-    failure(mutant, check).is_some()
-}
-
-/// The first script or table that fails with a defect, or without one.
-fn first_to_fail(mutant: Option<Mutant>) -> Option<&'static str> {
-    let elections = if mutant.is_none_or(|mutant| mutant.finder() == Finder::Elections) { ELECTIONS } else { &[] };
-    let paxos = scripts::NAMES.iter().copied().filter(|name| script_fails(mutant, scripts::holds, name));
-    let bully = bully::NAMES.iter().copied().filter(|name| script_fails(mutant, bully::holds, name));
-    let weak = weak::NAMES.iter().copied().filter(|name| script_fails(mutant, weak::holds, name));
-    let failing = |tables: &'static [(&'static str, fn())]| {
-        tables.iter().filter(move |(_, table)| table_fails(mutant, *table)).map(|(name, _)| *name)
-    };
-    // What takes longest comes last: most defects show before.
-    paxos.chain(weak).chain(failing(TABLES)).chain(bully).chain(failing(elections)).next()
-}
-
-/// Asserts that `killer` names a failing test for each mutant of these finders, and prints the names.
-fn assert_killed(finders: &[Finder], killer: fn(Mutant) -> Option<&'static str>) {
     let mutants = Mutant::ALL.par_iter().filter(|mutant| finders.contains(&mutant.finder()));
     let found: Vec<(Mutant, Option<&str>)> = mutants.map(|&mutant| (mutant, killer(mutant))).collect();
     let mut table = Table::new();
@@ -173,6 +202,5 @@ fn assert_killed(finders: &[Finder], killer: fn(Mutant) -> Option<&'static str>)
 #[test]
 #[ignore = "slow"]
 fn mutants_of_the_scripts_are_killed() {
-    assert_killed(&[Finder::Scripts, Finder::Weak, Finder::Elections], |mutant| first_to_fail(Some(mutant)));
-    assert_eq!(first_to_fail(None), None, "without a mutant");
+    assert_killed(&[Finder::Scripts, Finder::Weak, Finder::Elections], checks);
 }

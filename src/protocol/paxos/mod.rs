@@ -411,5 +411,11 @@ impl Paxos {
     }
 }
 
+#[cfg(feature = "testing")]
+#[path = "tests/fast_model.rs"]
+pub(crate) mod fast_model;
+#[cfg(feature = "testing")]
+#[path = "tests/model.rs"]
+pub(crate) mod model;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -555,7 +555,7 @@ impl Proposer {
 }
 
 /// Hashes what affects the protocol's behaviour, for the model checker; omits what affects only timing and reports.
-#[cfg(test)]
+#[cfg(feature = "testing")]
 impl std::hash::Hash for Proposer {
     fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {
         let Self {

@@ -11,12 +11,8 @@ pub(crate) mod archive;
 mod batch;
 pub(crate) mod catch_up;
 pub(crate) mod fast_ballot;
-#[cfg(feature = "testing")]
-mod fast_model;
 mod format;
 pub(crate) mod learning;
-#[cfg(feature = "testing")]
-mod model;
 mod order;
 mod outcomes;
 mod production;

@@ -735,5 +735,17 @@ pub fn needed(members: &Members) -> usize {
     members.blocking() - usize::from(mutant!(AsksOneTooFew))
 }
 
+/// Omits timing and randomness, for the model checker.
+#[cfg(feature = "testing")]
+impl std::hash::Hash for Recovery {
+    fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {
+        (&self.durable, &self.blank).hash(hasher);
+        for (part, PendingInquiry { done, under_way, .. }) in &self.asking {
+            (part, done).hash(hasher);
+            under_way.iter().for_each(|(node, (after, _))| (node, after).hash(hasher));
+        }
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests;

@@ -1,19 +1,6 @@
 //! Lives, and the number of answers that a recovery needs.
 
-use std::hash::{Hash, Hasher};
-
 use super::*;
-
-/// Omits timing and randomness, for [`crate::testing::explore`].
-impl Hash for Recovery {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (&self.durable, &self.blank).hash(hasher);
-        for (part, PendingInquiry { done, under_way, .. }) in &self.asking {
-            (part, done).hash(hasher);
-            under_way.iter().for_each(|(node, (after, _))| (node, after).hash(hasher));
-        }
-    }
-}
 
 #[test]
 fn identities_are_read_as_they_are_shown() {

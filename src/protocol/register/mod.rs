@@ -655,6 +655,16 @@ fn weight(name: &str, held: &Timestamped) -> usize {
     name.len() + held.value.as_str().len()
 }
 
+/// Omits timing and randomness, for the model checker.
+#[cfg(feature = "testing")]
+impl std::hash::Hash for Register {
+    fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {
+        let Self { durable, calls, next_call, recovering, renewed, with_gap, .. } = self;
+        (durable, next_call, recovering, renewed, with_gap).hash(hasher);
+        calls.iter().for_each(|(number, call)| (number, &call.operation, &call.phase).hash(hasher));
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests;
 

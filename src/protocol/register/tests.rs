@@ -1,11 +1,8 @@
 //! Random schedules of a simulated cluster, checked by the order of timestamps. The scripts of the register run
 //! together with those of the board.
 
-use std::hash::{Hash, Hasher};
-
 use proptest::prelude::*;
 
-use super::Register;
 use crate::eventual::tests::adapter::BoardCluster;
 use crate::eventual::{self};
 use crate::register::Timestamp;
@@ -14,15 +11,6 @@ use crate::types::Value;
 /// The timestamp in a line such as `8000: read 5 of 3.8001` or `8000: written, 3.8001`.
 fn timestamp(line: &str) -> Option<Timestamp> {
     line.rsplit(' ').next()?.parse().ok()
-}
-
-/// Omits timing and randomness, for [`crate::testing::explore`].
-impl Hash for Register {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self { durable, calls, next_call, recovering, renewed, with_gap, .. } = self;
-        (durable, next_call, recovering, renewed, with_gap).hash(hasher);
-        calls.iter().for_each(|(number, call)| (number, &call.operation, &call.phase).hash(hasher));
-    }
 }
 
 proptest! {

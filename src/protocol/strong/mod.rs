@@ -371,7 +371,7 @@ impl Strong {
             self.follow_members(out);
             let (epoch, length) = self.log.memory().rank();
             self.bully.set_rank(epoch, length);
-            self.bully.set_may_lead(self.log.votes() && !self.declines_to_lead());
+            self.bully.set_may_lead((self.log.votes() || mutant!(NonVoterStands)) && !self.declines_to_lead());
             let notices = self.log.take_notices();
             let victory = self.bully.take_victory();
             let quiet = notices.is_empty() && !victory;

@@ -13,9 +13,9 @@ use rand::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use synod_testkit::scripts::{Args, Fallible, pos, rest, separated, word};
 
+pub(crate) use super::{members, node};
 use crate::durable::Durable;
 use crate::host::{Host, Sender};
-use crate::quorum::Members;
 use crate::types::{NodeId, RequestId};
 use crate::{Effect, Event, Message, Out, Record};
 
@@ -404,13 +404,4 @@ impl Node for Host {
     fn finish(&mut self, out: &mut Out) {
         self.flush(out);
     }
-}
-
-pub(crate) fn node(id: u32) -> NodeId {
-    NodeId::new(id).unwrap()
-}
-
-/// Nodes 8000, 8001 and so on.
-pub(crate) fn members(count: u32) -> Members {
-    Members::new((8000..8000 + count).map(node)).unwrap()
 }

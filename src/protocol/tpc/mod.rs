@@ -565,7 +565,9 @@ impl Protocol for Tpc {
     /// An aborted transaction stays so. But its id may not be reserved on the disk, and then belongs to a later one too.
     fn withheld(done: Self::Done, _: bool) -> Self::Done {
         match done {
-            Err(Failure::Refused(..) | Failure::Unavailable(..)) => Err(Failure::NoRoom),
+            Err(Failure::Refused(..) | Failure::Unavailable(..)) if !mutant!(TpcReportsUnsavedId) => {
+                Err(Failure::NoRoom)
+            }
             done => done.and(Err(Failure::Unknown)),
         }
     }
@@ -583,4 +585,4 @@ impl Protocol for Tpc {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

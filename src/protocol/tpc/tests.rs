@@ -193,6 +193,16 @@ fn an_old_prepare_is_known_for_one() {
     assert!(durable.ended.values().map(BTreeMap::len).sum::<usize>() <= 1000);
 }
 
+/// The ID may not be reserved on disk, so a later transaction can commit under it.
+#[test]
+pub(crate) fn a_full_disk_hides_the_id_of_an_aborted_transaction() {
+    let id: TransactionId = "3.8000".parse().unwrap();
+    let refusal = Refusal { account: "A".into(), reason: Reason::Busy };
+    for aborted in [Failure::Refused(id, id.coordinator, refusal), Failure::Unavailable(id, vec![id.coordinator])] {
+        assert_eq!(Tpc::withheld(Err(aborted), false), Err(Failure::NoRoom));
+    }
+}
+
 #[test]
 fn messages_travel_as_methods() {
     let id: TransactionId = "3.8000".parse().unwrap();

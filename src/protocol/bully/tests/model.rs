@@ -27,6 +27,7 @@ use crate::mutants::Mutant;
 use crate::recovery::Identity;
 use crate::strong::{self, Strong};
 use crate::testing::explore::{self, ExternalInput, Messages, State as World3, Subject, World};
+use crate::testing::node;
 use crate::{Effect, Event, Message as HostMessage};
 
 /// A moment, in ticks: the time a candidate waits for answers.
@@ -501,38 +502,30 @@ fn exhaust(mut world: World<Elector>, sights: &[Named]) -> usize {
     checker.unique_state_count()
 }
 
-#[test]
-fn everybody_starts_at_once() {
+pub(crate) fn everybody_starts_at_once() {
     assert_eq!(exhaust(beginning(), &[A_COORDINATOR, A_HIGHER_WINS]), 19_164);
 }
 
-#[test]
-fn some_are_slow_at_the_start() {
+pub(crate) fn some_are_slow_at_the_start() {
     assert_eq!(exhaust(slow_beginning(), &[A_HIGHER_WINS, A_LOWER_WINS]), 311_025);
 }
 
-#[test]
-fn the_coordinator_is_suspected() {
+pub(crate) fn the_coordinator_is_suspected() {
     assert_eq!(exhaust(suspected(), &[A_LOWER_WINS, TWO_COORDINATE, SUSPICION_ENDS]), 1_534_849);
 }
 
-#[test]
-fn the_coordinator_dies() {
+pub(crate) fn the_coordinator_dies() {
     assert_eq!(exhaust(dead(), &[AFTER_A_CRASH, SUSPICION_ENDS]), 1_447_910);
 }
 
-/// `cargo test -p synod-protocol --features testing bully::tests::model -- --ignored`
-#[test]
-#[ignore = "takes long"]
-fn the_coordinator_is_cut_off() {
+/// Too large for CI.
+pub(crate) fn the_coordinator_is_cut_off() {
     // Neither of these two explorations has been run to its end yet, so their numbers of states are not fixed.
     assert!(exhaust(cut_off(), &[ONE_RESIGNS, A_LOWER_WINS]) > 1);
 }
 
-/// `cargo test -p synod-protocol --features testing bully::tests::model -- --ignored`
-#[test]
-#[ignore = "takes long"]
-fn both_followers_see_the_coordinator_die() {
+/// Too large for CI.
+pub(crate) fn both_followers_see_the_coordinator_die() {
     assert!(exhaust(seen_to_die(), &[A_LOWER_WINS, AFTER_A_CRASH, TWO_COORDINATE]) > 1);
 }
 
@@ -546,8 +539,7 @@ const FOUND: &[Found] = &[
     (suspected, Mutant::EpochUsedAgain, "no invariant of a node is broken"),
 ];
 
-#[test]
-fn the_model_finds_mutants() {
+pub(crate) fn the_model_finds_mutants() {
     crate::mutants::quiet();
     for &(world, mutant, property) in FOUND {
         let mut world = world();

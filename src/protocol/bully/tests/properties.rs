@@ -84,7 +84,7 @@ fn shape(count: u32, links: &[(u32, u32)], core: &[u32]) {
 }
 
 #[test]
-pub(crate) fn all_up() {
+fn all_up() {
     for seed in 0..SEEDS {
         for count in [1, 2, 3, 4, 5, 7] {
             let mut cluster = running(count, seed);
@@ -100,7 +100,7 @@ pub(crate) fn all_up() {
 
 #[test]
 #[ignore = "slow"]
-pub(crate) fn the_coordinator_dies_and_another_takes_over() {
+fn the_coordinator_dies_and_another_takes_over() {
     for seed in 0..SEEDS {
         for silently in [false, true] {
             for count in [3, 5, 7] {
@@ -120,7 +120,7 @@ pub(crate) fn the_coordinator_dies_and_another_takes_over() {
 }
 
 #[test]
-pub(crate) fn one_is_down_from_the_start() {
+fn one_is_down_from_the_start() {
     for seed in 0..SEEDS {
         let mut cluster = running(5, seed);
         cluster.kill(node(8004), true);
@@ -131,7 +131,7 @@ pub(crate) fn one_is_down_from_the_start() {
 /// One node is deaf or mute, before or after the first election, and may be the coordinator itself.
 #[test]
 #[ignore = "slow"]
-pub(crate) fn deaf_and_mute_nodes() {
+fn deaf_and_mute_nodes() {
     for seed in 0..SEEDS {
         for deaf in [true, false] {
             for victim in 0..5 {
@@ -154,7 +154,7 @@ pub(crate) fn deaf_and_mute_nodes() {
 }
 
 #[test]
-pub(crate) fn the_highest_id_comes_and_goes() {
+fn the_highest_id_comes_and_goes() {
     for seed in 0..SEEDS {
         for silently in [true, false] {
             let mut cluster = running(5, seed);
@@ -176,19 +176,19 @@ pub(crate) fn the_highest_id_comes_and_goes() {
 }
 
 #[test]
-pub(crate) fn ring() {
+fn ring() {
     shape(5, &[(0, 1), (1, 2), (2, 3), (3, 4), (4, 0)], &[0, 1, 2, 3, 4]);
     shape(5, &[(0, 3), (3, 1), (1, 4), (4, 2), (2, 0)], &[0, 1, 2, 3, 4]);
 }
 
 #[test]
-pub(crate) fn bridge() {
+fn bridge() {
     shape(5, &[(0, 1), (3, 4), (2, 0), (2, 1), (2, 3), (2, 4)], &[0, 1, 2, 3, 4]);
     shape(5, &[(1, 2), (3, 4), (0, 1), (0, 2), (0, 3), (0, 4)], &[0, 1, 2, 3, 4]);
 }
 
 #[test]
-pub(crate) fn chain() {
+fn chain() {
     shape(3, &[(0, 1), (1, 2)], &[0, 1, 2]);
     shape(3, &[(1, 2), (2, 0)], &[0, 1, 2]);
     // The ends of the longer chain hear no majority; they follow their neighbour's coordinator if the neighbour hears
@@ -198,7 +198,7 @@ pub(crate) fn chain() {
 
 #[test]
 #[ignore = "slow"]
-pub(crate) fn star() {
+fn star() {
     for centre in 0..5 {
         let links: Vec<(u32, u32)> = (0..5).filter(|&leaf| leaf != centre).map(|leaf| (centre, leaf)).collect();
         shape(5, &links, &[0, 1, 2, 3, 4]);
@@ -206,14 +206,14 @@ pub(crate) fn star() {
 }
 
 #[test]
-pub(crate) fn a_minority_is_cut_off() {
+fn a_minority_is_cut_off() {
     shape(5, &[(0, 1), (1, 2), (0, 2), (3, 4)], &[0, 1, 2]);
     shape(5, &[(4, 1), (1, 2), (4, 2), (3, 0)], &[1, 2, 4]);
 }
 
 /// Without any majority there is no coordinator; when the majority returns, one is elected.
 #[test]
-pub(crate) fn quorum_loss_and_back() {
+fn quorum_loss_and_back() {
     for seed in 0..SEEDS {
         let mut cluster = running(5, seed);
         let all = cluster.ids();
@@ -235,7 +235,7 @@ pub(crate) fn quorum_loss_and_back() {
 /// takes less than 100 ms if messages take no time.
 #[test]
 #[ignore = "slow"]
-pub(crate) fn an_election_is_short_and_cheap() {
+fn an_election_is_short_and_cheap() {
     for seed in 0..SEEDS {
         for count in [3, 5, 7, 9] {
             let mut cluster = running(count, seed);
@@ -285,7 +285,7 @@ pub(crate) fn elections_by_hand_do_not_set_each_other_off() {
 /// The network changes repeatedly. Whenever it is complete, all nodes soon follow one coordinator.
 #[test]
 #[ignore = "slow"]
-pub(crate) fn any_sequence_of_cuts_and_crashes_heals() {
+fn any_sequence_of_cuts_and_crashes_heals() {
     for seed in 0..10 * SEEDS {
         let mut cluster = running(5, seed);
         let all = cluster.ids();

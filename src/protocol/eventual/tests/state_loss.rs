@@ -88,3 +88,26 @@ fn a_node_does_not_wait_for_lost_operations_whose_only_other_copy_is_lost_too() 
     wait(&mut world);
     assert_eq!(boards(&world), vec![vec!["before", "after"]; 2]);
 }
+
+/// The advanced clock is persisted only when the node has its own operations again. A crash before must repeat the recovery.
+#[test]
+pub(crate) fn recovery_lasts_until_the_advanced_clock_is_durable() {
+    let mut world = BoardCluster::of(2, Options::default());
+    let [one, two] = world.ids().try_into().unwrap();
+    world.act(one, |board, out| board.post("before", out)).unwrap();
+    wait(&mut world);
+    let report = world.board(two).have();
+    world.act(one, |board, out| {
+        board.on_state_loss(1, out);
+        board.hear(two, &report);
+        board.on_full_state(two);
+        assert!(!board.is_newcomer());
+        assert!(!board.recovered(1, out));
+    });
+    wait(&mut world);
+    assert!(world.act(one, |board, out| board.recovered(1, out)));
+    world.crash(one);
+    world.start(one);
+    let stamp = world.act(one, |board, out| board.post("after", out)).unwrap();
+    assert!(stamp.clock > RENEWED_LEAP, "{stamp}");
+}

@@ -23,6 +23,8 @@ use crate::recovery::state::Part;
 use crate::register::state::Timestamped;
 use crate::register::{self, Register, Timestamp};
 use crate::testing::explore::{self, ExternalInput, Messages, Node, State, Subject, World};
+use crate::testing::node;
+use crate::types::{Ballot, Value};
 use crate::{Event, registry};
 
 const FOREVER: u64 = u64::MAX / 2;
@@ -348,23 +350,19 @@ fn exhaust(mut world: World<Whole>, sights: &[Named]) {
     checker.assert_properties();
 }
 
-#[test]
-fn an_acceptor_loses_its_disk() {
+pub(crate) fn an_acceptor_loses_its_disk() {
     exhaust(between(an_acceptor()), &[SIGHTS, DECREE_SIGHTS].concat());
 }
 
-#[test]
-fn a_proposer_loses_its_disk() {
+pub(crate) fn a_proposer_loses_its_disk() {
     exhaust(between(a_proposer()), &[SIGHTS, DECREE_SIGHTS].concat());
 }
 
-#[test]
-fn a_copy_loses_its_disk() {
+pub(crate) fn a_copy_loses_its_disk() {
     exhaust(between(a_copy()), &[SIGHTS, REGISTER_SIGHTS].concat());
 }
 
-#[test]
-fn a_writer_loses_its_disk() {
+pub(crate) fn a_writer_loses_its_disk() {
     exhaust(between(a_writer()), &[SIGHTS, REGISTER_SIGHTS].concat());
 }
 
@@ -378,8 +376,7 @@ const MUTANTS: &[Found] = &[
     (Mutant::AcceptancesUntold, an_acceptor, "one value is chosen"),
 ];
 
-#[test]
-fn the_model_finds_mutants() {
+pub(crate) fn the_model_finds_mutants() {
     crate::mutants::quiet();
     let hides = |&&(mutant, world, property): &&Found| {
         let mut world = between(world());

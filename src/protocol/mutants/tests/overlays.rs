@@ -1,7 +1,7 @@
 //! Every mutant that the scripts and tables of an overlay must find is killed.
 
 use super::super::{Finder, Mutant};
-use super::{assert_killed, script_fails, table_fails};
+use super::{Check, assert_killed};
 use crate::overlay::{chord, counter, flood, index};
 
 /// What finds the defects of one overlay.
@@ -25,11 +25,8 @@ impl Suite {
         mutant.finder() == Finder::Overlays && format!("{mutant:?}").starts_with(self.prefix)
     }
 
-    /// The first script or table that fails with this defect.
-    fn first_to_fail(&self, mutant: Mutant) -> Option<&'static str> {
-        let script = self.scripts.iter().copied().find(|name| script_fails(Some(mutant), self.holds, name));
-        script
-            .or_else(|| self.tables.iter().find(|(_, table)| table_fails(Some(mutant), *table)).map(|(name, _)| *name))
+    fn checks(&self) -> Vec<Check> {
+        [Check::scripts(self.scripts, self.holds), Check::tables(self.tables)].concat()
     }
 }
 
@@ -37,7 +34,7 @@ impl Suite {
 #[ignore = "slow"]
 fn every_mutant_of_the_overlays_is_killed() {
     assert_killed(&[Finder::Overlays], |mutant| {
-        SUITES.iter().find(|suite| suite.covers(mutant))?.first_to_fail(mutant)
+        SUITES.iter().filter(|suite| suite.covers(mutant)).flat_map(Suite::checks).collect()
     });
     for suite in SUITES.iter().filter(|suite| !suite.scripts.is_empty()) {
         let covered = Mutant::ALL.iter().filter(|&&mutant| suite.covers(mutant));

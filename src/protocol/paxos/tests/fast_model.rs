@@ -7,13 +7,17 @@ use std::sync::Arc;
 
 use stateright::{Checker, HasDiscoveries, Model};
 
+use super::model::proposal;
 use super::*;
+use crate::Event;
 use crate::Message as HostMessage;
 use crate::ask::Done;
 use crate::mutants::Mutant;
 use crate::paxos::fast_ballot::is_fast;
 use crate::recovery::Identity;
 use crate::testing::explore::{ExternalInput, Messages, Named, State, Subject, World};
+use crate::testing::{members, node};
+use crate::types::Value;
 
 /// A node that empties its outbox after every input.
 #[derive(Debug, Clone)]
@@ -102,7 +106,7 @@ const SAFETY: &[Named<Production>] =
 const SIGHTS: &[Named<Production>] = &[
     ("the fast ballot chooses", |_, state| state.told.iter().any(|(_, (ballot, _))| is_fast(*ballot))),
     ("a classic ballot chooses", |_, state| state.told.iter().any(|(_, (ballot, _))| !is_fast(*ballot))),
-    ("the second value is chosen", |_, state| learned(state).contains(&value("B"))),
+    ("the second value is chosen", |_, state| learned(state).contains(&Value::new("B"))),
 ];
 
 /// Node 8000 proposes 'A'. Then another node proposes 'B', or 8000 itself after a crash.
@@ -121,20 +125,17 @@ fn exhaust(world: World<Production>) {
 }
 
 /// Only 8001 may fall back. With classic ballots of both there are many millions of states.
-#[test]
-fn two_proposers() {
+pub(crate) fn two_proposers() {
     let mut world = two_clients(8001);
     world.within = |state| state.nodes[0].subject.0.running_ballot(&Instance::default()).is_none_or(is_fast);
     exhaust(world);
 }
 
-#[test]
-fn a_proposer_offers_again_after_a_crash() {
+pub(crate) fn a_proposer_offers_again_after_a_crash() {
     exhaust(two_clients(8000));
 }
 
-#[test]
-fn the_model_finds_mutants() {
+pub(crate) fn the_model_finds_mutants() {
     crate::mutants::quiet();
     for (mutant, second) in
         [(Mutant::FastMajority, 8001), (Mutant::ArchiveHidesValue, 8001), (Mutant::LateVoteCounts, 8000)]

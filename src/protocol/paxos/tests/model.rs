@@ -18,6 +18,9 @@ use crate::durable::InstanceState;
 use crate::mutants::Mutant;
 use crate::recovery::Identity;
 use crate::testing::explore::{self, ExternalInput, Messages, Node, State, Subject, World};
+use crate::testing::{members, node};
+use crate::types::Value;
+use crate::{Effect, Event};
 
 /// The inputs from outside.
 #[derive(Debug, Clone, PartialEq)]
@@ -297,6 +300,11 @@ const RETURN_SIGHTS: &[Named] = &[
     }),
 ];
 
+/// A client's proposal in the default instance.
+pub(super) fn proposal(text: &str) -> Proposal {
+    Proposal { instance: Instance::default(), value: Value::new(text), impatient: 0, ballot_ticks: None }
+}
+
 /// Three acceptors, one of which may crash, once.
 fn three_acceptors(inputs: &[(u32, Input, u8, bool)]) -> World<Decree> {
     let mut world = World::new(members(3).iter().collect());
@@ -342,18 +350,15 @@ fn exhaust(mut world: World<Decree>, sights: &[Named]) -> usize {
     checker.unique_state_count()
 }
 
-#[test]
-fn two_proposers_and_a_crash() {
+pub(crate) fn two_proposers_and_a_crash() {
     assert_eq!(exhaust(rivals(), &[SIGHTS, CRASH_SIGHTS, RIVAL_SIGHTS].concat()), 2_369_279);
 }
 
-#[test]
-fn a_second_attempt() {
+pub(crate) fn a_second_attempt() {
     assert_eq!(exhaust(insistent(), SIGHTS), 21_663);
 }
 
-#[test]
-fn a_proposer_comes_back() {
+pub(crate) fn a_proposer_comes_back() {
     assert_eq!(exhaust(returning(), &[SIGHTS, CRASH_SIGHTS, RETURN_SIGHTS].concat()), 113_596);
 }
 
@@ -388,8 +393,7 @@ const AMONG_RIVALS: &[(Mutant, &str)] = &[
 /// with five nodes; here the proposer and one other node are already a majority.
 const OF_SEVERAL_BALLOTS: &[(Mutant, &str)] = &[(Mutant::LatePromiseCounts, "a majority promised before Accept left")];
 
-#[test]
-fn the_model_finds_mutants() {
+pub(crate) fn the_model_finds_mutants() {
     crate::mutants::quiet();
     for (world, mutants) in [(rivals as fn() -> World<Decree>, AMONG_RIVALS), (insistent, OF_SEVERAL_BALLOTS)] {
         for &(mutant, property) in mutants {
