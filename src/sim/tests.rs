@@ -5,20 +5,28 @@ use rayon::prelude::*;
 use super::*;
 
 mod elections;
-pub(crate) mod leaderless;
+mod fresh_seeds;
+mod leaderless;
 mod log;
 #[cfg(feature = "testing")]
 mod mutants;
 mod overlays;
 mod planted;
-mod record;
+#[cfg(feature = "testing")]
+pub(crate) mod recorded;
+mod sizes;
 mod traces;
+
+#[cfg(feature = "testing")]
+mod models {
+    synod_protocol::model_tests!();
+}
 
 /// Enough for CI; `synod sim --seeds 100000` runs more.
 const SEEDS: u64 = 2500;
 
 fn held(seed: u64, options: Options) -> Report {
-    run(seed, options).unwrap_or_else(|violation| panic!("{violation}"))
+    run(seed, options).unwrap_or_else(|violation| panic!("{}, {violation}", options.protocol))
 }
 
 #[test]
@@ -45,12 +53,28 @@ fn no_seed_violates_an_invariant_and_every_fault_happens() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run() {
-    for seed in [1, 42, 1_000_003] {
-        let first = held(seed, Options::default());
-        assert_eq!(first, held(seed, Options::default()));
-        assert_ne!(first.trace_hash, held(seed + 1, Options::default()).trace_hash);
-    }
+fn the_same_seed_gives_the_same_run_of_every_protocol() {
+    Protocol::ALL.into_par_iter().for_each(|protocol| {
+        let hashes = [1, 42, 1_000_003, 9_000_000].map(|seed| {
+            let first = held(seed, protocol.options());
+            assert!(first.tally.delivered > 0, "{protocol}, seed {seed}");
+            assert_eq!(first, held(seed, protocol.options()), "{protocol}, seed {seed}");
+            first.trace_hash
+        });
+        assert!(hashes.windows(2).all(|pair| pair[0] != pair[1]), "{protocol} ignores its seed");
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_same_seed_gives_the_same_trace_of_every_protocol() {
+    Protocol::ALL.into_par_iter().for_each(|protocol| {
+        for seed in 0..4 {
+            let first = traced(seed, protocol.options());
+            assert_eq!(first.0, Ok(held(seed, protocol.options())), "tracing changes {protocol}, seed {seed}");
+            assert!(first == traced(seed, protocol.options()), "the traces of {protocol}, seed {seed} differ");
+        }
+    });
 }
 
 #[test]
@@ -104,13 +128,4 @@ fn filters_and_protocols_are_read() {
         assert_eq!(protocol.to_string().parse(), Ok(protocol));
     }
     assert!("raft".parse::<Protocol>().unwrap_err().contains("expected one of paxos, log, bully"));
-}
-
-/// A few seeds of each protocol. The slow tests run thousands, and check that every fault occurs in them.
-#[test]
-fn fresh_seeds_of_every_protocol_hold() {
-    let runs = Protocol::ALL.into_iter().flat_map(|protocol| (9_000_000..9_000_006).map(move |seed| (protocol, seed)));
-    runs.collect::<Vec<_>>().into_par_iter().for_each(|(protocol, seed)| {
-        assert!(held(seed, protocol.options()).tally.delivered > 0, "{protocol}, seed {seed}");
-    });
 }

@@ -50,16 +50,17 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::GapAtEveryWrite,
 ];
 
-/// Runs a case with a bug. Returns its report, with a violation only if the run has none without the bug.
+/// Runs a case with a bug. A violation in the report is due to that bug.
 ///
 /// # Errors
-/// As for [`super::run`].
+/// As for [`super::run`], or the case also violates an invariant without the bug.
 pub fn run(bug: Mutant, case: &Case) -> io::Result<Report> {
     mutants::quiet();
-    let mut report = mutants::with(Some(bug), || super::run(case, &Options::default()))?;
-    if report.violation.is_some() && super::run(case, &Options::default())?.violation.is_some() {
-        eprintln!("synod sim --full {case} fails without any mutant");
-        report.violation = None;
+    let report = mutants::with(Some(bug), || super::run(case, &Options::default()))?;
+    if report.violation.is_some()
+        && let Some(Violation { rule, what }) = super::run(case, &Options::default())?.violation
+    {
+        return Err(io::Error::other(format!("--full {case} fails without any mutant: {rule}. {what}")));
     }
     Ok(report)
 }
@@ -67,7 +68,7 @@ pub fn run(bug: Mutant, case: &Case) -> io::Result<Report> {
 /// Runs a campaign with a bug, in this thread, until a run shows it or `goes_on` returns `false`.
 ///
 /// # Errors
-/// As for [`super::run`].
+/// As for [`run`].
 pub fn search(bug: Mutant, seeds: Range<u64>, goes_on: impl Fn() -> bool) -> io::Result<Option<(Case, Violation)>> {
     let mut campaign = Campaign::new(seeds);
     while let Some(round) = campaign.next_round().filter(|_| goes_on()) {

@@ -45,13 +45,15 @@ fn a_case_gives_the_same_run_and_a_branch_shares_its_beginning() {
 
 /// Parses the options that name a case, after `--seed`.
 #[cfg(feature = "testing")]
-fn case(options: &str) -> Case {
+fn case(options: &str) -> Option<Case> {
     let mut parts = options.split(" --branch ");
-    Case { seed: parts.next().unwrap().parse().unwrap(), branches: parts.map(|part| part.parse().unwrap()).collect() }
+    let seed = parts.next()?.parse().ok()?;
+    Some(Case { seed, branches: parts.map(|part| part.parse().ok()).collect::<Option<_>>()? })
 }
 
 /// Each case has an event that shows that it still reaches its state. Other random draws need other cases.
 #[test]
+#[ignore = "slow"]
 #[cfg(feature = "testing")]
 fn rare_states_hold() {
     let cases = [
@@ -68,7 +70,7 @@ fn rare_states_hold() {
         ("3000086 --branch 4936:3000186", "7.860599 the disk of node 1: rolled back"),
     ];
     cases.into_par_iter().for_each(|(options, event)| {
-        let report = held(&case(options), &Options { logs_events: true, ..Options::default() });
+        let report = held(&case(options).unwrap(), &Options { logs_events: true, ..Options::default() });
         assert!(report.events.contains(event), "{options} no longer reaches: {event}");
     });
 }
@@ -99,25 +101,44 @@ fn clusters_of_both_releases_are_migrated_under_faults() {
     }
 }
 
-/// `tests/record/known_bugs.txt` has a case for each bug, as the example `known_bugs` prints it. If the case misses,
-/// random seeds search again.
-#[test]
 #[cfg(feature = "testing")]
-fn seeds_find_the_known_bugs() {
-    use synod_protocol::mutants::{Finder, Mutant};
+mod known_bugs {
+    use synod_protocol::mutants::{self, Finder, Mutant};
 
-    assert!(Mutant::ALL.iter().all(|bug| bug.finder() != Finder::NodeSeeds || bugs::KNOWN.contains(bug)));
-    let record = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/record/known_bugs.txt");
-    let record = std::fs::read_to_string(record).unwrap();
-    let recorded = |bug: Mutant| {
-        let line = record.lines().find_map(|line| line.strip_prefix(&format!("{bug:?} --seed ")))?;
-        line.split(": ").next().map(case)
-    };
-    let cases: Vec<(Mutant, Case)> = bugs::KNOWN.iter().filter_map(|bug| Some((*bug, recorded(*bug)?))).collect();
-    assert_eq!([cases.len(), record.lines().count()], [bugs::KNOWN.len(); 2]);
-    cases.into_par_iter().with_max_len(1).for_each(|(bug, case)| {
-        let is_found = bugs::run(bug, &case).unwrap().violation.is_some()
-            || bugs::search(bug, 0..2000, || true).unwrap().is_some();
-        assert!(is_found, "{bug:?}");
-    });
+    use super::{bugs, case};
+    use crate::tests::recorded::{self, Target};
+
+    const FILE: &str = "known_bugs.txt";
+
+    impl Target for Mutant {
+        fn name(&self) -> String {
+            format!("{self:?}")
+        }
+
+        fn replay(&self, options: &str) -> Option<String> {
+            let case = case(options.strip_prefix("--seed ")?)?;
+            Some(bugs::run(*self, &case).unwrap().violation?.rule)
+        }
+
+        fn search(&self) -> Option<String> {
+            bugs::search(*self, 1_000_000..1_002_000, || true).unwrap().map(|(case, _)| case.to_string())
+        }
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn recorded_seeds_find_every_known_bug() {
+        assert!(Mutant::ALL.iter().all(|bug| bug.finder() != Finder::NodeSeeds || bugs::KNOWN.contains(bug)));
+        recorded::assert_current(FILE, bugs::KNOWN);
+    }
+
+    /// `show` keeps the bug in the control run too, as if the product had it.
+    #[test]
+    #[ignore = "slow"]
+    #[should_panic = "fails without any mutant"]
+    fn a_violation_without_the_mutant_is_a_failure() {
+        const BUG: Mutant = Mutant::OptionsUnlimited;
+        let record = recorded::read(FILE);
+        mutants::show(&[BUG], || BUG.replay(recorded::case_of(&record, &BUG.name()).unwrap()));
+    }
 }

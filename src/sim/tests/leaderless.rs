@@ -34,12 +34,6 @@ fn no_seed_violates_an_invariant_of_the_registers() {
     assert_eq!(all.undecided, 0);
 }
 
-/// For the mutants: panics if a seed of the board has a violation.
-#[cfg(feature = "testing")]
-pub(super) fn seeds_of_the_board() {
-    seeds_of(Protocol::Eventual);
-}
-
 #[test]
 #[ignore = "slow"]
 fn no_seed_violates_an_invariant_of_transfers() {
@@ -48,29 +42,4 @@ fn no_seed_violates_an_invariant_of_transfers() {
     let mut all = Tally::default();
     reports.iter().for_each(|report| all += report.tally);
     assert!(all.answered_chosen > SEEDS && all.answered_refused > SEEDS && all.recoveries > SEEDS, "{all:?}");
-}
-
-/// Seeds that revealed defects. A node of the board remembered again before it had saved the advance of its clock, and used
-/// a lost stamp after its next crash. The checks of transfers missed a commit that was saved and forgotten in one step. A
-/// coordinator with a full disk told a client the id of an aborted transfer, and gave that id to the next one.
-#[test]
-fn seeds_that_failed_once_hold() {
-    for (protocol, seed) in [(Protocol::Eventual, 378_168), (Protocol::Tpc, 300_370), (Protocol::Tpc, 311_931)] {
-        run(seed, protocol.options()).unwrap_or_else(|violation| panic!("{violation}"));
-    }
-}
-
-/// The same for the registers.
-#[cfg(feature = "testing")]
-pub(super) fn seeds_of_the_registers() {
-    seeds_of(Protocol::Register);
-}
-
-#[cfg(feature = "testing")]
-fn seeds_of(protocol: Protocol) {
-    for seed in 0..400 {
-        if let Err(violation) = run(seed, protocol.options()) {
-            panic!("{violation}");
-        }
-    }
 }

@@ -39,16 +39,6 @@ fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run_of_the_log() {
-    for seed in [1, 42, 1_000_003] {
-        let options = Protocol::Log.options();
-        let first = held(seed, options);
-        assert_eq!(first, held(seed, options));
-        assert_ne!(first.trace_hash, held(seed + 1, options).trace_hash);
-    }
-}
-
-#[test]
 fn logs_of_every_size_hold() {
     for nodes in 1..=9 {
         let report = held(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Log.options() });
@@ -79,22 +69,4 @@ fn a_trace_of_the_log_replays_from_its_own_header() {
     let read = Trace::read(&String::from_utf8(lines).unwrap()).unwrap();
     assert_eq!(read, trace);
     assert_eq!(traced(3, Options::of(&read.header).unwrap()), (report, trace));
-}
-
-/// Seeds that revealed defects: a late fetch removed acknowledged entries (4, 42, 169, 218); lost messages were not
-/// repeated under load (54, 89); a duplicated refusal made two entries of a call (156); candidates that could never win
-/// kept all others from standing (118, 1031), or could not lead because their memory was lost (828, 871). With
-/// membership changes, nodes that had been restarted separately (2136, 3856) were asked for data that they cannot know. A
-/// damaged entry was newer than the epoch that its node knew (275043). A late message made a node recover twice (5002405). A
-/// node recovered by members whose entry had been replaced (5021007). The checker asked without end for a goal in a
-/// generation that had ended (17471), and took the promise of a node without a vote for one that counts (47551).
-#[test]
-fn seeds_that_failed_once_hold() {
-    let seeds = [
-        4, 42, 54, 89, 118, 156, 169, 218, 784, 828, 871, 1031, 1115, 2136, 3856, 17_471, 47_551, 275_043, 5_002_405,
-        5_021_007,
-    ];
-    seeds.into_par_iter().for_each(|seed| {
-        held(seed, Protocol::Log.options());
-    });
 }

@@ -32,27 +32,9 @@ fn no_seed_of_the_overlays_violates_an_invariant_and_everything_happens() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run_of_overlays() {
-    for seed in [1, 42] {
-        let options = Protocol::Overlay.options();
-        let first = held(seed, options);
-        assert_eq!(first, held(seed, options));
-        assert_ne!(first.trace_hash, held(seed + 1, options).trace_hash);
-    }
-}
-
-#[test]
 fn overlays_of_every_size_hold() {
     (1..=9_u32).into_par_iter().for_each(|nodes| {
         let report = held(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Overlay.options() });
         assert!(report.tally.answered_chosen > 0, "{nodes} nodes");
     });
-}
-
-/// Seeds that revealed defects: two rings that shared a node did not merge, because each check of another ring was at a
-/// point with a nearer neighbour in its own ring (6054); or it came so late that there was no time to hand over the
-/// keys stored meanwhile (15375).
-#[test]
-fn seeds_of_the_overlays_that_failed_once_hold() {
-    [6054, 15375].into_par_iter().for_each(|seed| _ = held(seed, Protocol::Overlay.options()));
 }

@@ -96,26 +96,28 @@ fn a_panic_is_a_violation() {
 #[test]
 #[ignore = "slow"]
 fn damage_that_goes_unnoticed_is_caught() {
-    let faults = Filter::NONE.with(Fault::Crash, (0, u32::MAX)).with(Fault::Rot, (0, u32::MAX));
-    let broken = (0..400).filter(|&seed| {
-        let mut world = World::new(seed, Options { faults, ..Options::default() });
-        world.blind = true;
-        finish(&mut world).is_err()
-    });
-    let broken = broken.count();
-    assert!(broken > 5, "{broken}");
+    assert_caught_if_undetected(Fault::Rot);
 }
 
 /// The same for stale rows and files: without the digests and the seal, nodes forget promises.
 #[test]
 #[ignore = "slow"]
 fn what_is_stale_and_goes_unnoticed_is_caught() {
-    let faults = Filter::NONE.with(Fault::Crash, (0, u32::MAX)).with(Fault::Stale, (0, u32::MAX));
-    let broken = (0..400).filter(|&seed| {
-        let mut world = World::new(seed, Options { faults, ..Options::default() });
+    assert_caught_if_undetected(Fault::Stale);
+}
+
+/// Asserts that several seeds fail if nodes do not detect this fault, and only then.
+fn assert_caught_if_undetected(fault: Fault) {
+    let faults = Filter::NONE.with(Fault::Crash, (0, u32::MAX)).with(fault, (0, u32::MAX));
+    let options = Options { faults, ..Options::default() };
+    let fails = |&seed: &u64| {
+        let mut world = World::new(seed, options);
         world.blind = true;
         finish(&mut world).is_err()
-    });
-    let broken = broken.count();
-    assert!(broken > 5, "{broken}");
+    };
+    let failing: Vec<u64> = (0..400).filter(fails).take(6).collect();
+    assert_eq!(failing.len(), 6);
+    for seed in failing {
+        held(seed, options);
+    }
 }
