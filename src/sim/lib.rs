@@ -1,6 +1,6 @@
 //! Deterministic simulation, at two levels. [`cluster`] runs whole production nodes. The rest of this crate runs one
 //! protocol at a time on a model of the driver and the store, whose state can be copied: the explorer's undo and search
-//! need that.
+//! need that. For the replicated log, both levels use the checkers of `check::log` and the calls of `workload`.
 //!
 //! A protocol simulation runs the same protocol structs as real nodes, in one thread and with virtual time; its network,
 //! disks, clocks and machines fail in every way that [`Fault`] lists.
@@ -69,6 +69,7 @@
 mod check;
 pub mod cluster;
 mod compat;
+mod dice;
 pub mod disk;
 pub mod faults;
 pub mod manual;
@@ -79,6 +80,7 @@ mod queue;
 pub mod report;
 pub mod shrink;
 pub mod trace;
+mod workload;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

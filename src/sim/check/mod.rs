@@ -7,17 +7,21 @@
 macro_rules! rules {
     ($($name:ident = $words:literal;)*) => {
         $(pub(crate) const $name: &str = $words;)*
-        pub(super) const ALL: &[&str] = &[$($name),*];
+        pub(crate) const ALL: &[&str] = &[$($name),*];
     };
 }
 
+pub(super) mod bootstrap;
 pub(super) mod bully;
 pub(super) mod eventual;
 pub(super) mod log;
 pub(super) mod overlay;
 pub(super) mod paxos;
 pub(super) mod register;
+#[cfg(test)]
+mod tests;
 pub(super) mod tpc;
+pub(super) mod view;
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
@@ -46,11 +50,16 @@ pub(super) struct BrokenInvariant {
     pub(super) what: String,
 }
 
+/// In place of a rule: the run ends without a violation, at a fault that the guarantees exclude.
+pub(super) const UNDETECTABLE: &str = "no fault is undetectable";
+
 /// The result of a hook.
 pub(super) type Verdict = Result<(), BrokenInvariant>;
 
 /// Checks a condition; `what` is called only if it fails.
 pub(super) fn ensure(holds: bool, rule: &str, what: impl FnOnce() -> String) -> Verdict {
+    #[cfg(test)]
+    tests::note_evaluated(rule);
     if holds { Ok(()) } else { Err(BrokenInvariant { rule: rule.to_owned(), what: what() }) }
 }
 
@@ -77,7 +86,8 @@ fn is_linearizable(seen: Vec<history::Event>, rule: &str, tally: &mut Tally) -> 
     if undecided == 0 {
         tally.linearized += history.count() as u64;
     }
-    report.witnesses().next().map_or(Ok(()), |witness| ensure(false, rule, || witness.to_string()))
+    let witness = report.witnesses().next();
+    ensure(witness.is_none(), rule, || shown(witness))
 }
 
 /// A client's call at a node.

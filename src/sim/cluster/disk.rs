@@ -36,6 +36,8 @@ pub(super) struct Disk {
     durable: Option<Image>,
     /// For the oracle, since it last looked.
     pub(super) written: Vec<Record>,
+    /// The records of a write that was complete when the power failed, although the node never learned that.
+    pub(super) interrupted: Vec<Record>,
     pub(super) has_refused_write: bool,
 }
 
@@ -113,6 +115,9 @@ impl Store for FaultyStore {
                     let before = disk.image()?;
                     self.store.write(records, at, sync)?;
                     disk.durable = Some(before.torn(disk.image()?, percent));
+                    if percent == 100 {
+                        disk.interrupted = records.to_vec();
+                    }
                 }
                 return Err(StoreError::Io { path: disk.dir.clone(), source: io::Error::other("power failure") });
             }

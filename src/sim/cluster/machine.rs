@@ -127,7 +127,7 @@ impl Machine {
     }
 }
 
-pub(super) fn address(id: NodeId) -> String {
+pub(crate) fn address(id: NodeId) -> String {
     format!("node-{id}:8000")
 }
 

@@ -39,6 +39,8 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use self::coverage::Coverage;
+pub(crate) use self::machine::address;
+pub(crate) use self::world::node_id;
 use self::world::{Stop, World};
 use crate::check::BrokenInvariant;
 

@@ -338,7 +338,7 @@ impl World {
             self.log(|_| format!("the disk of node {}: {what}", node_id(at)));
             self.coverage.count(action.name());
             self.machines[at].is_new = false;
-            self.oracle.nodes[at].harm(action);
+            self.oracle.harm(at, action);
         }
         Ok(())
     }
@@ -368,7 +368,7 @@ impl World {
     }
 
     pub(super) fn wipe(&mut self, at: usize) -> Step {
-        self.oracle.nodes[at].harm(Action::Wipe);
+        self.oracle.harm(at, Action::Wipe);
         self.machines[at].copies.clear();
         Ok(self.machines[at].erase()?)
     }

@@ -1,8 +1,5 @@
 //! The parameters that each seed draws for itself (Groce et al., "Swarm Testing", 2012). Times are in microseconds.
 
-use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, RngExt, SeedableRng};
-use rand_pcg::Pcg64Mcg;
 use synod_protocol::strong::{self, Snapshots};
 use synod_protocol::{log, paxos};
 
@@ -10,14 +7,12 @@ use super::clients::Task;
 use super::coverage::Sometimes;
 use super::nemesis::Action;
 use super::theme::{THEMES, Theme};
+pub(super) use crate::check::log::replay::MS;
+pub(super) use crate::dice::Dice;
 
-pub(super) const MS: u64 = 1000;
 pub(super) const SECOND: u64 = 1000 * MS;
 /// Half of the longest round trip at which a cluster must work.
 pub(super) const MAX_LATENCY: u64 = 250 * MS;
-
-/// The random generator of a run.
-pub(super) struct Dice(Pcg64Mcg);
 
 /// The cluster, its hardware and its load.
 #[derive(Debug)]
@@ -218,57 +213,5 @@ impl FaultMix {
             lateness: dice.pick(&[300, 1000, 1000]),
             ..self
         }
-    }
-}
-
-impl Dice {
-    pub(super) fn new(seed: u64) -> Self {
-        Self(Pcg64Mcg::seed_from_u64(seed))
-    }
-
-    pub(super) fn any(&mut self) -> u64 {
-        self.0.next_u64()
-    }
-
-    /// Both bounds are inclusive.
-    pub(super) fn between(&mut self, low: u64, high: u64) -> u64 {
-        self.0.random_range(low..=high.max(low))
-    }
-
-    /// Like [`Self::between`], but each order of magnitude is equally likely. `low` must be positive.
-    pub(super) fn scaled(&mut self, low: u64, high: u64) -> u64 {
-        let low = low << self.between(0, (high / low).max(1).ilog2().into());
-        self.between(low, high.min(2 * low - 1))
-    }
-
-    pub(super) fn index(&mut self, length: usize) -> usize {
-        self.between(0, (length as u64).saturating_sub(1)) as usize
-    }
-
-    pub(super) fn one_in(&mut self, many: u64) -> bool {
-        self.between(1, many) == 1
-    }
-
-    pub(super) fn per_thousand(&mut self, rate: u64) -> bool {
-        rate > 0 && self.between(1, 1000) <= rate
-    }
-
-    pub(super) fn pick<T: Copy, const N: usize>(&mut self, choices: &[T; N]) -> T {
-        choices[self.index(N)]
-    }
-
-    pub(super) fn choose<T: Clone>(&mut self, choices: &[T]) -> Option<T> {
-        choices.choose(&mut self.0).cloned()
-    }
-
-    pub(super) fn shuffled<T>(&mut self, mut items: Vec<T>) -> Vec<T> {
-        items.shuffle(&mut self.0);
-        items
-    }
-
-    /// About one in `share` of the choices, each repeated by a random weight.
-    fn mix<T: Copy>(&mut self, choices: &[T], share: u64) -> Vec<T> {
-        let mut weight = || if self.one_in(share) { self.scaled(1, 5) as usize } else { 0 };
-        choices.iter().flat_map(|choice| std::iter::repeat_n(*choice, weight())).collect()
     }
 }

@@ -90,14 +90,15 @@ impl World {
         let mut machines: Vec<Machine> =
             (0..count).map(|at| Machine::new(at, root.path(), &setup, &mut dice)).collect();
         let mut oracle = Oracle::new(count, setup.members, 1);
+        oracle.calls.is_partial = options.data.is_some();
         for (machine, data) in machines.iter_mut().zip(options.data.iter().cycle()) {
             let old = data.join(machine.id.to_string());
             (machine.is_in_use, machine.is_new) = (old.exists(), false);
             if machine.is_in_use {
                 Image::of(&old)?.write_to(&machine.dir)?;
-            } else {
+            } else if oracle.initial.contains(machine.id) {
                 // An initial member once had a directory.
-                oracle.nodes[index(machine.id)].was_wiped = oracle.initial.contains(machine.id);
+                oracle.witnesses.disk_replaced(machine.id, true);
             }
         }
         let mut queue = Queue::new();
@@ -236,7 +237,7 @@ impl Drop for World {
 }
 
 /// The ID of the node on a machine.
-pub(super) fn node_id(at: usize) -> NodeId {
+pub(crate) fn node_id(at: usize) -> NodeId {
     NodeId::new(at as u32 + 1).expect("only 0 is not an ID")
 }
 

@@ -5,11 +5,19 @@ use synod_protocol::host::Host;
 
 use super::{Event, World};
 use crate::LIVENESS_TICKS;
-use crate::check::{Verdict, ensure};
+use crate::check::{UNDETECTABLE, Verdict, ensure};
 use crate::trace::{About, Kind};
 
 impl World {
     pub(crate) fn play(&mut self) -> Verdict {
+        match self.play_phases() {
+            Err(stop) if stop.rule == UNDETECTABLE => self.note(None, Kind::Phase, || About::text(stop.what)),
+            verdict => verdict?,
+        }
+        self.subjects.check(|subject| subject.ended())
+    }
+
+    fn play_phases(&mut self) -> Verdict {
         self.queue.push(1, Event::Tick);
         for at in 0..self.nodes.len() {
             self.start(at)?;
@@ -37,8 +45,7 @@ impl World {
         let since = self.now;
         self.heal(core)?;
         self.tally.slowest_core_ticks = self.now - since;
-        self.heal(sound)?;
-        self.subjects.check(|subject| subject.ended())
+        self.heal(sound)
     }
 
     /// Heals these nodes and the links among them; they must make progress in time.

@@ -7,40 +7,45 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use synod_history::{Answer, Event as Seen};
+use synod_history::{Answer, Event as Seen, Op};
 use synod_protocol::ask::Ask;
 use synod_protocol::service::Services;
 use synod_protocol::service::command::{Action, Command, RequestKey};
 use synod_protocol::service::reply::{LockStatus, Refusal, Reply};
-use synod_protocol::service::sessions::SessionIds;
 use synod_protocol::strong::Failure;
 use synod_protocol::types::{NodeId, RequestId};
 
-use self::sessions::{Bound, Session};
-use super::operation::{ClientOperation, QUEUE, key_name, value_text};
-use super::transactions::Transfer;
+use super::calls::{CallId, Calls};
+use super::replay::MS;
 use super::watchers::Watchers;
-use super::{rule, transactions};
-use crate::check::{BrokenInvariant, Call, NodeIdentity, Verdict, ensure, is_linearizable};
+use super::{members, rule};
+use crate::check::{Call, NodeIdentity, Verdict, ensure, is_linearizable};
+use crate::dice::Dice;
 use crate::report::Tally;
+use crate::workload::{ClientState, Draft, Request, Task, tag};
 
 pub(super) mod manual;
-pub(super) mod sessions;
-mod shares;
+mod methods;
 
 /// The most attempts for one call.
 const MOST_TRIES: u32 = 5;
 /// How many ticks a client waits beyond the deadline that it gave the node.
 const PATIENCE_TICKS: u64 = 40;
-/// The percentage of calls about shared locks and a queue, in runs that have them.
-const ABOUT_SHARES: u64 = 70;
+/// The writes of every run, and those of runs with transactions.
+const WRITES: [Task; 10] = {
+    use Task::{Cas, Delete, Put};
+    [Put, Put, Put, Put, Put, Put, Cas, Cas, Cas, Delete]
+};
+const TRANSACTIONS: [Task; 8] = {
+    use Task::{Compact, Delete, DoublePut, LimitHistory, Txn};
+    [Txn, Txn, Txn, DoublePut, DoublePut, Delete, Compact, LimitHistory]
+};
 
 /// All clients.
 #[derive(Debug, Clone)]
 pub(super) struct Clients {
     clients: Vec<Client>,
-    keys: u64,
-    locks: u64,
+    max_ttl_ms: u64,
     /// In how many of a thousand ticks a client makes a call.
     call_rate: u32,
     /// The percentage of calls with a request id.
@@ -48,8 +53,8 @@ pub(super) struct Clients {
     /// The percentage of calls about locks, and the percentage of reads among the others.
     about_locks: u64,
     about_reads: u64,
-    /// Whether calls are about locks that several may hold instead, and about a queue.
-    shares: bool,
+    /// The percentage of calls about the queue.
+    about_queue: u64,
     /// The percentage of calls about sessions and what does not stay.
     about_sessions: u64,
     /// The true time.
@@ -59,9 +64,10 @@ pub(super) struct Clients {
     ticks: u64,
     next_request: u64,
     next_value: u64,
-    /// The commands that clients sent, without the leader's time: by generation, whether the log may contain each only
-    /// once, and how often it does.
-    asked: BTreeMap<(u64, Vec<u8>), Asked>,
+    /// By generation.
+    calls: BTreeMap<u64, Calls>,
+    /// The session that the last response has renewed, and until when.
+    pub(super) renewal: Option<(u64, u64)>,
     /// The highest slot that a client knows to be applied, by generation.
     acknowledged: BTreeMap<u64, u64>,
     generations: BTreeSet<u64>,
@@ -72,33 +78,19 @@ pub(super) struct Clients {
 }
 
 #[derive(Debug, Clone, Default)]
-struct Asked {
-    keyed: bool,
-    /// The true time of the first attempt.
-    sent_ms: Option<u64>,
-    chosen: u64,
-    /// The client was told that the command was not and will not be applied.
-    refused: bool,
-}
-
-#[derive(Debug, Clone, Default)]
 struct Client {
     name: String,
-    sequence: u64,
-    versions: BTreeMap<u64, u64>,
-    /// The last value of each key that it knows; `None` if there was no such key.
-    values: BTreeMap<u64, Option<String>>,
-    tokens: BTreeMap<u64, u64>,
-    session: Option<Session>,
+    state: ClientState,
+    /// The generation in which it opened its session.
+    generation: u64,
     open: Option<Open>,
 }
 
 /// A running call.
 #[derive(Debug, Clone)]
 struct Open {
-    client_op: ClientOperation,
-    /// The command; `None` for a read.
-    command: Option<Vec<u8>>,
+    call: Request,
+    ask: Ask,
     keyed: bool,
     request: RequestId,
     node: NodeId,
@@ -121,16 +113,14 @@ impl Clients {
     pub(super) fn new(rng: &mut Pcg64Mcg) -> Self {
         let client = |number: u64| Client { name: format!("c{number}"), ..Client::default() };
         let clients = (0..rng.random_range(2..=6)).map(client).collect();
-        let (keys, locks) = (rng.random_range(1..=3), rng.random_range(1..=2));
+        let (transacts, max_ttl_ms) = (rng.random_range(0..3) == 0, [799, 1599][rng.random_range(0..2)]);
         let call_rate = rng.random_range(150..=900);
         Self {
             clients,
-            keys,
-            locks,
+            max_ttl_ms,
             call_rate,
-            // Neither is drawn, so that a seed does the same as before there was this.
-            transacts: call_rate % 3 == 0,
-            shares: call_rate % 7 == 0,
+            transacts,
+            about_queue: if call_rate % 7 == 0 { 50 } else { 0 },
             keyed: [0, 50, 100, 100][rng.random_range(0..4)],
             about_locks: [0, 20, 40][rng.random_range(0..3)],
             about_reads: rng.random_range(10..=60),
@@ -139,7 +129,8 @@ impl Clients {
             ticks: 0,
             next_request: 0,
             next_value: 0,
-            asked: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            renewal: None,
             acknowledged: BTreeMap::new(),
             generations: BTreeSet::new(),
             seen: Vec::new(),
@@ -175,8 +166,16 @@ impl Clients {
         if self.clients[at].open.is_some() {
             return None;
         }
-        let client_op = self.draw(at, &mut chance);
-        Some(self.begin(at, client_op, node, &mut chance))
+        let mut call = self.draw(at, &mut Dice::new(chance.random()));
+        // A write goes without a request ID only if no other call can be mistaken for it.
+        let is_distinct = matches!(call.op, Some(Op::Put { .. } | Op::Cas { .. } | Op::Txn { .. }));
+        if call.takes_request_id && (!is_distinct || chance.random_range(0..100) < self.keyed) {
+            let Client { name, state, .. } = &mut self.clients[at];
+            state.sequence += 1;
+            call.params.as_array_mut()?.last_mut()?["request"] = format!("{name}/{}", state.sequence).into();
+        }
+        let ask = methods::ask(&call, node);
+        Some((node, self.begin(at, call, ask, node, chance.random_range(10..=200))))
     }
 
     /// The call that a healed core must complete in time: a write by a client of its own, repeated with the same
@@ -209,79 +208,54 @@ impl Clients {
         self.goal
     }
 
-    fn draw(&mut self, at: usize, chance: &mut Pcg64Mcg) -> ClientOperation {
-        let client = &self.clients[at];
-        let (key, lock) = (chance.random_range(0..self.keys), chance.random_range(0..self.locks));
-        self.next_value += 1;
-        let value = self.next_value;
-        if chance.random_range(0..100) < self.about_sessions {
-            return Bound::draw(client.session.as_ref(), (key, lock), self.transacts, chance);
-        }
-        if self.shares && chance.random_range(0..100) < ABOUT_SHARES {
-            return shares::draw(&client.tokens, value, chance);
-        }
-        if !self.shares && chance.random_range(0..100) < self.about_locks {
-            let token = client.tokens.get(&lock).copied();
-            return match chance.random_range(0..10) {
-                0..5 => {
-                    let wait_ms = [0, 0, 200, 1500][chance.random_range(0..4)];
-                    ClientOperation::Acquire { lock, ttl_ms: chance.random_range(20..=1500), wait_ms }
-                }
-                5 => ClientOperation::Renew { lock },
-                6..8 => ClientOperation::Release { lock, token: token.filter(|_| chance.random_bool(0.7)) },
-                _ => ClientOperation::Put { key, value, token },
-            };
-        }
-        if chance.random_range(0..100) < self.about_reads {
-            return ClientOperation::Get { key };
-        }
-        if self.transacts && value.is_multiple_of(3) {
-            let (to, was) = ((key + 1) % self.keys, client.values.get(&key).cloned().flatten());
-            return ClientOperation::Transfer(Transfer {
-                from: key,
-                to,
-                was,
-                value,
-                is_refused: value.is_multiple_of(4),
-            });
-        }
-        let version = client.versions.get(&key).copied().unwrap_or(0);
-        match chance.random_range(0..10) {
-            // The past of a deleted key is only kept where there are transactions.
-            5 if self.transacts => ClientOperation::Delete { key },
-            0..6 => ClientOperation::Put { key, value, token: None },
-            6..9 => ClientOperation::Cas { key, version, value },
-            _ if self.transacts && !value.is_multiple_of(4) => {
-                // Sometimes there is room for no change at all.
-                let compact = self.acknowledged.values().next_back().map(|newest| newest.saturating_sub(value % 9));
-                ClientOperation::Keep {
-                    history_bytes: value % 7 * 1000 + 1,
-                    compact: compact.filter(|_| value.is_multiple_of(2)),
-                }
+    fn task(&self, dice: &mut Dice) -> Task {
+        let mut percent = |share: u64| dice.per_thousand(10 * share);
+        match () {
+            () if percent(self.about_sessions) => {
+                dice.pick(&[Task::Session, Task::Session, Task::Session, Task::Ephemeral])
             }
-            // So few that some puts are refused.
-            _ if value.is_multiple_of(4) => ClientOperation::Limit { keys: value % 3 + 1 },
-            _ => ClientOperation::Delete { key },
+            () if percent(self.about_queue) => Task::Queue,
+            () if percent(self.about_locks) => Task::Lock,
+            () if percent(self.about_reads) => Task::Get,
+            () if percent(2) => Task::LimitKeys,
+            () if self.transacts && percent(50) => dice.pick(&TRANSACTIONS),
+            () => dice.pick(&WRITES),
         }
     }
 
-    fn begin(&mut self, at: usize, client_op: ClientOperation, node: NodeId, chance: &mut Pcg64Mcg) -> (NodeId, Call) {
-        // A call goes without a request id only if no other call can be mistaken for it.
-        let distinct = matches!(
-            client_op,
-            ClientOperation::Put { .. } | ClientOperation::Cas { .. } | ClientOperation::Transfer(_)
-        );
-        let keyed = !distinct || chance.random_range(0..100) < self.keyed;
+    fn draw(&mut self, at: usize, dice: &mut Dice) -> Request {
+        self.next_value += 1;
+        let (task, number, max_ttl_ms) = (self.task(dice), self.next_value, self.max_ttl_ms);
+        let newest =
+            self.acknowledged.values().next_back().map_or(0, |newest| newest.saturating_sub(dice.between(0, 8)));
+        let Client { name, state: client, .. } = &mut self.clients[at];
+        // Every take has a request ID, which only the model of the queue would forbid.
+        client.may_hold_item = false;
+        let (owner, tag, revisions) = (name.clone(), format!("v{number}"), (0, newest));
+        let draft = Draft {
+            dice,
+            client,
+            owner,
+            number,
+            namespace: 0,
+            series: 0,
+            max_ttl_ms,
+            value: tag.clone(),
+            tag,
+            revisions,
+        };
+        let mut call = draft.call(task);
+        // Locks and the queue are left out of the history, because the replay checks them more strictly.
+        call.op.take_if(|_| matches!(task, Task::Lock | Task::Queue));
+        call
+    }
+
+    fn begin(&mut self, at: usize, call: Request, ask: Ask, node: NodeId, deadline_ticks: u64) -> Call {
         let request = self.request();
-        let deadline_ticks = chance.random_range(10..=200);
-        let client = &mut self.clients[at];
-        client.sequence += 1;
-        let key = keyed.then_some(RequestKey { client: &client.name, sequence: client.sequence });
-        let command = client_op.command(&client.name, key, node);
         let open = Open {
-            client_op,
-            command,
-            keyed,
+            keyed: matches!(ask, Ask::Command { keyed: true, .. }),
+            call,
+            ask,
             request,
             node,
             generation: None,
@@ -294,15 +268,15 @@ impl Clients {
             begun_ms: self.now_ms,
         };
         let call = open.call(deadline_ticks);
-        match open.command {
-            Some(_) => self.tally.commands += 1,
-            None => self.tally.reads += 1,
+        match open.ask {
+            Ask::Command { .. } => self.tally.commands += 1,
+            _ => self.tally.reads += 1,
         }
-        if let Some(op) = open.client_op.op() {
+        if let Some(op) = open.call.op.clone() {
             self.seen.push(Seen::Invoke { process: at as u64, time_ns: self.ticks, op });
         }
-        client.open = Some(open);
-        (node, call)
+        self.clients[at].open = Some(open);
+        call
     }
 
     fn repeat(&mut self, at: usize, node: NodeId, chance: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
@@ -342,10 +316,12 @@ impl Clients {
 
     pub(super) fn called(&mut self, who: NodeIdentity, call: &Call) {
         self.generations.insert(who.generation);
-        if let Call::Ask { request, ask: Ask::Command { command, keyed }, .. } = call {
-            let asked = self.asked.entry((who.generation, timeless(command))).or_default();
-            asked.keyed = *keyed;
-            asked.sent_ms.get_or_insert(self.now_ms);
+        if let Call::Ask { ask: Ask::Change(change), .. } = call {
+            self.calls(who.generation).changes.insert(members::about(change));
+        }
+        if let Call::Ask { request, ask: Ask::Command { command, .. }, .. } = call {
+            let now = self.now_ms * MS;
+            CallId::of_command(command).into_iter().for_each(|id| self.calls(who.generation).send(id, now));
             if let Some(at) = self.waiting(*request)
                 && let Some(open) = &mut self.clients[at].open
             {
@@ -363,15 +339,17 @@ impl Clients {
     /// A node reports that it may answer a read from its state.
     pub(super) fn readable(&mut self, who: NodeIdentity, request: RequestId, services: &Services) -> Verdict {
         let Some(at) = self.waiting(request) else { return Ok(()) };
-        let Some(open) = &mut self.clients[at].open else { return Ok(()) };
+        let Client { open: Some(open), state, generation, .. } = &mut self.clients[at] else { return Ok(()) };
         let applied = services.applied().counter;
         ensure(applied >= open.floor || self.generations.len() > 1, rule::STALE, || {
             format!("{} reads the state after entry {applied}, but entry {} was acknowledged", who.node, open.floor)
         })?;
-        if matches!(open.client_op, ClientOperation::Bound(_)) {
-            self.renewed(at, who, services);
-        } else if let ClientOperation::Get { key } = open.client_op {
-            open.found = Some(transactions::seen(services.kv_get(&key_name(key)).as_ref()));
+        if let Some((id, ttl_ms)) = open.call.session {
+            let is_open = services.sessions_list(id - 1, 1).entries.iter().any(|row| row.id == id);
+            state.session.take_if(|_| !is_open || *generation != who.generation);
+            self.renewal = state.session.map(|_| (id, open.begun_ms + ttl_ms));
+        } else if let Some(Op::Get { key }) = &open.call.op {
+            open.found = Some(methods::found(services.kv_get(key).as_ref()));
         }
         Ok(())
     }
@@ -404,8 +382,7 @@ impl Clients {
                     let known = self.acknowledged.entry(who.generation).or_default();
                     *known = (*known).max(position.counter);
                 }
-                self.bound(at, who, reply);
-                self.answered(at, reply);
+                self.answered(at, who, reply);
                 Ok(())
             }
             Err(
@@ -416,13 +393,15 @@ impl Clients {
                 | Failure::Unchanged(_),
             ) => {
                 let open = self.clients[at].open.as_ref();
-                if let Some(Open { command: Some(command), generation: Some(generation), exposed: false, .. }) = open {
-                    let asked = self.asked.entry((*generation, timeless(command))).or_default();
-                    asked.refused = true;
-                    let chosen = asked.chosen;
-                    ensure(chosen == 0, rule::ANSWER, || {
-                        format!("{} reports a definite failure for call {}, but it is chosen", who.node, request.0)
-                    })?;
+                if let Some(Open {
+                    ask: Ask::Command { command, .. },
+                    generation: Some(generation),
+                    exposed: false,
+                    ..
+                }) = open
+                {
+                    let (id, generation) = (CallId::of_command(command), *generation);
+                    id.map_or(Ok(()), |id| self.calls(generation).refuse(id, 0))?;
                 }
                 self.tally.answered_refused += 1;
                 self.not_done(at);
@@ -439,7 +418,7 @@ impl Clients {
     /// The request id of a call that a client is waiting for, if it has one.
     pub(super) fn key_of(&self, request: RequestId) -> Option<Option<(&str, u64)>> {
         let client = &self.clients[self.waiting(request)?];
-        client.open.as_ref().map(|open| open.keyed.then_some((client.name.as_str(), client.sequence)))
+        client.open.as_ref().map(|open| open.keyed.then_some((client.name.as_str(), client.state.sequence)))
     }
 
     pub(super) fn crashed(&mut self, node: NodeId) {
@@ -451,74 +430,33 @@ impl Clients {
         }
     }
 
-    /// A command is chosen. Returns when its client first sent it; 0 if it is the leader's own.
-    pub(super) fn chosen(&mut self, generation: u64, command: &[u8]) -> Result<u64, BrokenInvariant> {
-        let asked = self.asked.get_mut(&(generation, timeless(command)));
-        let what = || format!("{:?} in generation {generation}", Command::decode(command));
-        let Some(asked) = asked else {
-            match Command::decode(command) {
-                // The leader's own. Those about learners are checked where administrators ask for them.
-                Ok(Command {
-                    action:
-                        Action::Expire
-                        | Action::Learner { .. }
-                        | Action::Acceptors { .. }
-                        | Action::InstanceLimit { .. }
-                        | Action::SessionsIdle
-                        | Action::SessionsRenewed { .. },
-                    ..
-                }) => Ok(()),
-                Ok(Command { action: Action::SessionExpire { id }, author, .. }) => {
-                    self.tally.sessions_expired += 1;
-                    self.expired(generation, author, id)
-                }
-                _ => ensure(false, rule::PROPOSED, what),
-            }?;
-            return Ok(0);
-        };
-        asked.chosen += 1;
-        ensure(asked.keyed || asked.chosen == 1, rule::PROPOSED, what)?;
-        ensure(!asked.refused, rule::ANSWER, || format!("chosen after a definite failure: {}", what()))?;
-        Ok(asked.sent_ms.unwrap_or(0))
+    pub(super) fn calls(&mut self, generation: u64) -> &mut Calls {
+        self.calls.entry(generation).or_insert_with(Calls::exact)
     }
 
     // The outcomes of calls.
 
-    fn answered(&mut self, at: usize, reply: &Reply) {
-        let client = &mut self.clients[at];
-        let Some(open) = &client.open else { return };
-        let exposed = open.exposed;
-        let answer = match (&open.client_op, reply) {
-            (ClientOperation::Put { key, .. } | ClientOperation::Cas { key, .. }, Reply::Put { version, .. }) => {
-                client.versions.insert(*key, *version);
-                Some(Answer::Written { version: *version })
+    fn answered(&mut self, at: usize, who: NodeIdentity, reply: &Reply) {
+        let Client { open: Some(open), state, generation, .. } = &mut self.clients[at] else { return };
+        let (exposed, params, mut renewed) = (open.exposed, &open.call.params, open.call.session);
+        match (open.call.method, reply) {
+            (_, Reply::Opened { at }) => {
+                self.tally.sessions += 1;
+                renewed = params[0].as_u64().map(|ttl_ms| (at.counter, ttl_ms));
+                (state.session, *generation) = (renewed, who.generation);
             }
-            (ClientOperation::Cas { key, .. }, Reply::Refused(Refusal::Compare { current, .. })) => {
-                let version = current.unwrap_or(0);
-                client.versions.insert(*key, version);
-                Some(Answer::Conflict { version })
+            ("session.close", _) | (_, Reply::Refused(Refusal::NoSession { .. })) => state.session = None,
+            ("queue.take", Reply::Lock { standing: LockStatus::Held { token, .. }, .. }) => state.item = Some(*token),
+            (_, Reply::Lock { standing: LockStatus::Held { token, .. }, .. }) => {
+                state.lock = Some((tag(&params[0]), *token))
             }
-            (ClientOperation::Transfer(_), Reply::Txn { succeeded, results, .. }) => {
-                self.tally.transactions += 1;
-                Some(Answer::Transacted { succeeded: *succeeded, results: transactions::answers(results) })
-            }
-            (ClientOperation::Delete { .. }, Reply::Deleted { version: Some(_), .. }) => Some(Answer::Done),
-            (ClientOperation::Delete { .. }, Reply::Deleted { version: None, .. }) => Some(Answer::Absent),
-            (
-                ClientOperation::Acquire { lock, .. } | ClientOperation::Take { lock, .. },
-                Reply::Lock { standing: LockStatus::Held { token, .. }, .. },
-            ) => {
-                client.tokens.insert(*lock, *token);
-                None
-            }
-            (ClientOperation::Acknowledge { .. }, reply) => {
-                client.tokens.remove(&QUEUE);
-                self.tally.items_done += u64::from(matches!(reply, Reply::Released { .. }));
-                None
-            }
-            _ => None,
-        };
-        match answer {
+            ("queue.ack", Reply::Released { .. }) => self.tally.items_done += 1,
+            (_, Reply::Txn { .. }) => self.tally.transactions += u64::from(open.call.op.is_some()),
+            _ => {}
+        }
+        let renewed = renewed.filter(|_| *generation == who.generation && !matches!(reply, Reply::Refused(_)));
+        self.renewal = renewed.map(|(id, ttl_ms)| (id, open.begun_ms + ttl_ms));
+        match methods::answer(reply) {
             Some(answer) => self.returned(at, answer, reply.position().map(|at| at.counter)),
             // Either a refusal because of a token, or a call that has no history. A refused call did nothing.
             None if exposed && self.clients[at].open.as_ref().is_some_and(|open| !open.keyed) => {
@@ -531,15 +469,12 @@ impl Clients {
     fn returned(&mut self, at: usize, answer: Answer, revision: Option<u64>) {
         let client = &mut self.clients[at];
         let Some(open) = client.open.take() else { return };
-        match (&open.client_op, &answer) {
-            (ClientOperation::Get { key }, Answer::Found { value, .. }) => {
-                _ = client.values.insert(*key, Some(value.clone()))
-            }
-            (ClientOperation::Get { key }, _) => _ = client.values.insert(*key, None),
-            (ClientOperation::Put { key, value, .. }, _) => _ = client.values.insert(*key, Some(value_text(*value))),
-            _ => {}
+        if let (Some(Op::Get { key }), Answer::Found { value, version: Some(version) })
+        | (Some(Op::Put { key, value }), Answer::Written { version }) = (&open.call.op, &answer)
+        {
+            client.state.seen = Some((key.clone(), value.clone(), *version));
         }
-        if open.client_op.op().is_some() {
+        if open.call.op.is_some() {
             self.seen.push(Seen::Return { process: at as u64, time_ns: self.ticks, answer, revision });
         }
     }
@@ -553,7 +488,7 @@ impl Clients {
     }
 
     fn fail(&mut self, at: usize) {
-        if self.clients[at].open.take().is_some_and(|open| open.client_op.op().is_some()) {
+        if self.clients[at].open.take().is_some_and(|open| open.call.op.is_some()) {
             self.seen.push(Seen::Fail { process: at as u64, time_ns: self.ticks, reason: String::new() });
         }
     }
@@ -561,7 +496,7 @@ impl Clients {
     /// The call may have had an effect. With a request id the client may repeat it.
     fn unknown(&mut self, at: usize, likes: bool) {
         let Some(open) = &mut self.clients[at].open else { return };
-        if open.command.is_none() {
+        if !matches!(open.ask, Ask::Command { .. }) {
             return self.fail(at);
         }
         open.exposed = true;
@@ -569,7 +504,7 @@ impl Clients {
             open.again = true;
             return;
         }
-        let has_op = open.client_op.op().is_some();
+        let has_op = open.call.op.is_some();
         self.clients[at].open = None;
         if has_op {
             self.seen.push(Seen::Unknown { process: at as u64, time_ns: self.ticks, reason: String::new() });
@@ -589,21 +524,6 @@ impl Clients {
 
 impl Open {
     fn call(&self, deadline_ticks: u64) -> Call {
-        let request = self.request;
-        let ask = match &self.command {
-            Some(command) => Ask::Command { command: command.clone(), keyed: self.keyed },
-            None => match self.client_op {
-                ClientOperation::Bound(Bound::Renew { id }) => {
-                    Ask::Renew { sessions: SessionIds::One(id), caller: None }
-                }
-                _ => Ask::Read,
-            },
-        };
-        Call::Ask { request, ask, deadline_ticks }
+        Call::Ask { request: self.request, ask: self.ask.clone(), deadline_ticks }
     }
-}
-
-/// A command without the time that its leader fills in.
-fn timeless(command: &[u8]) -> Vec<u8> {
-    command.get(9..).unwrap_or_default().to_vec()
 }

@@ -1,6 +1,6 @@
 //! Checks expiry against the simulation's global clock: nothing expires early, and nothing outlasts its bound.
 //!
-//! Early expiry of a session is detected by its client, which records the time of each renewal.
+//! Early expiry of a session is detected by the replay, to which clients report each renewal.
 
 use std::collections::BTreeMap;
 

@@ -7,9 +7,9 @@ use synod_protocol::service::command::{Action, Command, Fence};
 use synod_protocol::service::locks::{LockInfo, Share};
 use synod_protocol::service::reply::{LockStatus, Reply};
 
-use super::operation::{QUEUE, lock_name};
 use super::rule;
 use crate::check::{Verdict, ensure};
+use crate::workload::QUEUE;
 
 /// The grants and items after the last entry.
 #[derive(Debug, Clone, Default)]
@@ -27,7 +27,7 @@ pub(super) struct Grants {
 
 impl Grants {
     pub(super) fn of(services: &Services) -> Self {
-        let items = services.queue_list(&lock_name(QUEUE), 0, usize::MAX).entries.iter().map(|(id, _)| *id).collect();
+        let items = services.queue_list(QUEUE, 0, usize::MAX).entries.iter().map(|(id, _)| *id).collect();
         Self { held: held(services), items, ..Self::default() }
     }
 
@@ -104,22 +104,24 @@ impl Grants {
     fn items(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         // The answer to a repeated request names an earlier entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
-        let queue = lock_name(QUEUE);
         let is_done = match command.action {
-            Action::QueuePut { name, .. } if is_now && name == queue => self.items.insert(slot),
-            Action::QueueAck { name, token, .. } if is_now && name == queue => {
+            Action::QueuePut { name, .. } if is_now && name == QUEUE => self.items.insert(slot),
+            Action::QueueAck { name, token, .. } if is_now && name == QUEUE => {
                 self.taken.get(&token).is_some_and(|item| self.items.remove(item))
             }
             _ => true,
         };
-        let kept = services.queue_list(&queue, 0, usize::MAX).entries;
+        let kept = services.queue_list(QUEUE, 0, usize::MAX).entries;
         let ids = kept.iter().map(|(id, _)| id);
         ensure(is_done && ids.eq(&self.items), rule::ITEMS, || {
             format!("entry {slot} leaves {kept:?}, expected {:?}", self.items)
         })?;
         self.taken = kept.iter().filter_map(|(id, item)| Some((item.token?, *id))).collect();
-        let holders =
-            self.held.values().filter(|info| info.share == Share::Items && *info.name == queue).map(|info| &info.token);
+        let holders = self
+            .held
+            .values()
+            .filter(|info| info.share == Share::Items && *info.name == *QUEUE)
+            .map(|info| &info.token);
         ensure(holders.eq(self.taken.keys()), rule::ITEMS, || {
             format!("entry {slot} leaves {kept:?} with the grants {:?}", self.held)
         })?;

@@ -11,7 +11,6 @@ use synod_protocol::log::state::{DurableState, Gap, Record, Snapshot};
 use synod_protocol::quorum::Members;
 use synod_protocol::types::{Ballot, NodeId};
 
-use super::replay::Replay;
 use super::rule;
 use crate::check::{Verdict, ensure};
 
@@ -27,6 +26,8 @@ pub(super) struct StoredLog {
     pub(super) promised: Option<Ballot>,
     pub(super) accepted: Option<Ballot>,
     pub(super) proven: bool,
+    /// Whether peers may never count what it now accepts.
+    pub(super) is_tentative: bool,
     /// The memberships by slot: those in entries of the log, and that of a snapshot.
     members: BTreeMap<u64, Members>,
     base: u64,
@@ -53,7 +54,7 @@ impl StoredLog {
         let entries = (base + 1..=entries.length()).filter_map(|slot| Some((slot, members_in(entries.get(slot)?)?)));
         members.extend(entries.map(|(slot, members)| (slot, members.clone())));
         let (promised, accepted, proven) = (*promised, *accepted, *proven);
-        Self { promised, accepted, proven, members, base, base_hash, hashes, gaps, replaced: (None, 0) }
+        Self { promised, accepted, proven, members, base, base_hash, hashes, gaps, ..Self::default() }
     }
 
     /// An empty log; `proven` means that the node is known to have lost nothing.
@@ -195,16 +196,14 @@ pub(super) struct Ledger {
     epochs: BTreeMap<Ballot, Epoch>,
     /// All entries that any node has saved, by their chain hash.
     entries: BTreeMap<u64, Entry>,
-    /// The hash of each chosen slot from 1 on, and the epoch in which it was chosen.
+    /// The last slot that was chosen before the run, and its hash.
+    base: (u64, u64),
+    /// The hash of each chosen slot after that, and the epoch in which it was chosen.
     chosen: Vec<(u64, Ballot)>,
     /// The chosen memberships by slot; before the first one, the founders.
     members: BTreeMap<u64, Members>,
-    /// The memberships chosen since the last query, each after the one before it.
-    news: Vec<(Members, Members)>,
     /// The last slot that each node ever had.
     reached: BTreeMap<NodeId, u64>,
-    /// The replay of the chosen entries.
-    pub(super) replay: Replay,
     pub(super) snapshots: u64,
     pub(super) installs: u64,
 }
@@ -217,9 +216,8 @@ impl Ledger {
             entries: BTreeMap::new(),
             chosen: Vec::new(),
             members: BTreeMap::new(),
-            news: Vec::new(),
             reached: BTreeMap::new(),
-            replay: Replay::default(),
+            base: (0, 0),
             snapshots: 0,
             installs: 0,
         }
@@ -227,7 +225,7 @@ impl Ledger {
 
     /// The last chosen slot.
     pub(super) const fn chosen(&self) -> u64 {
-        self.chosen.len() as u64
+        self.base.0 + self.chosen.len() as u64
     }
 
     /// The members by the last chosen change.
@@ -241,18 +239,24 @@ impl Ledger {
         Some(previous).filter(|previous| *previous != self.members())
     }
 
-    /// The members that the entry in this slot introduced, if it is chosen.
-    pub(super) fn membership_of(&self, slot: u64) -> Option<&Members> {
-        self.members.get(&slot)
-    }
-
     /// The members in force for a log that begins like this one.
     pub(super) fn in_force<'a>(&'a self, stored_log: &'a StoredLog) -> &'a Members {
         stored_log.members().map_or(&self.founders, |(_, members)| members)
     }
 
-    pub(super) fn take_news(&mut self) -> Vec<(Members, Members)> {
-        std::mem::take(&mut self.news)
+    /// The chosen entry in a slot.
+    pub(super) fn entry(&self, slot: u64) -> Option<&Entry> {
+        self.entries.get(&self.hash_at(slot)?)
+    }
+
+    /// Trusts a log that was written before the run: by an earlier release, or by a restore.
+    pub(super) fn inherit(&mut self, log: &DurableState) {
+        let open = (log.committed + 1..=log.length()).filter_map(|slot| log.entries.get(slot));
+        self.entries.extend(open.map(|entry| (entry.hash, entry.clone())));
+        if self.chosen.is_empty() && log.committed > self.base.0 {
+            self.base = (log.committed, log.entries.hash_at(log.committed).unwrap_or(0));
+            self.members.extend(StoredLog::of(log).members.into_iter().filter(|(slot, _)| *slot <= log.committed));
+        }
     }
 
     /// The last slot that a node ever had.
@@ -269,15 +273,15 @@ impl Ledger {
 
     /// The hash of the chosen log up to a slot.
     pub(super) fn hash_at(&self, slot: u64) -> Option<u64> {
-        match usize::try_from(slot).ok()?.checked_sub(1) {
-            None => Some(0),
+        match usize::try_from(slot.checked_sub(self.base.0)?).ok()?.checked_sub(1) {
+            None => Some(self.base.1),
             Some(at) => self.chosen.get(at).map(|(hash, _)| *hash),
         }
     }
 
     /// The last slot chosen in an epoch for which this holds. Epochs only grow from slot to slot.
     pub(super) fn chosen_in(&self, epochs: impl Fn(Ballot) -> bool) -> u64 {
-        self.chosen.partition_point(|(_, epoch)| epochs(*epoch)) as u64
+        self.base.0 + self.chosen.partition_point(|(_, epoch)| epochs(*epoch)) as u64
     }
 
     /// How many epochs have begun.
@@ -433,6 +437,8 @@ impl Ledger {
             })?;
             self.entries.entry(entry.hash).or_insert_with(|| entry.clone());
         }
+        let reached = self.reached.entry(node).or_default();
+        *reached = (*reached).max(stored_log.length());
         Ok(())
     }
 
@@ -479,11 +485,19 @@ impl Ledger {
         self.epochs.get(&epoch).and_then(|run| run.accepted.get(&node)).copied().unwrap_or(0)
     }
 
+    /// The leader may count this acceptance, but it does not make an entry chosen until the leader commits.
+    pub(super) fn may_count(&mut self, node: NodeId, epoch: Ballot, length: u64) {
+        let known = self.epochs.entry(epoch).or_default().forgotten.entry(node).or_default();
+        *known = length.max(*known);
+    }
+
     /// A node has accepted more entries, which may complete a majority.
     pub(super) fn accepted(&mut self, node: NodeId, stored_log: &StoredLog) -> Verdict {
         let Some(epoch) = stored_log.accepted else { return Ok(()) };
-        let reached = self.reached.entry(node).or_default();
-        *reached = (*reached).max(stored_log.length());
+        if stored_log.is_tentative {
+            self.may_count(node, epoch, stored_log.length());
+            return Ok(());
+        }
         let run = self.epochs.entry(epoch).or_default();
         let length = run.accepted.entry(node).or_default();
         *length = (*length).max(stored_log.length());
@@ -519,10 +533,8 @@ impl Ledger {
             self.later_leaders_have(epoch, slot, entry.hash)?;
             self.chosen.push((entry.hash, epoch));
             if let Command::Members(members) = &entry.command {
-                self.news.push((self.members().clone(), members.members().clone()));
                 self.members.insert(slot, members.members().clone());
             }
-            self.replay.apply(slot, &entry)?;
         }
         Ok(())
     }
@@ -563,6 +575,9 @@ impl Ledger {
     }
 
     fn snapshot(&mut self, node: NodeId, snapshot: &Snapshot) -> Verdict {
+        if snapshot.slot < self.base.0 {
+            return Ok(());
+        }
         self.committed(node, snapshot.slot)?;
         ensure(self.hash_at(snapshot.slot) == Some(snapshot.hash), rule::SNAPSHOT, || {
             format!("{node} has a snapshot at index {} that does not match the chosen log", snapshot.slot)
@@ -571,8 +586,7 @@ impl Ledger {
         let held = snapshot.members.as_ref().map(|members| members.members());
         ensure(held == members, rule::SNAPSHOT, || {
             format!("{node} has a snapshot at index {} with membership {held:?}, expected {members:?}", snapshot.slot)
-        })?;
-        self.replay.check_snapshot(node, snapshot)
+        })
     }
 
     /// A node becomes the leader.

@@ -1,9 +1,9 @@
-//! Simulated administrators, and the checks of their responses. They add, remove or replace members one at a time, add
+//! Simulated administrators. They add, remove or replace members one at a time, add
 //! learners and transfer leadership, by calls at any node.
 //!
 //! They use a random stream of their own, so that they do not change the other clients of a seed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
@@ -14,9 +14,8 @@ use synod_protocol::service::reply::Reply;
 use synod_protocol::strong::Failure;
 use synod_protocol::types::{NodeId, RequestId};
 
-use super::ledger::Ledger;
-use super::rule;
-use crate::check::{Call, NodeIdentity, Verdict, ensure};
+use super::calls::ChangeKind;
+use crate::check::Call;
 use crate::report::Tally;
 
 /// Their request numbers begin here; those of the services' clients are lower.
@@ -38,20 +37,14 @@ pub(super) struct Changes {
     open: BTreeMap<RequestId, (Change, Option<Change>, u64)>,
     /// The second half of a replacement.
     then: Option<Change>,
-    /// Every change ever requested: the node, and whether it was to be added.
-    asked: BTreeSet<(NodeId, bool)>,
-    /// The nodes that were ever to become learners.
-    taught: BTreeSet<NodeId>,
-    /// Nodes that have lost their disk, and perhaps part of their log.
-    lost: BTreeSet<NodeId>,
     pub(super) tally: Tally,
 }
 
-/// The node of a change, and whether the change adds it.
-const fn about(change: &Change) -> (NodeId, bool) {
+pub(super) const fn about(change: &Change) -> (NodeId, ChangeKind) {
     match change {
-        Change::Add { node, .. } | Change::Learn { node, .. } => (*node, true),
-        Change::Remove { node } => (*node, false),
+        Change::Add { node, .. } => (*node, ChangeKind::Add),
+        Change::Learn { node, .. } => (*node, ChangeKind::Learn),
+        Change::Remove { node } => (*node, ChangeKind::Remove),
     }
 }
 
@@ -69,9 +62,6 @@ impl Changes {
             next_request: FIRST_REQUEST,
             open: BTreeMap::new(),
             then: None,
-            asked: BTreeSet::new(),
-            taught: BTreeSet::new(),
-            lost: BTreeSet::new(),
             tally: Tally::default(),
         }
     }
@@ -95,10 +85,6 @@ impl Changes {
         let deadline_ticks = self.rng.random_range(50..=600);
         self.next_request += 1;
         let request = RequestId(self.next_request);
-        match &change {
-            Change::Learn { node, .. } => _ = self.taught.insert(*node),
-            Change::Add { .. } | Change::Remove { .. } => _ = self.asked.insert(about(&change)),
-        }
         self.open.insert(request, (change.clone(), then, now + deadline_ticks + 40));
         self.tally.changes_asked += 1;
         Some((asked, Call::Ask { request, ask: Ask::Change(change), deadline_ticks }))
@@ -145,54 +131,17 @@ impl Changes {
         self.open.remove(&request);
     }
 
-    pub(super) fn lost(&mut self, node: NodeId) {
-        self.lost.insert(node);
-    }
-
-    /// A call gets its answer, perhaps one of an administrator.
+    /// A call gets its response. Returns the change that it acknowledges, if any.
     pub(super) fn replied(
         &mut self,
-        who: NodeIdentity,
         request: RequestId,
         result: &Result<Reply, Failure>,
-        ledger: Option<&Ledger>,
-    ) -> Verdict {
-        let Some((change, then, _)) = self.open.remove(&request) else { return Ok(()) };
-        let Ok(reply) = result else { return Ok(()) };
+    ) -> Option<(NodeId, ChangeKind)> {
+        let (change, then, _) = self.open.remove(&request).filter(|_| result.is_ok())?;
         self.then = then;
         let learns = matches!(change, Change::Learn { .. });
         self.tally.changes += u64::from(!learns);
         self.tally.learners += u64::from(learns);
-        let (node, added) = about(&change);
-        let at = reply.position().map_or(0, |at| at.counter);
-        let found = ledger.and_then(|ledger| ledger.membership_of(at)).filter(|_| !learns);
-        let learned = ledger.and_then(|ledger| ledger.replay.learned.get(&at)).filter(|_| learns || !added);
-        let is_so = found.is_some_and(|members| members.contains(node) == added) || learned == Some(&(node, added));
-        ensure(is_so, rule::ANSWER, || {
-            format!("{} responds to {change:?} with {reply:?}, but the log has {found:?}, {learned:?}", who.node)
-        })?;
-        let aware = added && matches!(reply, Reply::Members { .. });
-        let has = ledger.is_some_and(|ledger| ledger.reached(node) >= at) || self.lost.contains(&node);
-        ensure(!aware || has, rule::AWARE, || format!("{} responds to {change:?} with {reply:?}", who.node))
-    }
-
-    /// The leader's entry about a learner is chosen.
-    pub(super) fn learned(&self, node: NodeId, learns: bool) -> Verdict {
-        // One that becomes a member is no learner any more.
-        let asked =
-            if learns { self.taught.contains(&node) } else { self.asked.iter().any(|(asked, _)| *asked == node) };
-        ensure(asked, rule::ONE_STEP, || format!("no administrator requested that {node} be a learner: {learns}"))
-    }
-
-    /// Other members are chosen.
-    pub(super) fn chosen(&self, before: &Members, after: &Members) -> Verdict {
-        let changed: Vec<(NodeId, bool)> = self
-            .ids
-            .iter()
-            .filter(|node| before.contains(**node) != after.contains(**node))
-            .map(|node| (*node, after.contains(*node)))
-            .collect();
-        let asked = changed.is_empty() || matches!(&changed[..], [change] if self.asked.contains(change));
-        ensure(asked, rule::ONE_STEP, || format!("the membership changes from {before:?} to {after:?}"))
+        Some(about(&change))
     }
 }

@@ -9,7 +9,8 @@ use synod_protocol::quorum::Members;
 use synod_protocol::types::{Ballot, NodeId};
 
 use super::ledger::StoredLog;
-use super::{LogChecker, rule};
+use super::replicas::Replicas;
+use super::rule;
 use crate::check::{NodeIdentity, Verdict, ensure};
 
 /// What others may rely on of a node whose disk was harmed.
@@ -21,7 +22,7 @@ pub(super) struct LostState {
     epoch: Option<Ballot>,
 }
 
-impl LogChecker {
+impl Replicas {
     /// The disk of a node is harmed: notes what the node had.
     pub(super) fn note_had(&mut self, node: NodeId) {
         let Some((generation, stored_log)) = self.stored_logs.get(&node).filter(|_| self.is_voter(node)) else {
@@ -32,6 +33,11 @@ impl LogChecker {
         let slot = ledger.hash_at(slot).filter(|hash| stored_log.has(slot, *hash)).map_or(0, |_| slot);
         let epoch = ledger.begun().rfind(|epoch| Some(*epoch) <= stored_log.promised);
         self.had.insert((node, *generation), LostState { slot, epoch });
+    }
+
+    /// Whether as many nodes as a majority of the initial members have lost their part in an epoch.
+    pub(crate) fn has_lost_majority(&self) -> bool {
+        self.had.values().filter(|lost| lost.epoch.is_some()).count() >= self.members.majority()
     }
 
     /// A node that may vote has regained what it had.
@@ -99,14 +105,10 @@ impl LogChecker {
 
 #[cfg(test)]
 mod tests {
-    use rand::SeedableRng;
-    use rand_pcg::Pcg64Mcg;
-    use synod_protocol::durable::Durable;
     use synod_protocol::log::entries::{Command, Entry};
-    use synod_protocol::log::state::Record;
+    use synod_protocol::log::state::{DurableState, Record};
 
     use super::*;
-    use crate::check::Subject;
     use crate::disk::DiskFaultEffects;
 
     const WIPED: DiskFaultEffects = DiskFaultEffects { forgot: true, noticed: false };
@@ -124,8 +126,8 @@ mod tests {
     }
 
     /// Of three nodes the first has begun an epoch, with the promise of the second. These nodes have its first entry.
-    fn begun(holders: &[u32]) -> LogChecker {
-        let mut watch = LogChecker::new(Members::new((1..=3).map(node)).unwrap(), &mut Pcg64Mcg::seed_from_u64(1));
+    fn begun(holders: &[u32]) -> Replicas {
+        let mut watch = Replicas::new(Members::new((1..=3).map(node)).unwrap());
         let mut save = |number, record| watch.logged(node(number), 1, &record).unwrap();
         (1..=3).for_each(|number| save(number, Record::Prove));
         (1..=2).for_each(|number| save(number, Record::Promise { epoch: epoch() }));
@@ -149,7 +151,7 @@ mod tests {
             (&[1, 2], vec![promise(), first_entry()], true, ""),
         ] {
             let mut watch = begun(holders);
-            watch.lost(node(2), &Durable::empty(), WIPED);
+            watch.lost(node(2), 1, &DurableState::default(), WIPED);
             // As if its vote had been counted only after the loss.
             watch.had.retain(|_, _| is_known_to_have_had);
             regained.iter().for_each(|record| watch.logged(node(2), 1, record).unwrap());

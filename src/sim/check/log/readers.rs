@@ -15,7 +15,7 @@ use crate::check::{Call, NodeIdentity, Verdict, ensure};
 /// Their request numbers begin here.
 const FIRST_REQUEST: u64 = 1 << 41;
 /// A tick, in milliseconds.
-const TICK_MS: u64 = 10;
+pub(super) const TICK_MS: u64 = 10;
 /// In how many of a thousand ticks one of them reads.
 const CALL_RATE: u32 = 150;
 

@@ -1,4 +1,4 @@
-//! The names of the invariants of the log and its services.
+//! The names of the invariants of the log and its services. Both simulators check all of them.
 
 rules! {
     PROMISE_FALLS = "the promised epoch never decreases, even across restarts";
@@ -41,4 +41,7 @@ rules! {
     ONE_STEP = "membership changes one node at a time, and only on request";
     AWARE = "a node reported to know of its membership has the membership entry";
     LINEARIZABLE = "the client history is linearizable";
+    CURRENT_VOTES = "a node counts only votes that their sender's current incarnation has cast";
+    TAKEN_BACK = "a call is refused or repeated only if no entry of it can be chosen";
+    FIFO = "waiters are served in order";
 }

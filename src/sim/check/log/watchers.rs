@@ -10,11 +10,12 @@ use synod_protocol::service::kv::history::KvSeen;
 use synod_protocol::service::kv::query::Range;
 use synod_protocol::service::kv::{KvChange, KvEntry, KvEvent};
 use synod_protocol::service::reply::Refusal;
+use synod_protocol::values::shown;
 
 use crate::report::Tally;
 
-/// The keys that each watcher wants. All keys of the clients begin with "k".
-const WATCHED: [&[&str]; 3] = [&["k"], &["k0"], &["k2", "k1"]];
+/// The keys that each watcher wants. All keys of the history begin with "k".
+const WATCHED: [&[&str]; 3] = [&["k"], &["k0-0-a"], &["k0-0-b", "k0-0-a"]];
 /// As many changes as a transaction has, so that some answers end with one.
 const PAGE: usize = 2;
 /// Their numbers in the history follow those of the clients.
@@ -74,7 +75,7 @@ fn list(services: &Services, ago: u64) -> (Op, Answer) {
         Ok(page) => {
             let row = |(key, entry): (Arc<str>, KvEntry)| Row {
                 key: key.to_string(),
-                value: Some(entry.value.as_str().to_owned()),
+                value: Some(shown(&entry.value)),
                 version: entry.version,
             };
             Answer::Keys { keys: page.entries.into_iter().map(row).collect() }
@@ -85,7 +86,7 @@ fn list(services: &Services, ago: u64) -> (Op, Answer) {
 }
 
 fn change(revision: u64, KvEvent { key, change, version }: KvEvent) -> Change {
-    let value = if let KvChange::Put(value) = change { Some(value.as_str().to_owned()) } else { None };
+    let value = if let KvChange::Put(value) = change { Some(shown(&value)) } else { None };
     Change { revision, row: Row { key: key.to_string(), value, version } }
 }
 

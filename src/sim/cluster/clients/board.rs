@@ -7,11 +7,11 @@ use synod_protocol::eventual::Eventual;
 use synod_protocol::eventual::state::Stamp;
 
 use super::responses::number;
-use super::workload::{Request, tag};
 use crate::check::{Verdict, ensure};
 use crate::cluster::coverage::Sometimes;
 use crate::cluster::oracle::rule;
 use crate::cluster::world::{World, index, node_id};
+use crate::workload::{Request, tag};
 
 #[derive(Default)]
 pub(super) struct BoardWrites {

@@ -6,11 +6,11 @@ use synod_protocol::service::command::V6;
 use synod_protocol::service::kv::expiry::Lifetime;
 
 use super::responses::number;
-use super::workload::{LARGE_BYTES, Request, tag};
 use crate::check::{Verdict, ensure};
 use crate::cluster::coverage::Sometimes;
 use crate::cluster::oracle::rule;
 use crate::cluster::world::World;
+use crate::workload::{LARGE_BYTES, Request, tag};
 
 /// A multicall skips its remaining reads after this many bytes of results.
 const MULTICALL_BYTES: usize = 12 << 20;

@@ -2,9 +2,9 @@
 
 mod board;
 mod keys;
+mod requests;
 mod responses;
 mod unreplicated;
-mod workload;
 
 use std::collections::VecDeque;
 use std::mem;
@@ -13,14 +13,14 @@ use synod_history::{self as history, History, Kind, Op, check_alone};
 
 use self::board::BoardWrites;
 use self::unreplicated::Unreplicated;
-use self::workload::Request;
-pub(super) use self::workload::Task;
 use super::coverage::Sometimes;
 use super::machine::Caller;
 use super::oracle::{rule, strong};
 use super::swarm::{MS, SECOND};
 use super::world::{Event, Step, World, node_id};
-use crate::check::{BUDGET, BrokenInvariant, Verdict, ensure};
+use crate::check::{BUDGET, BrokenInvariant, Verdict, ensure, shown};
+pub(super) use crate::workload::Task;
+use crate::workload::{ClientState, Request};
 
 /// How many operators may work at once.
 const OPERATORS: usize = 2;
@@ -48,20 +48,9 @@ struct Client {
     /// The node that it calls until a call fails.
     node: Option<usize>,
     pending: Option<Pending>,
-    /// The sequence number of its last request ID, and those that were acknowledged.
-    sequence: u64,
+    /// The sequence numbers of its acknowledged request IDs.
     acknowledged: Vec<u64>,
-    /// The last key that it has read or written, with value and version.
-    seen: Option<(String, String, u64)>,
-    /// Its session's ID and TTL.
-    session: Option<(u64, u64)>,
-    /// Its lock's name and token.
-    lock: Option<(String, u64)>,
-    /// The token of its queue item.
-    item: Option<u64>,
-    /// Whether it may hold an item. A take with a request ID would then return the same one, which the model forbids.
-    may_hold_item: bool,
-    watched: Option<u64>,
+    state: ClientState,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -218,6 +207,7 @@ impl World {
         };
         let Some(task) = task else { return };
         let request = self.request(client, task);
+        self.oracle.calls.changes.extend(task.change());
         request.id.into_iter().for_each(|id| self.oracle.calls.send(id, self.now));
         if let Some(op) = request.op.clone() {
             self.clients.history.push(history::Event::Invoke { process: client as u64, time_ns: self.now * 1000, op });
@@ -316,11 +306,13 @@ impl World {
     /// Checks what the clients have seen against the sequential models, which share no code with the nodes.
     pub(super) fn check_history(&mut self) -> Verdict {
         self.check_transfers()?;
+        self.oracle.ledger.iter().try_for_each(|ledger| ledger.restore())?;
         let broken = |what| BrokenInvariant { rule: rule::LINEARIZABLE.to_owned(), what };
         let history =
             History::from_events(mem::take(&mut self.clients.history)).map_err(|(_, why)| broken(why.to_string()))?;
         let report = check_alone(&history, BUDGET);
-        report.witnesses().next().map_or(Ok(()), |witness| Err(broken(witness.to_string())))?;
+        let witness = report.witnesses().next();
+        ensure(witness.is_none(), rule::LINEARIZABLE, || shown(witness))?;
         for (object, operations) in history.objects() {
             let is_decided = report.undecided().all(|other| other != object);
             self.reach(if is_decided { Sometimes::Linearized } else { Sometimes::Undecided });

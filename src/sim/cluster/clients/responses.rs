@@ -8,13 +8,13 @@ use synod_protocol::faults::{
 };
 use synod_xmlrpc::{Fault, Limits, from_response};
 
-use super::workload::{Request, Task, tag};
-use super::{Pending, Role};
+use super::{Client, Pending, Role};
 use crate::check::{BrokenInvariant, Verdict, ensure};
 use crate::cluster::coverage::Sometimes;
 use crate::cluster::oracle::{CallId, rule};
 use crate::cluster::swarm::MS;
 use crate::cluster::world::{Step, World, node_id};
+use crate::workload::{Request, Task, tag};
 
 /// The largest gap that a node leaves in a register's timestamps after it has lost state.
 const TIMESTAMP_GAP: u64 = 1 << 24;
@@ -98,9 +98,12 @@ impl World {
             Sometimes::EphemeralTxn,
         );
         self.check_keys(&pending.request, result)?;
-        let state = &mut self.clients.all[client];
+        if let Some(change) = pending.task.change() {
+            self.check_change(change, number(&result["counter"]), result["knows"] == true)?;
+        }
+        let Client { state, acknowledged, .. } = &mut self.clients.all[client];
         if let Some(CallId::Request { sequence, .. }) = id {
-            state.acknowledged.push(*sequence);
+            acknowledged.push(*sequence);
         }
         let text = |value: &Json| value.as_str().unwrap_or_default().to_owned();
         let token = (result["granted"] == true).then(|| number(&result["token"]));
@@ -121,7 +124,7 @@ impl World {
                 let sequence = text(&params[0]).rsplit('/').next().and_then(|digits| digits.parse().ok()).unwrap_or(0);
                 let is_true = match result["applied"] == true {
                     true => self.oracle.calls.is_committed(CallId::Request { client, sequence }),
-                    false => !state.acknowledged.contains(&sequence),
+                    false => !acknowledged.contains(&sequence),
                 };
                 ensure(is_true, rule::ANSWER, || format!("the outcome of {} is given as {result}", params[0]))?;
             }
@@ -181,7 +184,7 @@ impl World {
     ) -> Result<Outcome, BrokenInvariant> {
         let code = fault.code;
         self.reach_if(code == FENCED.code, Sometimes::Fenced);
-        if let Some((id, _)) = self.clients.all[client].session.take_if(|_| code == NO_SESSION.code) {
+        if let Some((id, _)) = self.clients.all[client].state.session.take_if(|_| code == NO_SESSION.code) {
             let state = self.oracle.ledger.as_ref().and_then(|ledger| ledger.state_at(self.oracle.committed()));
             let is_open =
                 state.is_some_and(|state| state.sessions_list(id - 1, 1).entries.iter().any(|it| it.id == id));

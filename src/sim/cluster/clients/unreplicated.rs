@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value as Json, json};
 use synod_protocol::tpc::Tpc;
 
-use super::workload::{Request, tag};
 use crate::check::{Verdict, ensure};
 use crate::cluster::coverage::Sometimes;
 use crate::cluster::oracle::rule;
 use crate::cluster::world::{World, node_id};
+use crate::workload::{Request, tag};
 
 /// Transfer N moves 2^N from an account `OUT` to an account `IN`, so a balance shows which transfers it includes.
 const OUT: &str = "out";

@@ -6,14 +6,14 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::recovery::message::Message as Recovery;
 use synod_protocol::recovery::state::{BootId, Part};
 
-use super::{Health, View, is_sole_acceptor, rule, strong};
+use super::{View, is_sole_acceptor, rule, strong};
+use crate::check::bootstrap::EMPTY_LISTENS_MS;
 use crate::check::ensure;
 use crate::cluster::coverage::Sometimes;
 use crate::cluster::swarm::MS;
 use crate::cluster::world::{Step, Stop, World, index, node_id};
 
-/// How long a node listens for former peers if it is empty, and if it is the only member; less the ticks of a late turn.
-const EMPTY_LISTENS: u64 = 940 * MS;
+/// How long the only member listens for former peers, less the ticks of a late turn.
 const SOLE_MEMBER_LISTENS: u64 = 240 * MS;
 
 impl World {
@@ -53,11 +53,11 @@ impl World {
     /// The power has failed during a turn, whose records may have reached the disk.
     pub(crate) fn assume_interrupted_turn(&self, at: usize) -> Step {
         let Some(view) = self.machines[at].host().map(View::of) else { return Ok(()) };
-        self.assume_contact(at, &self.oracle.nodes[at].view, &view)
+        self.assume_contact(at, &view)
     }
 
     /// A node goes on without the state that it once had, because no peer that knows better has reached it.
-    pub(super) fn assume_contact(&self, at: usize, before: &View, view: &View) -> Step {
+    pub(super) fn assume_contact(&self, at: usize, view: &View) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &self.oracle.nodes[at]) else { return Ok(()) };
         let log = strong(host).log();
         let is_alone = log.members().iter().eq([host.id()]);
@@ -75,18 +75,8 @@ impl World {
         if node.is_rolled_back && !node.was_warned && (is_alone && log.votes() || accepts_alone) {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
-        let has_lost = |view: &View| matches!(view.health, Health::Empty | Health::Recovering);
-        // Corruption of a disk without client data leaves the node empty.
-        let is_unused = before.health == Health::Empty && !node.was_used;
-        let was_empty =
-            |other| other == host.id() && is_unused || self.oracle.nodes[index(other)].was_empty_since(node.started);
-        let knows_of_data = host.recovery().memory().cluster.is_used;
-        let bootstraps = has_lost(before) && !has_lost(view) && !knows_of_data && host.members().iter().all(was_empty);
-        let is_second =
-            self.oracle.has_lost_data || node.was_wiped && (is_alone || *host.members() != self.oracle.initial);
-        let is_witness = |peer: &usize| self.oracle.nodes[*peer].was_used && !was_empty(node_id(*peer));
-        if bootstraps && is_second && !node.reached_by.iter().any(is_witness) {
-            has_listened(EMPTY_LISTENS)?;
+        if self.oracle.witnesses.is_undetectable_bootstrap(host, view, &self.oracle.initial) {
+            has_listened(EMPTY_LISTENS_MS * MS)?;
             return Err(Stop::Undetectable(Sometimes::SecondBootstrap));
         }
         Ok(())

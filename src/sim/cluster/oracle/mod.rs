@@ -1,13 +1,11 @@
 //! Checks the safety invariants after each turn of a driver, when all its saves are on disk. The oracle sees every
-//! node's state, the messages that it receives and the records that it writes.
+//! node's state, the messages that it receives and the records that it writes. It passes them to the checkers of
+//! [`crate::check::log`], and adds the invariants of the store and the other protocols.
 
 mod assumptions;
-mod calls;
-mod ledger;
+mod consensus;
 pub(super) mod rule;
 mod transitions;
-mod view;
-mod votes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -16,20 +14,22 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
-use synod_protocol::recovery::state::{BootId, Part, PeerState};
+use synod_protocol::recovery::state::{BootId, Part};
 use synod_protocol::service::reply::Position;
 use synod_protocol::types::{Ballot, Instance, Value};
 use synod_protocol::{Message, Record, log, paxos};
 
-pub(super) use self::calls::CallId;
-use self::calls::Calls;
-use self::ledger::Ledger;
-pub(super) use self::view::{Health, View, strong};
-use self::votes::Votes;
 use super::coverage::Sometimes;
 use super::liveness::WithGaps;
 use super::nemesis::Action;
 use super::world::{Step, World, index, node_id};
+use crate::check::bootstrap::Witnesses;
+pub(super) use crate::check::log::calls::CallId;
+use crate::check::log::calls::Calls;
+use crate::check::log::replay::Replay;
+use crate::check::log::replicas::Replicas;
+use crate::check::log::votes::Votes;
+pub(super) use crate::check::view::{Health, View, strong};
 use crate::check::{NodeIdentity, Verdict, ensure};
 
 /// What is known of one cluster. A restore begins another.
@@ -38,14 +38,15 @@ pub(super) struct Oracle {
     pub(super) initial: Members,
     pub(super) nodes: Vec<Observed>,
     /// Begins with the first client data. Until then a cluster may bootstrap again.
-    pub(super) ledger: Option<Ledger>,
+    pub(super) ledger: Option<Replay>,
     /// The highest commit index before that.
     committed_early: Position,
     pub(super) calls: Calls,
     pub(super) has_held_data: bool,
-    /// Whether a node with client data has lost all of it.
-    has_lost_data: bool,
-    epochs: BTreeSet<Ballot>,
+    pub(super) witnesses: Witnesses,
+    /// `None` once a majority has lost its state before the first write: the new bootstrap may reuse epochs and indexes.
+    replicas: Option<Replicas>,
+    newest_epoch: Option<Ballot>,
     chosen: BTreeMap<Instance, Value>,
     /// How often a node that has lost state has started, or has lost state again.
     pub(super) renewals: u64,
@@ -58,11 +59,6 @@ pub(super) struct Observed {
     /// Whether its disk has damage that no start has seen yet.
     pub(super) is_harmed: bool,
     pub(super) last_harm: Option<Action>,
-    /// The nodes whose messages have reached its present process.
-    reached_by: BTreeSet<usize>,
-    pub(super) was_wiped: bool,
-    /// Whether its present disk has ever held client data or a membership change.
-    was_used: bool,
     /// Whether its directory was rolled back, and it does not know that yet.
     pub(super) is_rolled_back: bool,
     /// Whether a peer has reported a later state to its present process.
@@ -79,8 +75,6 @@ pub(super) struct Observed {
     /// Whether its log had entries then, and named it as the only member.
     started_alone: bool,
     started_as_sole_acceptor: bool,
-    /// When it last got its first client data.
-    filled: u64,
     votes: Votes,
     /// The highest promise and log that it has ever had on disk.
     highest: (Option<Ballot>, (Option<Ballot>, u64)),
@@ -95,18 +89,29 @@ pub(super) struct Observed {
 
 impl Oracle {
     pub(super) fn new(machines: usize, members: usize, generation: u64) -> Self {
+        let initial = Members::new((0..members).map(node_id)).expect("a cluster has a member");
         Self {
             generation,
-            initial: Members::new((0..members).map(node_id)).expect("a cluster has a member"),
+            replicas: Some(Replicas::new(initial.clone())),
+            initial,
             nodes: (0..machines).map(|_| Observed::default()).collect(),
             ledger: None,
             committed_early: Position::default(),
             calls: Calls::default(),
             has_held_data: false,
-            has_lost_data: false,
-            epochs: BTreeSet::new(),
+            witnesses: Witnesses::default(),
+            newest_epoch: None,
             chosen: BTreeMap::new(),
             renewals: 0,
+        }
+    }
+
+    pub(super) fn harm(&mut self, at: usize, fault: Action) {
+        let node = &mut self.nodes[at];
+        (node.is_harmed, node.last_harm) = (true, Some(fault));
+        node.is_rolled_back = fault == Action::Rollback || node.is_rolled_back && fault != Action::Wipe;
+        if matches!(fault, Action::Wipe | Action::Rollback) {
+            self.witnesses.disk_replaced(node_id(at), fault == Action::Wipe);
         }
     }
 
@@ -116,7 +121,7 @@ impl Oracle {
     }
 
     pub(super) fn committed(&self) -> u64 {
-        self.ledger.as_ref().map_or(0, Ledger::committed)
+        self.ledger.as_ref().map_or(0, Replay::committed)
     }
 
     /// The position up to which no other entry can be chosen.
@@ -169,7 +174,7 @@ impl Oracle {
 
     /// A voter has what it had before, or, after a loss, all that was chosen until then.
     fn check_voter(&mut self, host: &Host, view: &View) -> Verdict {
-        let (id, committed, newest) = (host.id(), self.committed(), self.epochs.last().copied());
+        let (id, committed, newest) = (host.id(), self.committed(), self.newest_epoch);
         let node = &mut self.nodes[index(id)];
         if matches!(view.health, Health::Empty | Health::Recovering) {
             node.last_vote = None;
@@ -208,28 +213,13 @@ impl Oracle {
 }
 
 impl Observed {
-    pub(super) fn harm(&mut self, fault: Action) {
-        (self.is_harmed, self.last_harm) = (true, Some(fault));
-        self.was_wiped |= fault == Action::Wipe;
-        self.was_used &= !matches!(fault, Action::Wipe | Action::Rollback);
-        self.is_rolled_back = fault == Action::Rollback || self.is_rolled_back && fault != Action::Wipe;
-    }
-
     pub(super) fn is_intact(&self) -> bool {
         !self.is_harmed && !self.is_rolled_back && self.view.health == Health::Voting && self.view.is_acceptor_intact
-    }
-
-    const fn was_empty_since(&self, time: u64) -> bool {
-        !self.view.has_data || self.filled > time
     }
 }
 
 fn is_sole_acceptor(host: &Host) -> bool {
     host.acceptors().nodes().iter().eq([host.id()])
-}
-
-fn has_heard(host: &Host, peer: usize) -> bool {
-    host.recovery().memory().heard.get(&node_id(peer)).is_some_and(PeerState::is_first_hand)
 }
 
 impl World {
@@ -242,18 +232,23 @@ impl World {
         }
         // A seal on another disk must reveal the rollback at once, so it excuses nothing.
         node.is_rolled_back &= !self.setup.has_seal_disk;
-        node.reached_by.clear();
+        self.oracle.witnesses.started(host.id(), &view, self.now);
+        let is_harmed = node.is_harmed;
         node.was_warned = false;
         node.started_alone = log.length() > 0 && strong(host).log().members().iter().eq([host.id()]);
         node.started_as_sole_acceptor = is_sole_acceptor(host);
         node.stale_boots.extend(node.is_rolled_back.then_some(host.identity().life));
-        let is_unaware = node.is_rolled_back || node.was_wiped && view.health == Health::Empty;
+        let is_unaware =
+            node.is_rolled_back || self.oracle.witnesses.was_wiped(host.id()) && view.health == Health::Empty;
         (node.is_harmed, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
         (node.view.incarnation, node.owed_log, node.owed_values) = (view.incarnation, None, None);
         self.oracle.renewals += u64::from(view.incarnation > 0);
         if is_unaware {
             self.enter_state(at, Sometimes::Unaware);
         }
+        self.assume_true_responses(at)?;
+        self.assume_contact(at, &view)?;
+        self.check_start(at, is_harmed)?;
         self.observe(at, view, true)
     }
 
@@ -273,8 +268,9 @@ impl World {
             self.record_for_echo(at, sender, message);
             self.assume_witness(at, sender, message)?;
             self.oracle.check_message(at, index(from), message)?;
+            self.check_report(index(from), message)?;
             let node = &mut self.oracle.nodes[at];
-            node.reached_by.insert(index(from));
+            self.oracle.witnesses.received(node_id(at), from);
             node.votes.receive(from, incarnation, message);
             if matches!(message, Message::Log(_) | Message::Recovery(_)) {
                 node.last_heard = Some(index(from));
@@ -299,7 +295,9 @@ impl World {
         node.loads += u64::from(has_reloaded);
         // The messages of a batch that cannot be saved count as lost.
         node.was_warned &= !has_reloaded;
-        node.reached_by.retain(|peer| !has_reloaded || has_heard(host, *peer));
+        if has_reloaded {
+            self.oracle.witnesses.save_failed(host);
+        }
         self.oracle.renewals += u64::from(has_reloaded || view.incarnation != node.view.incarnation);
         if matches!(received, [(_, Message::Log(log::Message::Prepare { .. }))])
             && node.view.is_fetching
@@ -317,6 +315,9 @@ impl World {
             self.reach(Sometimes::RollbackDetected);
         }
         self.reach_if(has_reloaded, Sometimes::SaveFailed);
+        self.assume_true_responses(at)?;
+        self.assume_contact(at, &view)?;
+        self.check_turn(at, &records)?;
         self.observe(at, view, false)?;
         records.iter().try_for_each(|record| self.observe_record(at, record))?;
         let (machine, committed) = (&self.machines[at], self.oracle.settled().counter);
@@ -332,6 +333,9 @@ impl World {
     }
 
     fn observe_record(&mut self, at: usize, record: &Record) -> Verdict {
+        if let (Record::Log(record), Some(ledger)) = (record, &self.oracle.ledger) {
+            record.snapshot().map_or(Ok(()), |snapshot| ledger.check_snapshot(node_id(at), snapshot))?;
+        }
         let (after, entries) = match record {
             Record::Decide { instance, value, .. } | Record::Archive { instance, value, .. } => {
                 let first = self.oracle.chosen.insert(instance.clone(), value.clone());
@@ -368,8 +372,6 @@ impl World {
 
     fn observe(&mut self, at: usize, view: View, is_start: bool) -> Step {
         let before = self.oracle.nodes[at].view;
-        self.assume_true_responses(at)?;
-        self.assume_contact(at, if is_start { &view } else { &before }, &view)?;
         if view == before && !is_start {
             return Ok(());
         }
@@ -377,18 +379,17 @@ impl World {
         let (Some(host), oracle) = (self.machines[at].host(), &mut self.oracle) else { return Ok(()) };
         let node = &mut oracle.nodes[at];
         node.view = view;
-        node.was_used |= view.is_used;
+        oracle.witnesses.observe(host.id(), &view, self.now);
         node.highest = (node.highest.0.max(view.promised), node.highest.1.max(view.rank));
-        node.filled = if before.has_data { node.filled } else { self.now };
         oracle.has_held_data |= view.has_data;
-        oracle.has_lost_data |= before.has_data && !view.has_data;
         strong(host).check_invariants();
         if let Some(epoch) = view.leads {
             if before.leads.or(before.campaigns) == view.leads && view.committed > before.committed.max(view.snapshot) {
                 node.votes.check_commit(host, epoch)?;
             }
-            let is_first = oracle.ledger.is_none() || oracle.epochs.insert(epoch) || before.leads == view.leads;
-            ensure(is_first, rule::ONE_LEADER, || format!("epoch {epoch} starts for the second time"))?;
+            if oracle.ledger.is_some() {
+                oracle.newest_epoch = oracle.newest_epoch.max(view.leads);
+            }
         }
         self.check_log(at, &view)?;
         if let Some(host) = self.machines[at].host() {
@@ -415,17 +416,19 @@ impl World {
             early.counter = early.counter.max(view.committed);
             return Ok(());
         }
-        let ledger = oracle.ledger.get_or_insert_with(|| Ledger::new(log, &oracle.initial));
+        let ledger = oracle.ledger.get_or_insert_with(|| Replay::new(log, &oracle.initial));
         let common = view.committed.min(ledger.committed());
         ensure(ledger.is_in(log, common), rule::ONE_CHOSEN, || {
             format!("node {id} commits another log up to {common}")
         })?;
         for entry in (ledger.committed() + 1..=view.committed).map_while(|slot| log.entries.get(slot)) {
-            ledger.commit(entry, self.now, &mut oracle.calls, &mut self.coverage)?;
+            let (awaited, expired) = (ledger.awaited_grants, ledger.expired_sessions);
+            ledger.apply(entry, self.now, &mut oracle.calls)?;
+            self.coverage.count(Sometimes::Committed.name());
+            (awaited..ledger.awaited_grants).for_each(|_| self.coverage.count(Sometimes::LockAwaited.name()));
+            (expired..ledger.expired_sessions).for_each(|_| self.coverage.count(Sometimes::SessionExpired.name()));
         }
-        let is_equal =
-            ledger.state_at(view.applied).is_none_or(|it| it.state_hash() == strong(host).services().state_hash());
-        ensure(is_equal, rule::STATE, || format!("node {id} has another state at index {}", view.applied))?;
+        ledger.check_state(id, strong(host))?;
         if ledger.members != members {
             self.note_new_members();
         }

@@ -1,18 +1,12 @@
-//! The names of the invariants. The replay of the committed entries adds those of the services.
+//! The names of the invariants: those of the log, and those that only whole nodes are checked for.
 
-pub(crate) use crate::check::log::rule::{
-    ANSWER, COMMITTED, KEPT, LINEARIZABLE, ONE_CHOSEN, ONE_LEADER, RESTORED, SAVED_FIRST, STALE, STATE, TIMELY,
-    TOO_OLD, VOTES_AGAIN,
-};
+pub(crate) use crate::check::bootstrap::LISTENS;
+pub(crate) use crate::check::log::rule::*;
 
 pub(crate) const ONE_VALUE: &str = "all nodes learn the same value of an instance";
-pub(crate) const CURRENT_VOTES: &str = "a node counts only votes that their sender's current incarnation has cast";
-pub(crate) const TAKEN_BACK: &str = "a call is refused or repeated only if no entry of it can be chosen";
-pub(crate) const LISTENS: &str = "a node that finds itself alone first listens for former peers";
 pub(crate) const SALVAGED: &str = "a flipped bit costs only the entries next to it";
 pub(crate) const RESUMES: &str = "a repair keeps what it has received across elections";
 pub(crate) const STORE: &str = "the store opens and writes unless its disk fails";
-pub(crate) const FIFO: &str = "waiters are served in order";
 pub(crate) const COMPLETE: &str = "a revision is reported as compacted only if the call needs compacted changes";
 pub(crate) const TIMESTAMPS: &str = "a register's timestamps skip at most once per start of a node";
 pub(crate) const RESPONDS: &str = "every call gets a well-formed response by its deadline";

@@ -1,30 +1,34 @@
 //! The clients of an interactive run, which write and read one key.
 
-use rand::SeedableRng;
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+use synod_history::Op;
+use synod_protocol::ask::Ask;
 use synod_protocol::service::Services;
+use synod_protocol::service::command::{Action, Command, RequestKey};
 use synod_protocol::types::{NodeId, Value};
 
-use super::{Client, ClientOperation, Clients, key_name};
+use super::{Client, Clients};
 use crate::check::{Call, MANUAL_TICKS};
 use crate::manual::Request;
+use crate::workload;
 
-const KEY: u64 = 0;
+const KEY: &str = "k0";
 
 /// The value of that key.
 pub(crate) fn written(services: &Services) -> Option<Value> {
-    services.kv_get(&key_name(KEY)).map(|entry| entry.value)
+    services.kv_get(KEY).map(|entry| entry.value)
 }
 
 impl Clients {
     /// A client that waits for nothing makes the call, and does not repeat it.
     pub(in crate::check::log) fn call_for(&mut self, node: NodeId, request: &Request) -> Option<Call> {
-        let client_op = match request {
+        let op = match request {
             Request::Elect => return Some(Call::Elect),
-            Request::Read => ClientOperation::Get { key: KEY },
+            Request::Read => Op::Get { key: KEY.to_owned() },
             Request::Write => {
                 self.next_value += 1;
-                ClientOperation::Put { key: KEY, value: self.next_value, token: None }
+                Op::Put { key: KEY.to_owned(), value: format!("v{}", self.next_value) }
             }
             _ => return None,
         };
@@ -33,7 +37,17 @@ impl Clients {
         if at == self.clients.len() {
             self.clients.push(Client { name: format!("c{at}"), ..Client::default() });
         }
-        self.begin(at, client_op, node, &mut Pcg64Mcg::seed_from_u64(0));
-        self.clients[at].open.as_ref().map(|open| open.call(MANUAL_TICKS))
+        let Client { name, state, .. } = &mut self.clients[at];
+        state.sequence += 1;
+        let ask = if let Op::Put { key, value } = &op {
+            // Saved runs depend on this encoding.
+            let keyed = Pcg64Mcg::seed_from_u64(0).random_range(0..100) < self.keyed;
+            let request = keyed.then_some(RequestKey { client: name, sequence: state.sequence });
+            let action = Action::KvPut { key, value, fence: None };
+            Ask::Command { command: Command { request, time_ms: 0, author: node.number(), action }.encode(), keyed }
+        } else {
+            Ask::Read
+        };
+        Some(self.begin(at, workload::Request { op: Some(op), ..Default::default() }, ask, node, MANUAL_TICKS))
     }
 }

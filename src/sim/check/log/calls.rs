@@ -1,10 +1,11 @@
 //! Follows each client write from its first attempt into the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use synod_protocol::log::entries::{Command as EntryCommand, Entry};
-use synod_protocol::service::command::Command;
+use synod_protocol::service::command::{Action, Command};
 use synod_protocol::types::{Ballot, NodeId};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::rule;
 use crate::check::{Verdict, ensure};
@@ -16,16 +17,55 @@ pub(crate) enum CallId {
     Request { client: usize, sequence: u64 },
     /// It has none, but its value begins with `value-N`.
     Value(u64),
+    /// The hash of its command, for a client that knows the encoding.
+    Command { hash: u64, has_request_id: bool },
 }
 
-#[derive(Default)]
+impl CallId {
+    /// `None` for the commands that a leader proposes by itself.
+    pub(super) fn of_command(bytes: &[u8]) -> Option<Self> {
+        let command = Command::decode(bytes).ok()?;
+        let is_internal = matches!(
+            command.action,
+            Action::Expire
+                | Action::Learner { .. }
+                | Action::Acceptors { .. }
+                | Action::InstanceLimit { .. }
+                | Action::SessionsIdle
+                | Action::SessionsRenewed { .. }
+                | Action::SessionExpire { .. }
+        );
+        // The leader fills in the version and the time.
+        let hash = xxh3_64(bytes.get(9..)?);
+        (!is_internal).then_some(Self::Command { hash, has_request_id: command.request.is_some() })
+    }
+
+    const fn has_request_id(self) -> bool {
+        matches!(self, Self::Request { .. } | Self::Command { has_request_id: true, .. })
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ChangeKind {
+    Add,
+    Learn,
+    Remove,
+}
+
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Calls {
     calls: BTreeMap<CallId, Call>,
     /// The latest round in which each node knows an entry to be committed.
     rounds: BTreeMap<NodeId, u64>,
+    /// Every membership change that was requested.
+    pub(crate) changes: BTreeSet<(NodeId, ChangeKind)>,
+    /// Whether the log has entries of calls from before the run.
+    pub(crate) is_partial: bool,
+    /// Whether calls are known by their whole command, instead of by its labels.
+    is_exact: bool,
 }
 
-#[derive(Default)]
+#[derive(Debug, Clone, Default)]
 struct Call {
     sent: u64,
     is_refused: bool,
@@ -42,8 +82,17 @@ impl Call {
 }
 
 impl Calls {
+    /// For calls that are identified by [`CallId::of_command`].
+    pub(super) fn exact() -> Self {
+        Self { is_exact: true, ..Self::default() }
+    }
+
+    pub(super) fn is_requested(&self, node: NodeId, kind: ChangeKind) -> bool {
+        self.is_partial || self.changes.contains(&(node, kind))
+    }
+
     pub(crate) fn send(&mut self, id: CallId, now: u64) {
-        self.calls.insert(id, Call { sent: now, ..Call::default() });
+        self.calls.entry(id).or_insert_with(|| Call { sent: now, ..Call::default() });
     }
 
     pub(crate) fn is_committed(&self, id: CallId) -> bool {
@@ -60,15 +109,15 @@ impl Calls {
     }
 
     /// A node believes that this command has no entry. One with a request ID may have entries of earlier attempts.
-    pub(super) fn check_returned(&mut self, command: &[u8], committed: u64) -> Verdict {
-        let Some((id @ CallId::Value(_), call)) = self.find(command) else { return Ok(()) };
+    pub(crate) fn check_returned(&mut self, command: &[u8], committed: u64) -> Verdict {
+        let Some((id, call)) = self.find(command).filter(|(id, _)| !id.has_request_id()) else { return Ok(()) };
         ensure(!call.is_committed && call.open_entries(committed) == 0, rule::TAKEN_BACK, || {
             format!("{id:?} is returned by its leader, but has entries at {:?}", call.entries.values())
         })
     }
 
     /// A node knows of a committed entry of this round. Only now may it give up its entries of earlier rounds.
-    pub(super) fn supersede(&mut self, node: NodeId, round: u64) {
+    pub(crate) fn supersede(&mut self, node: NodeId, round: u64) {
         let known = self.rounds.entry(node).or_default();
         if round > *known {
             *known = round;
@@ -79,35 +128,48 @@ impl Calls {
     }
 
     /// A disk has this entry.
-    pub(super) fn append(&mut self, entry: &Entry, slot: u64, committed: u64) -> Verdict {
+    pub(crate) fn append(&mut self, entry: &Entry, slot: u64, committed: u64) -> Verdict {
         let EntryCommand::Service(command) = &entry.command else { return Ok(()) };
         let is_superseded = self.rounds.get(&entry.epoch.node).is_some_and(|round| *round > entry.epoch.round);
         let Some((id, call)) = self.find(command) else { return Ok(()) };
         call.entries.extend((!is_superseded).then_some((entry.hash, (slot, entry.epoch))));
-        ensure(call.open_entries(committed) <= 1 || matches!(id, CallId::Request { .. }), rule::TAKEN_BACK, || {
+        ensure(call.open_entries(committed) <= 1 || id.has_request_id(), rule::TAKEN_BACK, || {
             format!("{id:?} has no request ID, but entries at {:?}", call.entries.values())
         })
     }
 
     /// Returns when the command's client first sent it.
-    pub(super) fn commit(&mut self, command: &[u8], slot: u64) -> Result<Option<u64>, crate::check::BrokenInvariant> {
-        let Some((id, call)) = self.find(command) else { return Ok(None) };
-        let is_repeated = std::mem::replace(&mut call.is_committed, true) && matches!(id, CallId::Value(_));
-        ensure(!call.is_refused && !is_repeated, rule::TAKEN_BACK, || {
-            format!("{id:?} is committed at {slot}, after a definite fault or for the second time")
+    pub(crate) fn commit(&mut self, command: &[u8], slot: u64) -> Result<Option<u64>, crate::check::BrokenInvariant> {
+        let Some(id) = self.identify(command) else { return Ok(None) };
+        let call = self.calls.get_mut(&id);
+        let is_due = call.as_ref().map_or(self.is_partial, |call| !call.is_committed || id.has_request_id());
+        ensure(is_due, rule::PROPOSED, || {
+            format!("entry {slot} is {:.300}", format!("{:?}", Command::decode(command)))
+        })?;
+        let Some(call) = call else { return Ok(None) };
+        call.is_committed = true;
+        ensure(!call.is_refused, rule::TAKEN_BACK, || {
+            format!("{id:?} is committed at {slot}, after a definite fault")
         })?;
         Ok(Some(call.sent))
     }
 
     fn find(&mut self, command: &[u8]) -> Option<(CallId, &mut Call)> {
-        let id = match Command::decode(command).ok()?.request {
+        let id = self.identify(command)?;
+        Some((id, self.calls.get_mut(&id)?))
+    }
+
+    fn identify(&self, command: &[u8]) -> Option<CallId> {
+        if self.is_exact {
+            return CallId::of_command(command);
+        }
+        Some(match Command::decode(command).ok()?.request {
             Some(key) => CallId::Request {
                 client: number_after(b"client-", key.client.as_bytes())? as usize,
                 sequence: key.sequence,
             },
             None => CallId::Value(number_after(b"value-", command)?),
-        };
-        Some((id, self.calls.get_mut(&id)?))
+        })
     }
 }
 

@@ -11,15 +11,16 @@ use synod_protocol::recovery::state::Part;
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Message, recovery};
 
-use super::{rule, strong};
+use super::rule;
+use crate::check::view::strong;
 use crate::check::{Verdict, ensure};
 
 /// The incarnation of its sender, and the sender's log if it is a vote.
 type Promise = (u64, Option<Holding>);
 
 /// The votes that have reached one process.
-#[derive(Default)]
-pub(super) struct Votes {
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Votes {
     promises: BTreeMap<(Ballot, NodeId), Vec<Promise>>,
     /// The highest length.
     acceptances: BTreeMap<(Ballot, NodeId), u64>,
@@ -28,7 +29,7 @@ pub(super) struct Votes {
 }
 
 impl Votes {
-    pub(super) fn receive(&mut self, from: NodeId, incarnation: u64, message: &Message) {
+    pub(crate) fn receive(&mut self, from: NodeId, incarnation: u64, message: &Message) {
         let raise = |highest: &mut u64, value| *highest = u64::max(*highest, value);
         match message {
             Message::Log(log::Message::Promise { epoch, holds, votes, .. }) => {
@@ -45,7 +46,7 @@ impl Votes {
     }
 
     /// Quorums are crash-consistent: a node holds no vote that it knows its sender to have lost.
-    pub(super) fn check_held(&self, host: &Host) -> Verdict {
+    pub(crate) fn check_held(&self, host: &Host) -> Verdict {
         let (me, log) = (host.id(), strong(host).log());
         let current = |node| host.recovery().memory().heard.get(&node).map_or(0, |heard| heard.life.incarnation);
         for (node, _) in host.recovery().logs() {
@@ -69,7 +70,7 @@ impl Votes {
     }
 
     /// The leader of this epoch has advanced its commit index.
-    pub(super) fn check_commit(&self, host: &Host, epoch: Ballot) -> Verdict {
+    pub(crate) fn check_commit(&self, host: &Host, epoch: Ballot) -> Verdict {
         let log = strong(host).log();
         let slot = log.memory().committed;
         let has = |node: &NodeId| *node == host.id() || self.acceptances.get(&(epoch, *node)) >= Some(&slot);

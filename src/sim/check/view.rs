@@ -1,4 +1,4 @@
-//! A summary of a node's state, by which the oracle notices changes.
+//! A summary of a node's state, by which checkers notice changes.
 
 use std::fmt;
 
@@ -26,33 +26,33 @@ pub(crate) enum Health {
 pub(crate) struct View {
     pub(crate) health: Health,
     pub(crate) is_acceptor_intact: bool,
-    pub(super) incarnation: u64,
-    pub(super) promised: Option<Ballot>,
+    pub(crate) incarnation: u64,
+    pub(crate) promised: Option<Ballot>,
     /// The accepted epoch, and the length of the log on disk.
-    pub(super) rank: (Option<Ballot>, u64),
-    pub(super) committed: u64,
+    pub(crate) rank: (Option<Ballot>, u64),
+    pub(crate) committed: u64,
     pub(crate) applied: u64,
-    pub(super) snapshot: u64,
+    pub(crate) snapshot: u64,
     pub(crate) leads: Option<Ballot>,
-    pub(super) campaigns: Option<Ballot>,
-    pub(super) is_member: bool,
-    pub(super) is_fetching: bool,
-    pub(super) has_partial_repair: bool,
-    pub(super) is_changing: bool,
-    pub(super) is_in_handoff: bool,
-    pub(super) has_responses: bool,
+    pub(crate) campaigns: Option<Ballot>,
+    pub(crate) is_member: bool,
+    pub(crate) is_fetching: bool,
+    pub(crate) has_partial_repair: bool,
+    pub(crate) is_changing: bool,
+    pub(crate) is_in_handoff: bool,
+    pub(crate) has_responses: bool,
     /// Whether it holds client data or a membership change.
-    pub(super) is_used: bool,
+    pub(crate) is_used: bool,
     /// Whether it is used, or holds a trace of corruption.
-    pub(super) has_data: bool,
+    pub(crate) has_data: bool,
 }
 
 pub(crate) const fn strong(host: &Host) -> &Strong {
-    host.strong().expect("every assembled node has a log")
+    host.strong().expect("the node runs the replicated log")
 }
 
 impl View {
-    pub(super) fn of(host: &Host) -> Self {
+    pub(crate) fn of(host: &Host) -> Self {
         let (log, recovery) = (strong(host).log(), host.recovery());
         let durable = log.memory();
         let health = match () {
@@ -99,7 +99,7 @@ impl View {
     }
 
     /// The node's part of an abstract state: everything but the numbers.
-    pub(super) fn class(&self) -> u16 {
+    pub(crate) fn class(&self) -> u16 {
         self.flags().iter().fold(self.health as u16, |class, (is_set, _)| class << 1 | u16::from(*is_set))
     }
 }

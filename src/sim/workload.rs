@@ -1,28 +1,21 @@
-//! The calls that clients make.
+//! The calls that the clients of both simulators make.
 
 use serde_json::{Value as Json, json};
 use synod_history::{Held, Op};
-use synod_xmlrpc::to_call;
+use synod_protocol::types::NodeId;
 
-use super::{Client, Role};
-use crate::check::log::operation::{QUEUE, lock_name};
-use crate::cluster::machine::address;
-use crate::cluster::oracle::CallId;
-use crate::cluster::swarm::{Dice, MS, SECOND};
-use crate::cluster::world::{World, node_id};
+use crate::check::log::calls::{CallId, ChangeKind};
+use crate::cluster::{address, node_id};
+use crate::dice::Dice;
 
-/// Clients move to new keys and locks after this many calls, which bounds the search for a linearization.
-const CALLS_PER_NAME: u64 = 60;
+/// The name of the only queue.
+pub(crate) const QUEUE: &str = "l13";
 /// The start of the names of locks that the history's model does not cover.
 const UNMODELLED: &str = "x";
-/// The deadline of a call that names none.
-const DEFAULT_DEADLINE_MS: u64 = 5000;
-/// The most levels of a value, including the innermost.
-const MAX_DEPTH: usize = 64;
 /// Stands for a nested value until its call is encoded, because the encoder limits the nesting of the whole call.
-const NESTED: &str = "innermost";
+pub(crate) const NESTED: &str = "innermost";
 /// The size of the value that multicalls read.
-pub(super) const LARGE_BYTES: usize = 16 << 10;
+pub(crate) const LARGE_BYTES: usize = 16 << 10;
 
 /// A kind of call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +25,11 @@ pub(crate) enum Task {
     Delete,
     Cas,
     Txn,
+    /// A transaction with two puts, perhaps of one key.
+    DoublePut,
+    /// Allows so few keys that some puts are refused.
+    LimitKeys,
+    LimitHistory,
     LocalGet,
     List,
     Changes,
@@ -68,6 +66,16 @@ pub(crate) enum Task {
 }
 
 impl Task {
+    /// The membership change that it requests.
+    pub(crate) fn change(self) -> Option<(NodeId, ChangeKind)> {
+        match self {
+            Self::Add { at, is_learner: false } => Some((node_id(at), ChangeKind::Add)),
+            Self::Add { at, is_learner: true } => Some((node_id(at), ChangeKind::Learn)),
+            Self::Remove(at) => Some((node_id(at), ChangeKind::Remove)),
+            _ => None,
+        }
+    }
+
     pub(crate) const WORKLOAD: [Self; 26] = [
         Self::Put,
         Self::Delete,
@@ -99,39 +107,60 @@ impl Task {
 }
 
 /// A call, and what is needed to check its response.
-#[derive(Default)]
-pub(super) struct Request {
-    pub(super) method: &'static str,
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Request {
+    pub(crate) method: &'static str,
     /// The last parameter is the struct of options, if the method has any.
-    pub(super) params: Json,
-    pub(super) body: Vec<u8>,
-    pub(super) description: String,
+    pub(crate) params: Json,
+    pub(crate) body: Vec<u8>,
+    pub(crate) description: String,
     /// The operation in the history, if a model covers it.
-    pub(super) op: Option<Op>,
-    pub(super) id: Option<CallId>,
+    pub(crate) op: Option<Op>,
+    pub(crate) id: Option<CallId>,
     /// The ID and TTL of the session that it renews.
-    pub(super) session: Option<(u64, u64)>,
-    pub(super) wait_ms: u64,
-    deadline_ms: u64,
-    takes_request_id: bool,
+    pub(crate) session: Option<(u64, u64)>,
+    pub(crate) wait_ms: u64,
+    pub(crate) deadline_ms: u64,
+    pub(crate) takes_request_id: bool,
 }
 
 /// The ingredients of one call.
-struct Draft<'a> {
-    dice: &'a mut Dice,
-    client: &'a mut Client,
-    owner: String,
-    number: u64,
-    namespace: u64,
+pub(crate) struct Draft<'a> {
+    pub(crate) dice: &'a mut Dice,
+    pub(crate) client: &'a mut ClientState,
+    pub(crate) owner: String,
+    pub(crate) number: u64,
+    pub(crate) namespace: u64,
+    /// Calls of one series use the same keys and locks.
+    pub(crate) series: u64,
+    pub(crate) max_ttl_ms: u64,
     /// A unique tag, and the value that begins with it. Histories have only the tag.
-    tag: String,
-    value: String,
+    pub(crate) tag: String,
+    pub(crate) value: String,
     /// The revisions of this cluster so far.
-    revisions: (u64, u64),
+    pub(crate) revisions: (u64, u64),
+}
+
+/// What a client has learned from earlier responses.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClientState {
+    /// The sequence number of its last request ID.
+    pub(crate) sequence: u64,
+    /// The last key that it has read or written, with value and version.
+    pub(crate) seen: Option<(String, String, u64)>,
+    /// Its session's ID and TTL.
+    pub(crate) session: Option<(u64, u64)>,
+    /// Its lock's name and token.
+    pub(crate) lock: Option<(String, u64)>,
+    /// The token of its queue item.
+    pub(crate) item: Option<u64>,
+    /// Whether it may hold an item. A take with a request ID would then return the same one, which the model forbids.
+    pub(crate) may_hold_item: bool,
+    pub(crate) watched: Option<u64>,
 }
 
 impl Request {
-    pub(super) fn plain(method: &'static str, params: Json) -> Self {
+    pub(crate) fn plain(method: &'static str, params: Json) -> Self {
         Self { method, params, ..Self::default() }
     }
 
@@ -144,82 +173,20 @@ impl Request {
         Self { op: op.into(), ..self }
     }
 
-    pub(super) const fn is_retryable(&self) -> bool {
+    pub(crate) const fn is_retryable(&self) -> bool {
         matches!(self.id, Some(CallId::Request { .. }))
-    }
-
-    /// A call may have two steps with a deadline each, and a wait between them.
-    pub(super) const fn response_time(&self) -> u64 {
-        (2 * self.deadline_ms + self.wait_ms) * MS + SECOND
     }
 }
 
 /// The tag of a value. Anything but intact padding stays, and fails the comparison.
-pub(super) fn tag(value: &Json) -> String {
+pub(crate) fn tag(value: &Json) -> String {
     value.as_str().unwrap_or_default().trim_end_matches('.').to_owned()
 }
 
-impl World {
-    pub(super) fn request(&mut self, client: usize, task: Task) -> Request {
-        self.clients.calls += 1;
-        if task == Task::Compact {
-            self.clients.compacted = self.oracle.committed().max(1);
-        }
-        let (number, namespace, logs) = (self.clients.calls, self.clients.namespace, self.logs());
-        let (tag, owner) = (format!("value-{number}"), format!("client-{client}"));
-        let value = tag.clone() + &".".repeat(self.dice.scaled(1, self.setup.value_bytes) as usize);
-        let revisions =
-            (self.oracle.ledger.as_ref().map_or(0, |ledger| ledger.committed_before(0)), self.oracle.committed());
-        let mut request = match task {
-            Task::Overlay => self.overlay_request(&value),
-            Task::EventualWrite => self.board_request(&tag),
-            Task::MoveMoney => self.transfer_request(client),
-            _ => {
-                let (dice, client) = (&mut self.dice, &mut self.clients.all[client]);
-                Draft { dice, client, owner: owner.clone(), number, namespace, tag, value, revisions }.call(task)
-            }
-        };
-
-        let (dice, state) = (&mut self.dice, &mut self.clients.all[client]);
-        request.deadline_ms = DEFAULT_DEADLINE_MS;
-        let options = request.params.as_array_mut().and_then(|params| params.last_mut()?.as_object_mut());
-        if let Some(options) = options.filter(|_| request.method != "kv.watch") {
-            let (least_ms, rounds) = match state.role {
-                Role::User => (dice.scaled(100, 8000), 4),
-                Role::Visitor => (DEFAULT_DEADLINE_MS, 4),
-                _ => (2000, 20),
-            };
-            request.deadline_ms = least_ms + rounds * self.setup.round() / MS;
-            options.insert("deadline_ms".to_owned(), request.deadline_ms.into());
-            if request.takes_request_id && !dice.one_in(3) {
-                state.sequence += 1;
-                options.insert("request".to_owned(), format!("{owner}/{}", state.sequence).into());
-                request.id = Some(CallId::Request { client, sequence: state.sequence });
-            } else if request.takes_request_id {
-                request.id = Some(CallId::Value(number));
-            }
-        }
-        let encoded = match &self.operator.partial_backup {
-            Some((_, from)) if task == Task::Backup => to_call(request.method, &(from,), &mut request.body),
-            _ => to_call(request.method, &request.params, &mut request.body),
-        };
-        encoded.expect("the parameters have no nil");
-        if task == Task::Nested {
-            let (flat, depth) = (format!("<string>{NESTED}</string>"), MAX_DEPTH - self.dice.scaled(1, 15) as usize);
-            let nested = "<array><data><value>".repeat(depth) + &flat + &"</value></data></array>".repeat(depth);
-            request.body = String::from_utf8_lossy(&request.body).replace(&flat, &nested).into_bytes();
-        }
-        if logs {
-            request.description = format!("{} {:.300}", request.method, request.params.to_string().replace("..", ""));
-        }
-        request
-    }
-}
-
 impl Draft<'_> {
-    fn call(mut self, task: Task) -> Request {
+    pub(crate) fn call(mut self, task: Task) -> Request {
         let (key, tag, value) = (self.name("k"), self.tag.clone(), self.value.clone());
-        let register = format!("r{}", self.number / (4 * CALLS_PER_NAME));
+        let register = format!("r{}", self.series / 4);
         match task {
             Task::Put => Request::write("kv.put", json!([key, value, {}])).modelled(Op::Put { key, value: tag }),
             Task::Get => Request::plain("kv.get", json!([key, {}])).modelled(Op::Get { key }),
@@ -233,6 +200,11 @@ impl Draft<'_> {
                 })
             }
             Task::Txn => self.transaction(),
+            Task::DoublePut => self.double_put(key),
+            Task::LimitKeys => Request::write("kv.set_limits", json!([{"keys": self.dice.between(1, 4)}, {}])),
+            Task::LimitHistory => {
+                Request::write("kv.set_limits", json!([{"history_bytes": self.dice.between(0, 6) * 1000 + 1}, {}]))
+            }
             Task::LocalGet if self.dice.one_in(4) => Request::plain("kv.get", json!([key, {"read": "local"}])),
             Task::LocalGet => {
                 Request::plain("kv.get", json!([key, {"read": "local", "max_behind_ms": self.dice.scaled(1, 5000)}]))
@@ -295,7 +267,7 @@ impl Draft<'_> {
     }
 
     fn prefix(&self, kind: &str) -> String {
-        format!("{kind}{}-{}-", self.namespace, self.number / CALLS_PER_NAME)
+        format!("{kind}{}-{}-", self.namespace, self.series)
     }
 
     fn name(&mut self, kind: &str) -> String {
@@ -313,7 +285,7 @@ impl Draft<'_> {
     }
 
     fn ttl_ms(&mut self) -> u64 {
-        self.dice.scaled(50, 10_000)
+        self.dice.scaled(50, self.max_ttl_ms)
     }
 
     fn wait_ms(&mut self) -> u64 {
@@ -337,6 +309,19 @@ impl Draft<'_> {
             compare: vec![held],
             then: vec![Op::Put { key: key.clone(), value }, Op::Remove { key: other.clone() }],
             otherwise: vec![Op::Get { key }, Op::Get { key: other }],
+        })
+    }
+
+    fn double_put(&mut self, key: String) -> Request {
+        let puts = [(key, self.tag.clone()), (self.name("k"), format!("{}+", self.tag))];
+        let mut operations: Vec<Json> = puts.iter().map(|(key, value)| json!({"put": key, "value": value})).collect();
+        // Incrementing a string is refused, and then the puts must have no effect.
+        operations.extend(self.dice.one_in(4).then(|| json!({"incr": puts[0].0})));
+        let then = puts.map(|(key, value)| Op::Put { key, value }).into();
+        Request::write("kv.txn", json!([[], operations, [], {}])).modelled(Op::Txn {
+            compare: Vec::new(),
+            then,
+            otherwise: Vec::new(),
         })
     }
 
@@ -412,7 +397,7 @@ impl Draft<'_> {
     }
 
     fn queue(&mut self) -> Request {
-        let (name, ttl_ms, wait_ms) = (lock_name(QUEUE), self.ttl_ms(), self.wait_ms());
+        let (name, ttl_ms, wait_ms) = (QUEUE.to_owned(), self.ttl_ms(), self.wait_ms());
         let (request, op) = match self.client.item.take() {
             Some(token) => (Request::write("queue.ack", json!([name, token, {}])), Op::Acknowledge { name, token }),
             None if self.dice.one_in(2) => (

@@ -1,0 +1,67 @@
+//! Translates the calls of the workload into the log's inputs, by the production methods, and its replies into the history.
+
+use std::net::Ipv4Addr;
+
+use synod_history::Answer;
+use synod_protocol::ask::Ask;
+use synod_protocol::method::{Caller, Methods, NodeInfo, Plan, Runner};
+use synod_protocol::service::kv::KvEntry;
+use synod_protocol::service::reply::{Refusal, Reply};
+use synod_protocol::service::{kv, locks, queues, sessions, txn};
+use synod_protocol::types::NodeId;
+use synod_protocol::values::shown;
+use synod_xmlrpc::Fault;
+
+use crate::workload::Request;
+
+/// The first step of a call. Later steps, such as waiting for a lock, need a driver.
+pub(super) fn ask(request: &Request, id: NodeId) -> Ask {
+    let node = NodeInfo { id, process: 0, address: (Ipv4Addr::LOCALHOST, 0).into(), lab: false };
+    let services = [
+        start::<kv::methods::KvMethods>,
+        start::<kv::history::methods::HistoryMethods>,
+        start::<txn::methods::TxnMethods>,
+        start::<locks::methods::LockMethods>,
+        start::<queues::methods::QueueMethods>,
+        start::<sessions::methods::SessionMethods>,
+    ];
+    let ask = services.iter().find_map(|start| start(request, &node));
+    ask.unwrap_or_else(|| panic!("{} {} does not reach the log", request.method, request.params))
+}
+
+fn start<M: Methods<Node = NodeInfo>>(request: &Request, node: &NodeInfo) -> Option<Ask> {
+    let number = M::all().iter().position(|entry| entry.name == request.method)?;
+    M::read(number, &request.params).expect("the workload's calls are well-formed").start(
+        node,
+        &Caller::default(),
+        FirstAsk,
+    )
+}
+
+struct FirstAsk;
+
+impl Runner for FirstAsk {
+    type Started = Option<Ask>;
+
+    fn run<A>(self, plan: Result<Plan<A>, Fault>) -> Option<Ask> {
+        if let Ok(Plan::Ask { ask, .. }) = plan { Some(ask) } else { None }
+    }
+}
+
+/// `None` for a refusal, or if the reply is not about keys.
+pub(super) fn answer(reply: &Reply) -> Option<Answer> {
+    Some(match reply {
+        Reply::Put { version, .. } => Answer::Written { version: *version },
+        Reply::Got { entry } => found(entry.as_ref()),
+        Reply::Deleted { version, .. } => version.map_or(Answer::Absent, |_| Answer::Done),
+        Reply::Refused(Refusal::Compare { current, .. }) => Answer::Conflict { version: current.unwrap_or(0) },
+        Reply::Txn { succeeded, results, .. } => {
+            Answer::Transacted { succeeded: *succeeded, results: results.iter().filter_map(answer).collect() }
+        }
+        _ => return None,
+    })
+}
+
+pub(super) fn found(entry: Option<&KvEntry>) -> Answer {
+    entry.map_or(Answer::Absent, |entry| Answer::Found { value: shown(&entry.value), version: Some(entry.version) })
+}
