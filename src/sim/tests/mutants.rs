@@ -19,7 +19,7 @@ const NOT_BEFORE_SAVED: &str = "promises and acceptances are durable before they
 /// The same in the log.
 const LOG_NOT_BEFORE_SAVED: &str = "log promises and acceptances are durable before they are sent";
 
-/// The cases that have run without a mutant. Most kill many mutants.
+/// The cases that have passed without a mutant. Most kill many mutants.
 static CONTROLS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// A mutant, and one range of seeds that must kill it.
@@ -83,8 +83,9 @@ impl Target for Kill {
         let seed: u64 = seed.parse().ok().filter(|seed| self.seeds(protocol).contains(seed))?;
         let run = || crate::run(seed, protocol.options()).map(drop).map_err(|violation| violation.rule);
         let rule = failure(Some(self.mutant), run)?;
-        if CONTROLS.lock().insert(case.to_owned()) {
+        if !CONTROLS.lock().contains(case) {
             held(seed, protocol.options());
+            CONTROLS.lock().insert(case.to_owned());
         }
         self.accepts(&rule).then_some(rule)
     }
