@@ -10,6 +10,8 @@
 //! - No response shows a write that has not begun.
 //! - No response reports a revision as compacted that, by the same response, is still kept.
 
+mod attribution;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -129,7 +131,7 @@ impl<'a> Writes<'a> {
             }
         }
         writes.in_order()?;
-        writes.find(looks)?;
+        writes.attribute(looks)?;
         Ok(writes)
     }
 
@@ -148,37 +150,6 @@ impl<'a> Writes<'a> {
                 return Err(Contradiction { culprit: before, with: Some(by), instead });
             }
             last = last.filter(|(_, before)| before.invoked > by.invoked).or(Some((*revision, by)));
-        }
-        Ok(())
-    }
-
-    /// Finds the revisions of writes of unknown outcome by what watchers were told.
-    fn find(&mut self, looks: &'a [Operation]) -> Checked<'a> {
-        let mut watches: Vec<(&Operation, &Vec<String>, &Vec<Change>)> = Vec::new();
-        for look in looks {
-            if let (Op::Watch { prefixes, .. }, Some(Answer::Changed { changes, .. })) = (&look.op, look.answer()) {
-                watches.push((look, prefixes, changes));
-            }
-        }
-        // Who was told first can know of the fewest writes.
-        watches.sort_by_key(|(watch, ..)| watch.returned.as_ref().map(|(at, _)| *at));
-        for (watch, prefixes, changes) in watches {
-            for told in changes.chunk_by(|one, next| one.revision == next.revision) {
-                let revision = told[0].revision;
-                if self.by_revision.contains_key(&revision) {
-                    continue;
-                }
-                let fitting = self.open.iter().enumerate().filter(|(_, by)| by.invoked < watch.ended());
-                let writes = &*self;
-                let possible = |by: &'a Operation| possible(&by.op).into_iter().map(move |made| writes.followed(made));
-                let mut fitting = fitting.flat_map(|(at, by)| possible(by).map(move |made| (at, made)));
-                let found = fitting.find(|(_, made)| are_told(told, made, prefixes, true));
-                let Some((at, made)) = found else {
-                    return Err(Contradiction { culprit: watch, with: None, instead: None });
-                };
-                let by = self.open.remove(at);
-                self.by_revision.insert(revision, Written { by, made });
-            }
         }
         Ok(())
     }

@@ -1,0 +1,138 @@
+//! Attributes the revisions that only watch events reveal to writes of unknown outcome.
+//!
+//! Several writes may fit one revision: deletes look alike, and a watcher may see only part of a transaction. Each revision
+//! needs a write of its own that fits every watch, which is a bipartite matching.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::{Checked, Contradiction, Writes, Written, are_told, possible};
+use crate::{Answer, Change, Op, Operation};
+
+/// What one watch reports of a revision. It has no changes if the watch passed the revision without an event.
+struct Report<'a> {
+    watch: &'a Operation,
+    prefixes: &'a [String],
+    changes: &'a [Change],
+}
+
+impl<'a> Writes<'a> {
+    /// Adds the revealed revisions, and removes the writes that are certain to have made them from the open ones.
+    pub(super) fn attribute(&mut self, looks: &'a [Operation]) -> Checked<'a> {
+        let reports = self.reports(looks);
+        let (mut matching, mut fitting) = (Matching::default(), Vec::new());
+        for (&revision, reports) in &reports {
+            let candidates = self.candidates(revision, reports)?;
+            if !matching.add(candidates.iter().map(|(index, _)| *index).collect()) {
+                return Err(Contradiction { culprit: reports[0].watch, with: None, instead: None });
+            }
+            fitting.push(candidates);
+        }
+        let mut used = BTreeSet::new();
+        for (row, ((revision, reports), candidates)) in reports.into_iter().zip(fitting).enumerate() {
+            let is_certain = candidates
+                .array_windows()
+                .all(|[(one, first), (other, second)]| one != other && first.by.op == second.by.op);
+            let matched = candidates.into_iter().find(|(index, _)| matching.row_of.get(index) == Some(&row));
+            let (index, mut written) = matched.expect("every row is matched");
+            if is_certain {
+                used.insert(index);
+            } else {
+                // Another candidate may be the true one, so lists are held only to the reported changes.
+                let reported = || reports.iter().flat_map(|report| report.changes);
+                written.made.retain(|made| reported().any(|change| made.is(&change.row)));
+            }
+            self.by_revision.insert(revision, written);
+        }
+        self.open =
+            self.open.iter().enumerate().filter(|(index, _)| !used.contains(index)).map(|(_, by)| *by).collect();
+        Ok(())
+    }
+
+    /// The reports of each revision that no response to a write has named. The first is the earliest with changes.
+    fn reports(&self, looks: &'a [Operation]) -> BTreeMap<u64, Vec<Report<'a>>> {
+        let mut watches = Vec::new();
+        for look in looks {
+            if let (Op::Watch { prefixes, since }, Some(Answer::Changed { changes, next })) = (&look.op, look.answer())
+            {
+                watches.push((look, prefixes, changes, *since, *next));
+            }
+        }
+        watches.sort_by_key(|(watch, ..)| watch.ended());
+        let mut reports: BTreeMap<u64, Vec<Report<'a>>> = BTreeMap::new();
+        for &(watch, prefixes, changes, ..) in &watches {
+            for changes in changes.chunk_by(|one, next| one.revision == next.revision) {
+                if !self.by_revision.contains_key(&changes[0].revision) {
+                    reports.entry(changes[0].revision).or_default().push(Report { watch, prefixes, changes });
+                }
+            }
+        }
+        for (watch, prefixes, changes, since, next) in watches.into_iter().filter(|(.., since, next)| since < next) {
+            for (revision, reports) in reports.range_mut(since + 1..=next) {
+                if changes.binary_search_by_key(revision, |change| change.revision).is_err() {
+                    reports.push(Report { watch, prefixes, changes: &[] });
+                }
+            }
+        }
+        reports
+    }
+
+    /// The open writes that fit all reports of a revision, by index. A transaction may fit with either branch.
+    fn candidates(&self, revision: u64, reports: &[Report<'a>]) -> Checked<'a, Vec<(usize, Written<'a>)>> {
+        let mut candidates = Vec::new();
+        for (index, &by) in self.open.iter().enumerate() {
+            let branches = possible(&by.op).into_iter().map(|made| Written { by, made: self.followed(made) });
+            candidates.extend(branches.filter(|written| reports[0].fits(written)).map(|written| (index, written)));
+        }
+        for report in &reports[1..] {
+            let (fitting, others): (Vec<_>, Vec<_>) = candidates.into_iter().partition(|(_, it)| report.fits(it));
+            if let ([], [(_, written), ..]) = (&fitting[..], &others[..]) {
+                let instead = Some(format!("revision {revision} was {written}"));
+                return Err(Contradiction { culprit: report.watch, with: Some(written.by), instead });
+            }
+            candidates = fitting;
+        }
+        Ok(candidates)
+    }
+}
+
+impl Report<'_> {
+    fn fits(&self, written: &Written<'_>) -> bool {
+        written.by.invoked < self.watch.ended() && are_told(self.changes, &written.made, self.prefixes, true)
+    }
+}
+
+/// A matching in which every row has one of its columns to itself.
+#[derive(Default)]
+struct Matching {
+    columns: Vec<Vec<usize>>,
+    row_of: BTreeMap<usize, usize>,
+}
+
+impl Matching {
+    /// Adds a row, and returns whether a breadth-first search finds an augmenting path for it.
+    fn add(&mut self, columns: Vec<usize>) -> bool {
+        // Each row that is reached, with the column that it would give up.
+        let mut queue = VecDeque::from([(self.columns.len(), None)]);
+        let mut reached_from = BTreeMap::new();
+        self.columns.push(columns);
+        while let Some((row, given_up)) = queue.pop_front() {
+            for &column in &self.columns[row] {
+                let Entry::Vacant(entry) = reached_from.entry(column) else { continue };
+                entry.insert((row, given_up));
+                if let Some(&holder) = self.row_of.get(&column) {
+                    queue.push_back((holder, Some(column)));
+                    continue;
+                }
+                let mut free = Some(column);
+                while let Some(column) = free {
+                    let (row, given_up) = reached_from[&column];
+                    self.row_of.insert(column, row);
+                    free = given_up;
+                }
+                return true;
+            }
+        }
+        false
+    }
+}
