@@ -5,9 +5,8 @@
 //! | `messages.xml`, `answers.xml` | requests and responses between nodes, byte for byte |
 //! | `odd_messages.txt` | which unusual messages are rejected, and which are accepted |
 //! | `methods.txt` | the methods and the faults, as `system.*` and `synod.faults` report them |
-//! | `traces.txt`, `traces_1000.txt` | traces of simulated clusters (`src/sim/tests/record.rs`) |
 //! | `node_5.sql` | a node's database (`src/store/tests/record.rs`) |
-//! | `kills.txt` | the seed that killed each mutant (`src/sim/tests/mutants/search.rs`) |
+//! | `kills.txt`, `known_bugs.txt` | seeds that kill each mutant (`tests/refresh`) |
 //! | `help.txt` | the program's help (`client/record.rs`) |
 //!
 //! The README and the guide are golden files too, where a table repeats definitions: between `<!-- made from PATH -->`
