@@ -28,24 +28,27 @@ impl<'a> Writes<'a> {
             }
             fitting.push(candidates);
         }
-        let mut used = BTreeSet::new();
-        for (row, ((revision, reports), candidates)) in reports.into_iter().zip(fitting).enumerate() {
-            let is_certain = candidates
-                .array_windows()
-                .all(|[(one, first), (other, second)]| one != other && first.by.op == second.by.op);
-            let matched = candidates.into_iter().find(|(index, _)| matching.row_of.get(index) == Some(&row));
-            let (index, mut written) = matched.expect("every row is matched");
-            if is_certain {
-                used.insert(index);
-            } else {
-                // Another candidate may be the true one, so lists are held only to the reported changes.
+        let mut closed = matching.indispensable();
+        let identified: Vec<usize> = fitting.iter().filter(|all| all.len() == 1).map(|all| all[0].0).collect();
+        for ((revision, reports), mut candidates) in reports.into_iter().zip(fitting) {
+            if candidates.len() > 1 {
+                // Any candidate may be the true one. Lists must show the reported changes, and may show the unwatched ones.
                 let reported = || reports.iter().flat_map(|report| report.changes);
-                written.made.retain(|made| reported().any(|change| made.is(&change.row)));
+                let prefixes = || reports.iter().flat_map(|report| report.prefixes);
+                for (index, Written { made, .. }) in &mut candidates {
+                    if !made.iter().all(|made| prefixes().any(|prefix| made.key.starts_with(prefix.as_str()))) {
+                        closed.remove(index);
+                    }
+                    made.retain(|made| reported().any(|change| made.is(&change.row)));
+                }
             }
+            let earliest = candidates.into_iter().map(|(_, written)| written).min_by_key(|written| written.by.invoked);
+            let written = earliest.expect("a matched revision has a candidate");
             self.by_revision.insert(revision, written);
         }
+        closed.extend(identified);
         self.open =
-            self.open.iter().enumerate().filter(|(index, _)| !used.contains(index)).map(|(_, by)| *by).collect();
+            self.open.iter().enumerate().filter(|(index, _)| !closed.contains(index)).map(|(_, by)| *by).collect();
         Ok(())
     }
 
@@ -134,5 +137,21 @@ impl Matching {
             }
         }
         false
+    }
+
+    /// The columns that every such matching uses: no alternating path leads from them to a free column.
+    fn indispensable(&self) -> BTreeSet<usize> {
+        let mut columns: BTreeSet<usize> = self.row_of.keys().copied().collect();
+        loop {
+            let before = columns.len();
+            for (column, &row) in &self.row_of {
+                if columns.contains(column) && self.columns[row].iter().any(|other| !columns.contains(other)) {
+                    columns.remove(column);
+                }
+            }
+            if columns.len() == before {
+                return columns;
+            }
+        }
     }
 }
