@@ -2,7 +2,7 @@
 
 use rayon::prelude::*;
 
-use crate::{Options, Protocol, run};
+use crate::{Options, Protocol, run, traced};
 
 #[test]
 #[ignore = "slow"]
@@ -21,4 +21,17 @@ fn every_protocol_holds_on_one_to_five_nodes() {
     };
     let failures: Vec<String> = runs.into_par_iter().filter_map(failure).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// A run that ends early skips the liveness checks, so that must stay rare.
+#[test]
+#[ignore = "slow"]
+fn few_runs_from_one_node_end_at_an_undetectable_bootstrap() {
+    let ends_early = |seed: &u64| {
+        let (result, trace) = traced(*seed, Options { nodes: Some(1), ..Protocol::Log.options() });
+        result.unwrap_or_else(|violation| panic!("{violation}"));
+        trace.events.iter().any(|event| event.text.starts_with("ended early"))
+    };
+    let early: Vec<u64> = (28..328).into_par_iter().filter(ends_early).collect();
+    assert!((1..15).contains(&early.len()), "{early:?}");
 }

@@ -11,7 +11,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
-use std::io::Write as _;
 
 use stateright::{Checker, HasDiscoveries, Model};
 
@@ -345,7 +344,7 @@ fn exhaust(mut world: World<Whole>, sights: &[Named]) {
     world.sights = sights.to_vec();
     let checker = world.checker().threads(2).target_state_count(MOST_STATES).spawn_dfs().join();
     let (states, depth) = (checker.unique_state_count(), checker.max_depth());
-    writeln!(std::io::stdout(), "{states} states, at most {depth} steps deep").unwrap();
+    eprintln!("{states} states, at most {depth} steps deep");
     assert!(checker.state_count() < MOST_STATES, "not all states were seen");
     checker.assert_properties();
 }

@@ -46,7 +46,8 @@ pub(super) struct Oracle {
     pub(super) witnesses: Witnesses,
     /// `None` once a majority has lost its state before the first write: the new bootstrap may reuse epochs and indexes.
     replicas: Option<Replicas>,
-    newest_epoch: Option<Ballot>,
+    /// The epochs since the first client data. These are unique even without `replicas`.
+    epochs: BTreeSet<Ballot>,
     chosen: BTreeMap<Instance, Value>,
     /// How often a node that has lost state has started, or has lost state again.
     pub(super) renewals: u64,
@@ -100,7 +101,7 @@ impl Oracle {
             calls: Calls::default(),
             has_held_data: false,
             witnesses: Witnesses::default(),
-            newest_epoch: None,
+            epochs: BTreeSet::new(),
             chosen: BTreeMap::new(),
             renewals: 0,
         }
@@ -174,7 +175,7 @@ impl Oracle {
 
     /// A voter has what it had before, or, after a loss, all that was chosen until then.
     fn check_voter(&mut self, host: &Host, view: &View) -> Verdict {
-        let (id, committed, newest) = (host.id(), self.committed(), self.newest_epoch);
+        let (id, committed, newest) = (host.id(), self.committed(), self.epochs.last().copied());
         let node = &mut self.nodes[index(id)];
         if matches!(view.health, Health::Empty | Health::Recovering) {
             node.last_vote = None;
@@ -387,9 +388,8 @@ impl World {
             if before.leads.or(before.campaigns) == view.leads && view.committed > before.committed.max(view.snapshot) {
                 node.votes.check_commit(host, epoch)?;
             }
-            if oracle.ledger.is_some() {
-                oracle.newest_epoch = oracle.newest_epoch.max(view.leads);
-            }
+            let is_first = oracle.ledger.is_none() || oracle.epochs.insert(epoch) || before.leads == view.leads;
+            ensure(is_first, rule::ONE_LEADER, || format!("epoch {epoch} starts for the second time"))?;
         }
         self.check_log(at, &view)?;
         if let Some(host) = self.machines[at].host() {
