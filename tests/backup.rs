@@ -19,7 +19,7 @@ use tempfile::TempDir;
 
 use crate::histories::is_valid;
 use crate::replicated_log::load::change_of;
-use crate::support::nodes::{Nodes, SYNOD, address_of, fault};
+use crate::support::nodes::{Nodes, SYNOD, address_of, fault, once_available};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
 use crate::support::{until, until_so};
@@ -272,7 +272,7 @@ fn a_watch_goes_on_after_a_restore() {
             pending.returned(Answer::Changed { changes: events.into_iter().map(change_of).collect(), next });
         }
     };
-    until_so("a history", || old.client(0).call::<_, KeyHistory>("kv.history", &("k",)).is_ok());
+    once_available(|| old.client(0).call::<_, KeyHistory>("kv.history", &("k",))).unwrap();
     watch(&old, put(&old, "seen"));
     put(&old, "only in the backup");
     good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));

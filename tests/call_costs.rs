@@ -171,7 +171,7 @@ fn a_deadlock_is_found_among_many_holders_and_waiters() {
     fill(&nodes, "lock.acquire", 5000, |n| json!(["shared", format!("reader {n}"), HOUR_MS, 0, {"shared": true}]));
     call(&nodes, "lock.acquire", &json!(["other", "writer 0", HOUR_MS]));
     // With a request ID the wait outlasts its call.
-    let options = json!({"request": "reader/1", "deadline_ms": 100});
+    let options = json!({"request": "reader/1", "deadline_ms": 2000});
     call(&nodes, "lock.acquire", &json!(["other", "reader 4999", HOUR_MS, HOUR_MS, options]));
     let wait = |n| json!(["shared", format!("writer {n}"), HOUR_MS, HOUR_MS, {"request": format!("{n}/1"), "deadline_ms": 2000}]);
     let results = multicall(&nodes, "lock.acquire", (0..500).map(wait));

@@ -3,12 +3,12 @@
 use serde_json::{Value as Json, json};
 use synod::api::{DecisionOptions, ListedDecisions, Proposed};
 
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{Nodes, once_available};
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::until_so;
 
 fn decide(nodes: &Nodes, instance: &str, value: &str) -> Proposed {
-    until("a decision", || nodes.client(0).call("propose", &(value, instance)).ok())
+    once_available(|| nodes.client(0).call("propose", &(value, instance))).unwrap()
 }
 
 /// The names in a page, and whether more follow.

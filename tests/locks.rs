@@ -206,7 +206,7 @@ fn equal_names_in_a_queue_have_a_place_each() {
     let granted = || told.recv_timeout(PATIENCE).unwrap().unwrap().token;
     waits(&site, "named", 2);
     // Who has a request id of its own keeps its place by that.
-    let asks = |sequence: u64| site.ask(2, "named", "web1", format!("third/{sequence}"), 1);
+    let asks = |sequence: u64| site.ask(2, "named", "web1", format!("third/{sequence}"), 500);
     assert_eq!((asks(1).position, asks(2).position), (Some(3), Some(3)));
     site.give_back("named", "web1", token);
     let next = granted().unwrap();

@@ -8,8 +8,8 @@ use serde::de::IgnoredAny;
 use synod::api::{Got, WriteOptions, Wrote};
 
 use crate::support::http::get;
-use crate::support::nodes::Nodes;
-use crate::support::{until, until_so};
+use crate::support::nodes::{Nodes, once_available};
+use crate::support::until_so;
 
 /// How long SQLite waits for a lock. A put that takes this long has waited for the reader.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,7 +36,7 @@ fn an_open_read_transaction_blocks_no_write_and_its_backlog_is_reclaimed() {
     // The seal agrees with a database whose changes are all in the write-ahead log.
     nodes.kill(0);
     nodes.start(0);
-    let got: Got = until("a read", || nodes.client(0).call("kv.get", &("large",)).ok());
+    let got: Got = once_available(|| nodes.client(0).call("kv.get", &("large",))).unwrap();
     let memory = nodes.status(0).memory;
     assert!(got.version == Some(100) && memory.whole && memory.damage.is_empty(), "{memory:?}");
 

@@ -16,8 +16,8 @@ use synod::rpc::client::CallError;
 use super::failover::{Worker, work};
 use super::is_definite;
 use crate::histories::did_not_return;
-use crate::support::nodes::Nodes;
-use crate::support::{until, until_so};
+use crate::support::nodes::{Nodes, once_available};
+use crate::support::until_so;
 
 /// Each element is sent once. Whatever the client was told of it must be true in the end.
 #[test]
@@ -33,7 +33,7 @@ fn a_set_has_each_element_that_was_added_once_and_none_that_was_refused() {
         answer.is_ok()
     });
     let [added, refused, unknown] = [added, refused, unknown].map(|set| set.into_inner().unwrap());
-    let read: FileAnswer = until("the set to be read", || nodes.client(0).call("files.read", &("set",)).ok());
+    let read: FileAnswer = once_available(|| nodes.client(0).call("files.read", &("set",))).unwrap();
     let there: BTreeSet<String> = read.text.lines().map(str::to_owned).collect();
     assert_eq!(there.len(), read.text.lines().count(), "an element is there twice");
     assert_eq!(added.difference(&there).collect::<Vec<_>>(), [""; 0], "lost");
