@@ -91,8 +91,11 @@ finish() {
 # Gives the rest of this lane only the CPU time that other lanes leave.
 when_idle() { chrt --idle --pid 0 "$BASHPID"; }
 
+# Ends a command that hangs, so that the later lanes still run.
+bounded() { timeout --foreground --verbose 30m "$@"; }
+
 # Runs a command with a loopback interface of its own, so that lanes cannot take each other's ports.
-isolated() { timeout --foreground --verbose 30m unshare --net sh -ec 'ip link set lo up; exec "$@"' - "$@"; }
+isolated() { bounded unshare --net sh -ec 'ip link set lo up; exec "$@"' - "$@"; }
 
 # Installs those of these Debian packages that are missing.
 install_debian() {
