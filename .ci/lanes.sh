@@ -65,7 +65,7 @@ lanes() {
 run_lane() {
   local TIMEFORMAT='%0R %0U %0S' status result=FAILED
   echo "== $1 started; its output goes to $logs/$1.log"
-  { time (set -e && "lane_$1") >"$logs/$1.log" 2>&1; } 2>"$logs/$1.time"
+  { time { (set -e && "lane_$1") >"$logs/$1.log" 2>&1; }; } 2>"$logs/$1.time"
   status=$?
   [ "$status" != 0 ] || result=passed
   echo "$result $(tail -n 1 "$logs/$1.time")" >"$logs/$1.result"
