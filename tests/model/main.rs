@@ -6,6 +6,8 @@
 //! | [`handoff`] | handoff of the acceptors of a Paxos instance | agreement, durability, progress |
 //! | [`fast_ballot`] | fast ballots and acceptors that have learned, across recovery and handoff | agreement, durability |
 //! | [`transfer`] | state transfer and timeouts | progress |
+//! | [`forced`] | forced recovery | agreement per cluster ID, survival of committed entries |
+//! | [`duplicate`] | two processes with one node ID | the member keeps its state, never exits, and is readmitted |
 //!
 //! The models share no code with the library: they check the design, and the simulator checks the code. Each model
 //! has an enum `Defect` of rules that are known to be wrong, and a test for each that expects a counterexample.
@@ -13,7 +15,9 @@
 //! `cargo test -p synod-model-tests -- --nocapture` prints the state counts and the counterexamples; `--ignored` runs the
 //! larger bounds.
 
+mod duplicate;
 mod fast_ballot;
+mod forced;
 mod handoff;
 mod membership;
 mod quorum;
