@@ -47,6 +47,10 @@ impl DataDir {
         Self { path: path.to_owned(), notice: Some(notice) }
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Logs the notice and returns the path.
     pub(crate) fn announce(self) -> PathBuf {
         if let Some(notice) = self.notice {
@@ -57,7 +61,7 @@ impl DataDir {
 }
 
 /// Whether a node has run in this directory. A seal without a database counts: that node has lost state, and must know it.
-fn is_node_dir(dir: &Path) -> bool {
+pub(crate) fn is_node_dir(dir: &Path) -> bool {
     ["node.db", "seal"].iter().any(|name| dir.join(name).is_file())
 }
 

@@ -1,10 +1,13 @@
 //! The shell starts no more than it needs, ignores no option, and says where a script failed.
 
 use std::fs;
+use std::net::TcpListener;
 
 use serde_json::{Value as Json, json};
+use synod::xmlrpc::Value;
 use tempfile::TempDir;
 
+use crate::support::nodes::{Nodes, address_of};
 use crate::support::shell::{Sandbox, Shell};
 
 #[test]
@@ -56,4 +59,88 @@ fn json_has_table_lines_beside_typed_members() {
             assert_eq!((&object["files"][0]["name"], &object["files"][1]), (&json!("a1"), &Json::Null));
         }
     }
+}
+
+/// A shell for the lab whose base port has this index.
+fn lab(sandbox: &Sandbox, base: usize, size: Option<usize>) -> Shell {
+    let shell = Shell::bare().with(["--base-port", &sandbox.port(base).to_string(), "--data"]);
+    shell.with([sandbox.data.path()]).with(size.map(|size| format!("--nodes={size}")))
+}
+
+/// Checks the number of members after a start with this `--nodes`, and that the key and the value are kept.
+#[track_caller]
+fn keeps_data(sandbox: &Sandbox, size: Option<usize>, members: usize) {
+    let commands = ["get k", &format!("set value blue on {}", sandbox.port(0)), "status"];
+    let ran = lab(sandbox, 0, size).with(["--keep-going"]).commands(commands);
+    ran.ended_with(1);
+    for text in ["kept", "'red'", &format!("{members} of {members} nodes are up")] {
+        assert!(ran.stdout.contains(text), "no {text} in {ran:?}");
+    }
+}
+
+#[test]
+fn resizing_a_lab_keeps_a_value_that_the_remaining_node_missed() {
+    let sandbox = Sandbox::new();
+    let (crash, set) = (format!("crash {}", sandbox.port(0)), format!("set value red on {}", sandbox.port(1)));
+    lab(&sandbox, 0, Some(3)).commands(["put k kept", &crash, &set]).good();
+    for (size, members) in [(Some(1), 1), (None, 1), (Some(3), 3), (Some(4), 4), (Some(2), 2), (Some(4), 4)] {
+        keeps_data(&sandbox, size, members);
+    }
+    lab(&sandbox, 0, None).commands(["restart --all", "put k kept", &set]).good();
+    keeps_data(&sandbox, None, 3);
+    keeps_data(&sandbox, Some(4), 4);
+}
+
+#[test]
+fn a_grown_lab_survives_the_loss_of_its_initial_member() {
+    let sandbox = Sandbox::new();
+    lab(&sandbox, 0, Some(1)).commands(["put k kept", &format!("set value red on {}", sandbox.port(0))]).good();
+    keeps_data(&sandbox, Some(3), 3);
+    fs::remove_dir_all(sandbox.data.path().join(sandbox.port(0).to_string())).unwrap();
+    keeps_data(&sandbox, Some(1), 1);
+}
+
+#[test]
+fn options_that_the_stored_lab_cannot_follow_are_refused() {
+    let sandbox = Sandbox::new();
+    lab(&sandbox, 0, Some(2)).commands(["put k kept", &format!("set value red on {}", sandbox.port(0))]).good();
+    let command = format!("'synod --base-port {} --data {}'", sandbox.port(0), sandbox.data.path().display());
+    let is_refused = |base, size, why| {
+        let ran = lab(&sandbox, base, Some(size)).commands(["status"]);
+        ran.ended_with(2);
+        ran.complains(&[why, "nothing was changed", &command]);
+    };
+    is_refused(1, 1, "belongs to another lab");
+    let taken = TcpListener::bind(address_of(sandbox.port(3))).unwrap();
+    is_refused(0, 4, "is in use");
+    drop(taken);
+    lab(&sandbox, 3, Some(1)).commands(["put k other"]).good();
+    is_refused(0, 4, "holds the state of another lab");
+    keeps_data(&sandbox, None, 2);
+
+    // Earlier releases stored the initial members elsewhere, or not at all.
+    let dirs = [0, 1].map(|at| sandbox.data.path().join(sandbox.port(at).to_string()));
+    dirs.iter().for_each(|dir| fs::remove_file(dir.join("cluster")).unwrap());
+    is_refused(0, 1, "have not stored their initial members");
+    let initial = format!("{} {}\n", sandbox.port(0), sandbox.port(1));
+    dirs.iter().for_each(|dir| fs::write(dir.join("founders"), &initial).unwrap());
+    is_refused(1, 1, "belongs to another lab");
+}
+
+#[test]
+fn status_warns_of_different_learned_values() {
+    let mut nodes = Nodes::lab(2);
+    // Neither may learn the other's value first.
+    nodes.kill(1);
+    let _: Value = nodes.call(0, "commit", &(1, "red"));
+    assert!(nodes.decided(0, "default").decided);
+    nodes.kill(0);
+    nodes.start(1);
+    let _: Value = nodes.call(1, "commit", &(2, "blue"));
+    nodes.start(0);
+    let ran = Shell::connect(nodes.ports.first()).with(["--output", "json"]).commands(["status"]);
+    let status: Json = serde_json::from_str(ran.good()[0]).unwrap();
+    assert!(status["disagreement"].as_str().is_some_and(|text| text.contains("'red', but")), "{status}");
+    assert!(status["lines"].as_array().unwrap().contains(&status["disagreement"]), "{status}");
+    assert!(status["nodes"][0]["problems"].is_array(), "{status}");
 }

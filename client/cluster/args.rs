@@ -8,11 +8,15 @@ use clap::parser::ValueSource;
 use crate::data_dir::{DataDir, default_data};
 use crate::port::Port;
 
+/// The highest `--nodes`.
+pub(super) const MAX_NODES: u32 = 9;
+
 /// A cluster on this machine, whose nodes are named by their ports.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct LocalArgs {
-    /// Number of nodes; a majority must be up to make progress.
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=9))]
+    /// Number of nodes; a majority must be up to make progress. A stored lab keeps its size unless this is given; then
+    /// it is resized and keeps its data.
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_NODES)))]
     pub(crate) nodes: u32,
 
     /// The port of the first node; the others use the following ports.
@@ -33,7 +37,21 @@ impl LocalArgs {
     /// The ids of the options.
     pub(crate) const OPTIONS: [&str; 3] = ["nodes", "base_port", "data"];
 
-    /// The ports of the nodes.
+    /// The number of nodes, if the user has set it.
+    pub(super) fn size(&self) -> Option<usize> {
+        self.given.contains(&"nodes").then(|| self.ports().len())
+    }
+
+    /// The command that starts the lab with this base port in the same directory, with its stored size.
+    pub(super) fn command(&self, base_port: u32) -> String {
+        let data = self.data_dir().path().display().to_string();
+        let is_plain = data.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+        let quote = if is_plain { "" } else { "\"" };
+        let data = ['\\', '"', '$', '`'].iter().fold(data, |data, c| data.replace(*c, &format!("\\{c}")));
+        format!("synod --base-port {base_port} --data {quote}{data}{quote}")
+    }
+
+    /// The ports of a new lab's nodes.
     pub(crate) fn ports(&self) -> Vec<Port> {
         (self.base_port..self.base_port + self.nodes).filter_map(Port::new).collect()
     }

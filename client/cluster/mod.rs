@@ -11,6 +11,8 @@ pub(crate) mod failed;
 pub(crate) mod hedge;
 pub(crate) mod monitored;
 mod processes;
+mod resize;
+mod stored;
 pub(crate) mod wait;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +35,7 @@ pub(crate) use processes::Processes;
 use rustix::process::Signal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use stored::Directories;
 use synod::api::{Status as NodeStatus, Version};
 use synod::control::Nodes;
 use synod::protocol::faults::{NO_MEMBER, NOT_NOW};
@@ -201,16 +204,16 @@ impl Cluster {
         cluster.data = Some(data.to_owned());
         // The shell makes the directories, so it knows when they are new.
         cluster.is_new = !ports.iter().any(|port| data.join(port.to_string()).join("node.db").exists());
-        for &port in ports {
-            cluster.spawn(port)?;
-        }
-        cluster.is_new = false;
-        for &port in ports {
-            cluster.wait_until_up(port)?;
-        }
-        cluster.refresh_members();
-        cluster.start_joined()?;
+        cluster.start_all()?;
         Ok(cluster)
+    }
+
+    fn start_all(&mut self) -> Result<(), ClusterError> {
+        let ports = self.all_ports();
+        ports.iter().try_for_each(|&port| self.spawn(port))?;
+        self.is_new = false;
+        ports.iter().try_for_each(|&port| self.wait_until_up(port))?;
+        self.start_joined()
     }
 
     /// Whether the nodes are children of this process, so that they can be crashed and started.
@@ -354,11 +357,13 @@ impl Cluster {
                 options.extend(["--cluster-secret".into(), data.join(CLUSTER_SECRET).into()]);
             }
         }
-        let others = if self.initial.contains(&port) {
+        // Initial members that have lost their state must not bootstrap again while later members hold the data.
+        let rejoins = !self.present.is_subset(&self.initial) && !dir.join("node.db").exists();
+        let others = if self.initial.contains(&port) && !rejoins {
             &self.initial
         } else {
             options.push("--join".into());
-            &self.present
+            if self.present.iter().any(|other| *other != port) { &self.present } else { &self.initial }
         };
         for (other, member) in others.iter().filter_map(|other| Some((other, self.nodes.get(other)?))) {
             options.extend(["--member".into(), format!("{other}={}", member.address).into()]);
@@ -377,10 +382,12 @@ impl Cluster {
 
     /// The cluster on these ports: started if nothing listens there, used if nodes answer.
     pub(crate) fn open(local: &LocalArgs) -> Result<Self, ClusterError> {
-        let ports = local.ports();
+        // What is wrong with the directory matters only if no node runs.
+        let stored = Directories::read(local.data_dir().path()).lab(local).ok().flatten();
+        let ports = stored.map_or_else(|| local.ports(), |lab| lab.initial);
         let listening: Vec<Port> = ports.iter().copied().filter(|&port| is_listening(port)).collect();
         let Some(&first) = listening.first() else {
-            return Self::start(&ports, &local.data_dir().announce(), Mode::Lab, None);
+            return Self::start_lab(local);
         };
         let addresses: Vec<String> = listening.iter().map(|&port| address_of(port)).collect();
         let cluster = Self::connect(&addresses, &Calling::plain(TIMEOUT)).map_err(|error| {
@@ -417,8 +424,9 @@ impl Cluster {
         // A node locks its directory while it runs.
         let lock = File::open(local.data.join(up.to_string()).join("lock"));
         let is_its_data = lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)));
+        let sizes = [Some(self.present.len()), self.requested_size(local.data_dir().path())];
         local.given.iter().find_map(|option| match *option {
-            "nodes" if self.initial.len() != local.ports().len() => Some(format!("--nodes {}", local.nodes)),
+            "nodes" if !sizes.contains(&local.size()) => Some(format!("--nodes {}", local.nodes)),
             "base_port" if self.initial.first() != local.ports().first() => {
                 Some(format!("--base-port {}", local.base_port))
             }
@@ -550,11 +558,12 @@ impl Cluster {
         end(self.nodes.remove(&port).into_iter().map(|member| (port, member)).collect());
     }
 
-    /// Starts the members of this shell's that joined when it ran before.
+    /// Refreshes the members, and starts those of this shell's that joined when it ran before.
     fn start_joined(&mut self) -> Result<(), ClusterError> {
-        let is_down = |port: &Port| !is_listening(*port);
-        for port in self.ports().into_iter().filter(is_down).collect::<Vec<_>>() {
-            if self.runs(port) {
+        self.refresh_members();
+        let unstarted = self.members().filter(|(_, member)| member.process.is_none()).map(|(port, _)| port);
+        for port in unstarted.collect::<Vec<_>>() {
+            if self.runs(port) && !is_listening(port) {
                 self.start_again(port)?;
             }
         }

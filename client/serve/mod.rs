@@ -32,7 +32,7 @@ use synod::rpc::http::ServerCertificate;
 use synod::server::{LocalSocket, Node, Settings};
 
 use crate::cluster::args::LocalArgs;
-use crate::cluster::{Cluster, Mode};
+use crate::cluster::{Cluster, ClusterError};
 use crate::data_dir::{self, DataDir};
 use crate::output;
 use crate::process::this_program;
@@ -255,8 +255,14 @@ pub(crate) fn up(local: &LocalArgs) -> Status {
 fn try_up(local: &LocalArgs) -> Result<Status, String> {
     let stop =
         requests(&[SIGINT, SIGTERM], false).map_err(|error| format!("cannot install signal handlers: {error}"))?;
-    let (ports, data) = (local.ports(), local.data_dir().announce());
-    let mut cluster = Cluster::start(&ports, &data, Mode::Lab, None).map_err(|error| error.to_string())?;
+    let data = local.data_dir().path().to_owned();
+    let mut cluster = match Cluster::start_lab(local) {
+        Err(ClusterError::Settings(text)) => {
+            error!("{text}");
+            return Ok(Status::Usage);
+        }
+        started => started.map_err(|error| error.to_string())?,
+    };
     let mut ready = String::new();
     for (port, member) in cluster.members() {
         ready.push_str(&format!("node {port} listens on http://{}\n", member.address));

@@ -28,7 +28,8 @@ has learned (knows to be chosen). Ballot 3.8000 is round 3 of node 8000.
 Watch for: a node can accept a value without learning that it is chosen, and a
 node that was down shows no learned value until it catches up. A 'closed' node
 is up but not accessible to you; the reason and the fix appear below the
-tables. For production nodes, the cluster ID is shown too.
+tables. For production nodes, the cluster ID is shown too. A warning appears if
+nodes have learned different values, and for each problem that a node reports.
 
 The second table shows the replicated log: each node's view of the leader and
 epoch, the highest index it knows to be committed, the highest it has applied,
@@ -72,6 +73,14 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
     lab.console.table(["node", "state", "promised", "accepted", "learned", "generation"], &[2, 5], rows, "");
     show_logs(&mut lab.console, &statuses, *with_log);
     tell_of_nodes(lab, &statuses);
+    let disagreement = disagreement(&statuses);
+    if let Some(text) = &disagreement {
+        lab.console.put("disagreement", json!(text));
+    }
+    let problems = statuses.iter().flat_map(|(_, status)| status).flat_map(|status| &status.problems);
+    for text in disagreement.iter().chain(problems.map(|problem| &problem.what)) {
+        lab.console.say_bad(text);
+    }
     if let Some(id) = lab.cluster.id() {
         lab.console.put("cluster_id", json!(id));
         // A lab's output is the same in every run.
@@ -89,6 +98,24 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
         lab.console.say_bad(text);
     }
     Ok(Status::Done)
+}
+
+/// A warning if nodes have learned different values. A node that has missed a restart or reset may still show the former
+/// value, so only nodes of the same run are compared.
+fn disagreement(statuses: &[Answer]) -> Option<String> {
+    let learned = statuses.iter().filter_map(|(port, status)| {
+        let status = status.as_ref().ok()?;
+        let row = status.instances.iter().find(|row| row.instance == Instance::default())?;
+        Some((port, (status.generation, status.restarts, status.resets.unwrap_or(0)), row.value.as_ref()?))
+    });
+    learned.clone().find_map(|(port, run, value)| {
+        let (other, _, differing) = learned.clone().find(|(_, of, other)| *of == run && *other != value)?;
+        Some(format!(
+            "Agreement is violated: node {port} has learned '{}', but node {other} has learned '{}'. Run 'synod doctor'.",
+            shown(value),
+            shown(differing)
+        ))
+    })
 }
 
 /// Says which nodes are closed, and whose certificate expires soon.
@@ -158,6 +185,7 @@ fn as_json(port: Port, row: Option<&InstanceRow>, status: &NodeStatus) -> Json {
         "value": row.and_then(|row| row.value.as_ref()).map(shown),
         "typed_value": row.and_then(|row| row.value.as_ref()).map(typed),
         "log": status.log.as_ref().map(log_as_json),
+        "problems": status.problems,
     })
 }
 
@@ -242,6 +270,20 @@ mod tests {
             },
         });
         Ok(serde_json::from_value(status).unwrap())
+    }
+
+    #[test]
+    fn only_values_of_the_same_run_disagree() {
+        let learned = |port, restarts, value| {
+            let mut row: InstanceRow =
+                serde_json::from_value(json!({ "instance": "default", "decided": true })).unwrap();
+            row.value = Some(Value::new(value));
+            let mut status = up(true).unwrap();
+            (status.restarts, status.instances) = (restarts, vec![row]);
+            (Port::new(port).unwrap(), Ok(status))
+        };
+        assert_eq!(disagreement(&[learned(1, 0, "red"), learned(2, 1, "blue"), learned(3, 1, "blue")]), None);
+        assert!(disagreement(&[learned(1, 0, "red"), learned(2, 1, "blue"), learned(3, 1, "red")]).is_some());
     }
 
     #[test]
