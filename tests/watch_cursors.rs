@@ -163,6 +163,29 @@ fn a_position_of_another_cluster_is_refused_also_where_the_counter_is_passed() {
 }
 
 #[test]
+fn a_position_of_another_cluster_is_refused_after_a_snapshot() {
+    let (mut ours, theirs) = (Nodes::service(1), Nodes::service(1));
+    let [own, foreign] = [&ours, &theirs].map(|nodes| keys(nodes, 0, put(nodes, 1).to_string(), 0).unwrap());
+    let last = own.next.max(foreign.next);
+    let (own, foreign) = (own.position.unwrap(), foreign.position.unwrap());
+    let large = "x".repeat(60_000);
+    until_so("a snapshot", || {
+        (0..20).for_each(|_| _ = ours.call::<Wrote>(0, "kv.put", &("k", &large)));
+        ours.status(0).log.unwrap().snapshot > last
+    });
+    ours.kill(0);
+    ours.start(0);
+    let board = |since: &str| ours.client(0).call::<_, Watched>("board.strong.watch", &(since, 0));
+    is_of_another(board(&foreign));
+    is_of_another(keys(&ours, 0, &foreign, 0));
+    is_of_another(ours.client(0).call::<_, History>("files.history", &(&foreign,)));
+    board(&own).unwrap();
+    // A watch that began on release 0.2.0 keeps the form which that release parses.
+    let legacy = own.rsplit_once('.').unwrap().0;
+    assert_eq!(board(legacy).unwrap().position.unwrap().split('.').count(), 3);
+}
+
+#[test]
 fn the_shell_says_that_the_nodes_have_begun_anew() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Fault, any_u64};
 
 use super::command::{Action, Command, Fence, Lease, SessionKey};
-use super::cursor::{Found, WatchCursor};
+use super::cursor::{Found, HistoryId, WatchCursor};
 use super::limits::Limits;
 use super::locks::methods::LockAnswer;
 use super::reply::{Reply, Wrote};
@@ -299,6 +299,18 @@ impl ReadOptions {
         }))
     }
 
+    /// Like [`Self::read`], for a call that needs more than the replicated state.
+    pub(super) fn read_host<A: 'static>(
+        self,
+        node_info: &NodeInfo,
+        look: impl FnOnce(&Host, &Self) -> Result<A, Fault> + Send + 'static,
+    ) -> Result<Plan<A>, Fault> {
+        let (deadline_ticks, ask) = (deadline(self.deadline_ms)?, self.ask()?);
+        let plan = move || Plan::Look(Box::new(move |host| look(host, &self)));
+        let Some(ask) = ask else { return Ok(plan()) };
+        Ok(after_read(*node_info, ask, deadline_ticks, "nothing was read", move |_| Ok(plan())))
+    }
+
     /// What makes the state on this node new enough; `None` if it will do as it is.
     pub(super) fn ask(&self) -> Result<Option<Ask>, Fault> {
         match self.max_behind_ms {
@@ -354,13 +366,13 @@ pub(crate) fn log_of(host: Option<&Host>) -> Result<&Strong, Fault> {
 }
 
 /// Looks at every change after a position until there is something to see, or the time is over. The look is told the
-/// node's generation, and whether it is the last one.
+/// node's history, and whether it is the last one.
 pub(super) fn watch<A: 'static>(
     node_info: &NodeInfo,
     topic: Topic,
     since: WatchCursor,
     timeout_ms: u32,
-    look: impl FnMut(&Strong, u64, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
+    look: impl FnMut(&Strong, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
     Ok(looking(*node_info, topic, since, timeout(timeout_ms)?, look, false))
 }
@@ -371,14 +383,14 @@ fn looking<A: 'static>(
     topic: Topic,
     since: WatchCursor,
     for_ticks: u64,
-    mut look: impl FnMut(&Strong, u64, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
+    mut look: impl FnMut(&Strong, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
     is_newest: bool,
 ) -> Plan<A> {
     let same = topic.clone();
     let watch = move |host: &Host, last: bool| {
-        let (strong, generation) = (host.strong()?, host.generation());
-        match since.found(strong, generation) {
-            Found::Here => look(strong, generation, last).map(Plan::Answer),
+        let (strong, history) = (host.strong()?, HistoryId::of(host));
+        match since.found(strong, history) {
+            Found::Here => look(strong, history, last).map(Plan::Answer),
             // It is a position of another history, or this node is behind the one that told it: that is known when it has
             // asked how far the others are.
             Found::Ahead if !is_newest => {

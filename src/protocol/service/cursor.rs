@@ -2,9 +2,9 @@
 //!
 //! A revision alone does not identify its log: after a lab restart, in another cluster, or after a restore, the same
 //! revision denotes a different entry. So if a client passes `since` as a string, the response contains a `position`: a
-//! string with the generation, the revision, and the log's chain hash at that revision. A node can then check whether
-//! the position belongs to its own history. Plain revisions also work, but a node can reject them only if they are
-//! ahead of the latest state or were skipped by a restore.
+//! string with the generation, the revision, the log's chain hash at that revision, and the cluster ID. A node can then
+//! check whether the position belongs to its own history. Plain revisions also work, but a node can reject them only if
+//! they are ahead of the latest state or were skipped by a restore.
 //!
 //! The eventual board has no log: each node numbers the changes as it learns of them. There the position names the
 //! process that assigned the number, and any other process refuses it. A plain number also works with the node's next
@@ -13,7 +13,10 @@
 //! # Caveats
 //!
 //! The hash of a position that was compacted into a snapshot is not available. For such a position the node compares
-//! only the generation.
+//! only the generation and the cluster ID.
+//!
+//! Release 0.2.0 cannot parse a cluster ID in a position. A watch that began there continues without one, so that it can
+//! move between nodes during a rolling upgrade.
 
 use std::fmt;
 
@@ -21,6 +24,7 @@ use serde::de::{self, Deserialize, Deserializer, IntoDeserializer, Visitor};
 use synod_xmlrpc::{Fault, any_u64};
 
 use crate::faults::OTHER_HISTORY;
+use crate::host::Host;
 use crate::method::typed;
 use crate::strong::Strong;
 
@@ -31,8 +35,24 @@ pub(crate) struct WatchCursor {
     /// 0 if the client gives none.
     generation: u64,
     hash: Option<u64>,
+    /// The random part of the cluster ID.
+    cluster: Option<u64>,
     /// Whether the client wants its next position as text.
     pub(crate) is_text: bool,
+}
+
+/// Identifies a node's history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HistoryId {
+    generation: u64,
+    /// The random part of the cluster ID, once the node knows it.
+    cluster: Option<u64>,
+}
+
+impl HistoryId {
+    pub(super) fn of(host: &Host) -> Self {
+        Self { generation: host.generation(), cluster: host.cluster().id.map(|id| id.random) }
+    }
 }
 
 /// How a position relates to this node's history.
@@ -47,10 +67,13 @@ pub(super) enum Found {
 }
 
 impl WatchCursor {
-    /// Compares the position with this node's history; `generation` is the node's, 0 if unknown.
-    pub(super) fn found(self, strong: &Strong, generation: u64) -> Found {
-        if self.generation != 0 && generation != 0 && self.generation != generation {
+    /// Compares the position with this node's history.
+    pub(super) fn found(self, strong: &Strong, HistoryId { generation, cluster }: HistoryId) -> Found {
+        if self.generation != 0 && self.generation != generation {
             return if self.generation > generation { Found::Ahead } else { Found::Elsewhere };
+        }
+        if self.cluster.zip(cluster).is_some_and(|(theirs, ours)| theirs != ours) {
+            return Found::Elsewhere;
         }
         if self.counter > strong.applied() {
             return Found::Ahead;
@@ -76,7 +99,7 @@ impl WatchCursor {
 
     /// Whether this may be a position among the changes numbered by the process with this nonce.
     pub(crate) fn is_of(self, nonce: u64) -> bool {
-        self.hash.is_none_or(|hash| hash == nonce)
+        self.cluster.is_none() && self.hash.is_none_or(|hash| hash == nonce)
     }
 
     /// The next position on the same process, if the client wants text.
@@ -85,19 +108,23 @@ impl WatchCursor {
     }
 
     /// The next position, if the client wants text.
-    pub(crate) fn next(self, strong: &Strong, generation: u64, counter: u64) -> Option<String> {
+    pub(crate) fn next(self, strong: &Strong, history: HistoryId, counter: u64) -> Option<String> {
         let hash = strong.log().memory().entries.hash_at(counter);
-        self.is_text.then(|| Self { counter, generation, hash, is_text: true }.to_string())
+        let is_legacy = self.cluster.is_none() && self.counter > 0 && (self.generation != 0 || self.hash.is_some());
+        let (generation, cluster) = (history.generation, history.cluster.filter(|_| !is_legacy));
+        self.is_text.then(|| Self { counter, generation, hash, cluster, is_text: true }.to_string())
     }
 }
 
 impl fmt::Display for WatchCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.generation, self.hash) {
+            (generation, None) if self.cluster.is_some() => write!(f, "{generation}.{}.-", self.counter),
             (0, None) => write!(f, "{}", self.counter),
             (generation, None) => write!(f, "{generation}.{}", self.counter),
             (generation, Some(hash)) => write!(f, "{generation}.{}.{hash:016x}", self.counter),
-        }
+        }?;
+        self.cluster.map_or(Ok(()), |cluster| write!(f, ".{cluster:016x}"))
     }
 }
 
@@ -136,6 +163,7 @@ impl Visitor<'_> for WatchCursorVisitor {
         let number = |text: &str| -> Option<u64> {
             text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
         };
+        let hex = |text: &str| u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
         let parts: Vec<&str> = text.split('.').collect();
         let read = || {
             let since = WatchCursor { is_text: true, ..WatchCursor::default() };
@@ -149,7 +177,14 @@ impl Visitor<'_> for WatchCursorVisitor {
                 [generation, counter, hash] => WatchCursor {
                     generation: number(generation)?,
                     counter: number(counter)?,
-                    hash: Some(u64::from_str_radix(hash, 16).ok().filter(|_| hash.len() == 16)?),
+                    hash: Some(hex(hash)?),
+                    ..since
+                },
+                [generation, counter, hash, cluster] => WatchCursor {
+                    generation: number(generation)?,
+                    counter: number(counter)?,
+                    hash: if hash == "-" { None } else { Some(hex(hash)?) },
+                    cluster: Some(hex(cluster)?),
                     ..since
                 },
                 _ => return None,

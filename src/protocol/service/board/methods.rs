@@ -142,7 +142,7 @@ impl Method for Watch {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BoardWatched>, Fault> {
         let since = self.since;
-        watch(node_info, Topic::Board, since, self.timeout_ms, move |strong, generation, last| {
+        watch(node_info, Topic::Board, since, self.timeout_ms, move |strong, history, last| {
             let watched = match strong.services().board_watch(since.counter, Limits::PAGE) {
                 Ok(watched) => watched,
                 Err(refusal) => return Some(Err(refusal.fault())),
@@ -151,7 +151,7 @@ impl Method for Watch {
                 return None;
             }
             let (events, next) = (watched.events.into_iter().map(row).collect(), watched.next);
-            Some(Ok(BoardWatched { events, next, position: since.next(strong, generation, next) }))
+            Some(Ok(BoardWatched { events, next, position: since.next(strong, history, next) }))
         })
     }
 }

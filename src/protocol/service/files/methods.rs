@@ -8,9 +8,9 @@ use synod_xmlrpc::flattened::flattened;
 
 use super::{FileEvent, FileInfo};
 use crate::method::{Caller, Method, NodeInfo, Plan, method, methods};
-use crate::service::calls::{Freshness, ReadOptions, WriteOptions};
+use crate::service::calls::{Freshness, ReadOptions, WriteOptions, log_of};
 use crate::service::command::Action;
-use crate::service::cursor::{Found, WatchCursor};
+use crate::service::cursor::{Found, HistoryId, WatchCursor};
 use crate::service::kv::history::methods::look_back;
 use crate::service::limits::Limits;
 use crate::service::reply::Position;
@@ -150,10 +150,10 @@ impl Method for AskHistory {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<History>, Fault> {
         let since = self.since;
-        self.options.read(node_info, move |strong, options| {
-            // With no generation at hand, the hash is all that is compared.
+        self.options.read_host(node_info, move |host, options| {
+            let (strong, history) = (log_of(Some(host))?, HistoryId::of(host));
             let asked = since.unwrap_or_default();
-            match asked.found(strong, 0) {
+            match asked.found(strong, history) {
                 Found::Elsewhere => return Err(asked.fault(strong)),
                 // As far as any, unless this node's own state was asked for.
                 Found::Ahead if !options.is_local() => return Err(asked.fault(strong)),
@@ -163,7 +163,7 @@ impl Method for AskHistory {
             let after = since.map(|since| since.counter).filter(|counter| !(asked.is_text && *counter == 0));
             let watched = strong.services().files_history(after, Limits::PAGE).map_err(|refusal| refusal.fault())?;
             let line = |(at, event): (Position, FileEvent)| format!("{} {at}", event.command());
-            let position = asked.next(strong, 0, watched.next);
+            let position = asked.next(strong, history, watched.next);
             Ok(History { lines: watched.events.into_iter().map(line).collect(), next: watched.next, position })
         })
     }

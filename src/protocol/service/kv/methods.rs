@@ -19,7 +19,7 @@ use crate::method::{Caller, Method, NodeInfo, Options, Plan, Topic, Typed as _, 
 use crate::service::Services;
 use crate::service::calls::{Freshness, ReadOptions, WriteOptions, watch};
 use crate::service::command::Action;
-use crate::service::cursor::WatchCursor;
+use crate::service::cursor::{HistoryId, WatchCursor};
 use crate::service::limits::Limits;
 use crate::service::reply::{Position, Reply, Wrote};
 use crate::strong::Strong;
@@ -397,21 +397,21 @@ impl Method for Watch {
         let prefixes: Vec<String> = [prefix].into_iter().chain(options.also.into_iter().flatten()).collect();
         let (topic, with_previous) = (Topic::Keys(prefixes.clone()), options.prev == Some(true));
         // What was looked through without a find is not looked through again, unless the node was restarted meanwhile.
-        let mut reached: Option<(u64, u64)> = None;
-        watch(node_info, topic, since, timeout_ms, move |strong, generation, last| {
+        let mut reached: Option<(HistoryId, u64)> = None;
+        watch(node_info, topic, since, timeout_ms, move |strong, history, last| {
             let services = strong.services();
             // Changes of other keys do not wake this call, and need not be kept for it.
-            let seen = reached.filter(|(of, _)| *of == generation).map(|(_, seen)| strong.unchanged_through(seen));
+            let seen = reached.filter(|(of, _)| *of == history).map(|(_, seen)| strong.unchanged_through(seen));
             let watched =
                 match services.kv_changes(&prefixes, seen.unwrap_or(since.counter), Limits::PAGE, with_previous) {
                     Ok(watched) => watched,
                     Err(refusal) => return Some(Err(refusal.fault())),
                 };
             if watched.events.is_empty() && !last && watched.next >= services.applied().counter {
-                reached = Some((generation, watched.next));
+                reached = Some((history, watched.next));
                 return None;
             }
-            let position = since.next(strong, generation, watched.next);
+            let position = since.next(strong, history, watched.next);
             let of = |(at, seen): (Position, KvSeen)| {
                 let before = seen.before.filter(|_| with_previous);
                 EventRow::of(at, KvSeen { before, ..seen })
