@@ -302,6 +302,18 @@ fn a_guest_commit_is_taken_at_its_word_and_never_changes_a_decision() {
 }
 
 #[test]
+fn a_commit_that_contradicts_the_accepted_value_is_refused() {
+    let nodes = Nodes::lab(3);
+    let _: Struct = nodes.call(0, "accept", &(9, "red"));
+    let refusal = fault(nodes.client(0).call::<_, Struct>("commit", &(9, "blue")));
+    assert!(refusal.code == IGNORED.code && refusal.string.contains("accepted in this ballot"), "{refusal}");
+    assert!(!nodes.decided(0, "default").decided);
+    // The other two nodes may have chosen it in a later ballot.
+    let _: Struct = nodes.call(0, "commit", &(10, "blue"));
+    assert_eq!(nodes.learned(0, "default"), "blue");
+}
+
+#[test]
 fn the_highest_ballots_poison_nothing() {
     let nodes = Nodes::lab(5);
     let owner = nodes.ports.at(0);

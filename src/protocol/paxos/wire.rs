@@ -25,7 +25,9 @@ pub const CALLS: [Entry; 5] = [
     },
     Entry {
         name: "commit",
-        help: "Notifies this node that the value was chosen. Returns committed (boolean).",
+        help: "Notifies this node that the value was chosen. Returns committed (boolean). The node refuses if it has \
+               accepted another value in this ballot, or learned another value. Otherwise it trusts the caller: \
+               committing a value that no majority has accepted breaks agreement.",
         parameters: &[parameter("ballot", &[BALLOT]), parameter("value", &[ANY]), INSTANCE],
         ..CALL
     },
