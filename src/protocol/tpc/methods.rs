@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
 
+pub use super::loss::Lost;
 use super::{Ask, Done, Failure, Tpc, TransactionId};
 pub use super::{Outcome, Pending};
 use crate::faults::{ABORTED, BAD_OPTION, NOT_FOUND, RESTARTED};
@@ -15,7 +16,7 @@ use crate::types::NodeId;
 
 methods! {
     /// The methods of accounts and transfers.
-    TpcMethods for NodeInfo: Open, Balance, Accounts, Transfer, Ended, Status
+    TpcMethods for NodeInfo: Open, Balance, Accounts, Transfer, Ended, Status, LostAccounts, Resolve
 }
 
 impl Callable for Tpc {
@@ -101,6 +102,36 @@ method! {
     reads "tpc.status" as Status() -> [Pending]
 }
 
+method! {
+    /// Returns the accounts that this node lost to a wipe, a rollback or corruption. If state_lost is true, it lost all
+    /// that it held then. accounts has the last known, possibly stale balances of those that were still on disk, until
+    /// they are opened again.
+    reads "tpc.lost" as LostAccounts() -> Lost
+}
+
+method! {
+    /// Unlocks this node's accounts in a transaction whose coordinator has lost its state or was removed. Applies the
+    /// changes if commit is true, and otherwise discards them. Make the same choice on every participant, or money is
+    /// created or destroyed. Returns commit.
+    writes "tpc.resolve" as Resolve(id: String, commit: bool) -> bool as "boolean"
+}
+
+impl Method for Resolve {
+    type Node = NodeInfo;
+
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<bool>, Fault> {
+        let id: TransactionId = self.id.parse().map_err(|error| BAD_OPTION.fault(format!("{error}")))?;
+        Ok(Plan::act(node_info.id, move |host, out| {
+            let tpc = host.protocol_mut::<Tpc>().ok_or_else(none)?;
+            if !tpc.memory().prepared.contains_key(&id) {
+                return Err(NOT_FOUND.fault(format!("transaction {id} is not in doubt on this node")));
+            }
+            let resolved = tpc.resolve(id, self.commit, out).map(|()| self.commit);
+            resolved.map_err(|why| BAD_OPTION.fault(format!("transaction {id} was not resolved: {why}")))
+        }))
+    }
+}
+
 /// Methods that only look at what a node knows.
 macro_rules! looks {
     ($($Method:ident -> $Answer:ty: $look:expr;)+) => {$(
@@ -118,13 +149,21 @@ macro_rules! looks {
 looks! {
     Balance -> i64: |of, tpc| {
         let balance = tpc.memory().accounts.get(of.account.as_str()).copied();
-        balance.ok_or_else(|| NOT_FOUND.fault(format!("no account '{}' on this node", of.account.escape_debug())))
+        balance.ok_or_else(|| {
+            let loss = match tpc.lost.accounts.get(of.account.as_str()) {
+                Some(balance) => format!(": it was lost with the node's state; its last known balance is {balance}"),
+                None if tpc.lost.state_lost => "; any account from before the node's state loss is lost".to_owned(),
+                None => String::new(),
+            };
+            NOT_FOUND.fault(format!("no account '{}' on this node{loss}", of.account.escape_debug()))
+        })
     };
     Accounts -> BTreeMap<Arc<str>, i64>: |_, tpc| Ok(tpc.memory().accounts.clone());
     Ended -> Outcome: |of, tpc| {
         let id: TransactionId = of.id.parse().map_err(|error| BAD_OPTION.fault(format!("{error}")))?;
         Ok(tpc.outcome(id))
     };
+    LostAccounts -> Lost: |_, tpc| Ok(tpc.lost.clone());
     Status -> Vec<Pending>: |_, tpc| Ok(tpc.pending());
 }
 

@@ -3,7 +3,7 @@
 //! # Protocol
 //!
 //! Sources: Gray, "Notes on Data Base Operating Systems" (1978), with presumed abort from Mohan, Lindsay and Obermarck,
-//! "Transaction Management in the R* Distributed Database Management System" (1986). Every initial member is a
+//! "Transaction Management in the R* Distributed Database Management System" (1986). Every current member is a
 //! *participant*, which holds accounts, and the *coordinator* of its own clients' transactions.
 //!
 //! 1. **Prepare.** The coordinator sends each participant its changes.
@@ -25,6 +25,19 @@
 //! its accounts stay locked; no timeout may release them. [`Tpc::pending`] lists the blocked transactions, the nodes
 //! that they wait for, and why.
 //!
+//! # State loss and membership
+//!
+//! Accounts and decisions have no replicas. A node that was wiped or rolled back continues without them:
+//!
+//! - **Accounts.** A balance on a rolled-back disk may already have been spent, so the node closes all its accounts.
+//!   `tpc.lost` lists each with its last known balance until it is opened again. A wipe also destroys the names.
+//! - **Votes.** Coordinators discard the node's earlier votes in undecided transactions, and request them again.
+//! - **IDs.** The node numbers its transactions in a new range, and presumes abort only within that range.
+//! - **Orphans.** A transaction in doubt is *orphaned* if its coordinator has lost the outcome or is no longer a member.
+//!   The participant then inquires of all members, and adopts the decision from any that received it (cooperative
+//!   termination). If none did, the accounts stay locked until an operator calls `tpc.resolve`. That is a heuristic
+//!   decision: it is neither reported as the outcome nor passed on.
+//!
 //! # Messages
 //!
 //! | message | sender | receiver | when |
@@ -34,7 +47,9 @@
 //! | `Commit` | coordinator | participants | the commit record is durable; resent until acknowledged; on inquiry |
 //! | `Abort` | coordinator | participants | it has aborted; on inquiry about an unknown transaction |
 //! | `Acknowledge` | participant | coordinator | its commit is durable |
-//! | `Inquire` | participant in doubt | coordinator | periodically |
+//! | `Inquire` | participant in doubt | coordinator | periodically; to all members if the transaction is orphaned |
+//! | `Inquire` | coordinator | participant in doubt | on inquiry about a transaction whose outcome it has lost |
+//! | `Commit`, `Abort` | any member | participant in doubt | on inquiry, if it has received that decision |
 //!
 //! Any message may be lost, duplicated, delayed or reordered. A participant records ended transactions, so that a late
 //! Prepare cannot lock or move anything twice. See [`invariants`] for the safety properties.
@@ -47,13 +62,13 @@
 //! - Locks are no-wait: a transaction that meets a locked account aborts. There are no deadlocks, but contended
 //!   accounts cause frequent aborts.
 //! - Balances are read node by node, without isolation: during a commit, one node may show the transfer before another.
-//! - There is no cooperative termination protocol, in which participants in doubt would learn the decision from each
-//!   other.
-//! - A coordinator that has lost state does not know what it committed, and must not presume abort. It ignores
-//!   inquiries about earlier transactions, whose participants stay in doubt. A node with corrupt rows takes no part
-//!   until the lab is restarted, because accounts are not replicated.
+//! - Only orphans use cooperative termination: a coordinator that is merely down blocks its participants.
+//! - A rolled-back node serves stale balances until [`crate::recovery`] detects the rollback.
+//! - State loss includes the records of ended transactions. A Prepare that is delayed until its account has been opened
+//!   again counts as a new one.
 
 pub mod invariants;
+mod loss;
 mod message;
 pub mod methods;
 pub mod state;
@@ -62,6 +77,7 @@ pub(crate) mod trace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use loss::Lost;
 pub use message::{Message, Reason, Refusal, TransactionId};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
@@ -72,16 +88,14 @@ use trace::listed;
 use super::Out;
 use super::description::Description;
 use super::quorum::Members;
-use super::recovery::state::BootId;
-use super::registry::state::Rows;
+use super::recovery::state::{BootId, Part};
+use super::registry::state::{Change, Rows};
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
 pub use crate::compat::in_tpc::*;
 
 /// The protocol's name.
 const NAME: &str = "tpc";
-/// A node that has lost its memory gives counters that it cannot have given before: so many are left to each time.
-const COUNTERS_PER_INCARNATION: u64 = 1 << 40;
 /// What an account may hold at most.
 pub const MAX_BALANCE: i64 = 1_000_000_000_000;
 /// Accounts of one node.
@@ -165,9 +179,17 @@ struct Voting {
 pub struct Tpc {
     id: NodeId,
     members: Members,
+    initial_members: Members,
     durable: DurableState,
-    /// Whether rows of it are gone.
+    /// Whether some rows cannot be decoded. They have passed their checksums, so they are left untouched.
     is_damaged: bool,
+    lost: Lost,
+    /// Whether the node started without rows and must recover everything: it is new, or it was wiped.
+    started_empty: bool,
+    /// Rows to write with the next record. Until then, every start derives them again.
+    deferred: BTreeMap<Arc<str>, Option<Arc<str>>>,
+    /// Participant: the prepared transactions whose coordinator has reported that it lost the outcome.
+    disowned: BTreeSet<TransactionId>,
     last_counter: u64,
     voting: BTreeMap<TransactionId, Voting>,
     /// Who waits for the end of a transaction, and until which tick.
@@ -175,6 +197,7 @@ pub struct Tpc {
     /// Transactions that may wait for other nodes, and the tick since which they do.
     since: BTreeMap<TransactionId, u64>,
     now_ticks: u64,
+    rng: Pcg64Mcg,
 }
 
 impl Tpc {
@@ -197,6 +220,7 @@ impl Tpc {
         if self.durable.accounts.len() >= MAX_ACCOUNTS {
             return Err("account limit reached on this node");
         }
+        self.clear_lost(account);
         self.save(&Record::Opened { account: account.into(), balance }, out);
         Ok(())
     }
@@ -228,7 +252,7 @@ impl Tpc {
         } else if self.voting.len() >= MAX_VOTING {
             Some("too many transactions are waiting for votes on this node")
         } else if changes.keys().chain([&self.id]).any(|node| !self.members.contains(*node)) {
-            Some("only initial members hold accounts and coordinate transactions")
+            Some("only current members take part in transactions, and a removed member's accounts are lost")
         } else if each.is_empty() || each.len() > MAX_CHANGES || each.contains(&0) {
             Some("a transaction must change 1 to 64 accounts, each by a non-zero amount")
         } else if each.iter().map(|&change| i128::from(change)).sum::<i128>() != 0 {
@@ -242,8 +266,10 @@ impl Tpc {
 
     /// Handles one message of a member, which may be this node itself.
     fn handle(&mut self, from: NodeId, message: Message, out: &mut Out) {
-        if !self.members.contains(from) {
-            return out.ignore(from, "the sender is not an initial member");
+        // A removed member may still complete its transactions.
+        let may_complete = self.initial_members.contains(from) && !matches!(message, Message::Prepare { .. });
+        if !self.members.contains(from) && !may_complete {
+            return out.ignore(from, "the sender is not a member");
         }
         if self.is_damaged {
             return out.ignore(from, "this node's account records are corrupt");
@@ -251,11 +277,12 @@ impl Tpc {
         let me = self.id;
         match message {
             Message::Prepare { id, changes } if id.coordinator == from => self.on_prepare(id, changes, out),
-            Message::Commit { id } if id.coordinator == from => self.on_decision(id, true, out),
-            Message::Abort { id } if id.coordinator == from => self.on_decision(id, false, out),
+            Message::Commit { id } if id.coordinator == from || self.is_orphaned(id) => self.on_decision(id, true, out),
+            Message::Abort { id } if id.coordinator == from || self.is_orphaned(id) => self.on_decision(id, false, out),
             Message::Vote { id, refusal } if id.coordinator == me => self.on_vote(from, id, refusal, out),
             Message::Acknowledge { id } if id.coordinator == me => self.on_acknowledge(from, id, out),
             Message::Inquire { id } if id.coordinator == me => self.tell(from, id, out),
+            Message::Inquire { id } => self.on_orphan_inquiry(from, id, out),
             _ => out.ignore(from, "another node coordinates this transaction"),
         }
     }
@@ -267,6 +294,9 @@ impl Tpc {
         }
         if self.durable.has_ended(id) && !mutant!(TpcVotesAgain) {
             return out.ignore(id.coordinator, "late Prepare: the transaction has already ended on this node");
+        }
+        if self.durable.prepared.get(&id).is_some_and(|prepared| *prepared != changes) {
+            return out.ignore(id.coordinator, "another transaction with this ID is in doubt on this node");
         }
         let is_new = !self.durable.prepared.contains_key(&id);
         let refusal = if is_new { self.refusal(&changes) } else { None };
@@ -333,8 +363,10 @@ impl Tpc {
     fn tell(&self, to: NodeId, id: TransactionId, out: &mut Out) {
         if self.voting.contains_key(&id) {
             out.ignore(to, "the transaction is still undecided");
-        } else if self.is_forgotten(id) {
-            out.ignore(to, "this node has lost state, including the transaction's outcome");
+        } else if self.is_forgotten(id) && !self.silent(id).contains(&to) {
+            if to != self.id {
+                out.send(to, Message::Inquire { id });
+            }
         } else if self.durable.committed.contains_key(&id) {
             out.send(to, Message::Commit { id });
         } else {
@@ -342,20 +374,16 @@ impl Tpc {
         }
     }
 
-    /// Coordinator: whether it lost its memory after it had begun this, and so cannot know how it ended.
-    const fn is_forgotten(&self, id: TransactionId) -> bool {
-        id.counter <= first_counter(self.durable.incarnation)
-    }
-
     /// Participant: makes the changes, or drops them.
     fn on_decision(&mut self, id: TransactionId, commits: bool, out: &mut Out) {
         if self.durable.prepared.contains_key(&id) {
+            self.disowned.remove(&id);
             let record = Record::Ended { id, commits };
             // After a crash this node asks again about an abort that it forgot, and gets the same answer. It acknowledges a
             // commit, and so must have saved it.
             if commits { self.save(&record, out) } else { self.note(&record, out) }
         }
-        if commits {
+        if commits && self.is_reachable(id.coordinator) {
             out.send(id.coordinator, Message::Acknowledge { id });
         }
     }
@@ -381,15 +409,31 @@ impl Tpc {
         }
     }
 
+    /// Whether this node has the other one's address.
+    fn is_reachable(&self, node: NodeId) -> bool {
+        self.members.contains(node) || self.initial_members.contains(node)
+    }
+
     fn save(&mut self, record: &Record, out: &mut Out) {
-        out.save(Self::to_save(self.durable.apply(record)));
+        self.deferred.extend(self.durable.apply(record).rows);
+        out.save(self.take_deferred());
     }
 
     fn note(&mut self, record: &Record, out: &mut Out) {
-        out.note(Self::to_save(self.durable.apply(record)));
+        self.deferred.extend(self.durable.apply(record).rows);
+        out.note(self.take_deferred());
+    }
+
+    fn take_deferred(&mut self) -> super::Record {
+        Self::to_save(Change { protocol: NAME, rows: std::mem::take(&mut self.deferred) })
     }
 
     fn tick(&mut self, out: &mut Out) {
+        // An initial member cannot be new.
+        if self.started_empty && self.initial_members.contains(self.id) {
+            self.mark_lost();
+            out.save(self.take_deferred());
+        }
         self.now_ticks += 1;
         let over = self.clients.iter().filter(|(_, (_, deadline))| *deadline <= self.now_ticks);
         for id in over.map(|(&id, _)| id).collect::<Vec<_>>() {
@@ -407,7 +451,13 @@ impl Tpc {
             if waits.is_empty() {
                 self.since.remove(&id);
             }
-            waits.into_iter().for_each(|(to, question)| out.send(to, question));
+            for (to, question) in waits.into_iter().filter(|(to, _)| self.is_reachable(*to)) {
+                out.send(to, question);
+            }
+            if self.is_orphaned(id) {
+                let others = self.members.others(self.id).filter(|&to| to != id.coordinator);
+                others.for_each(|to| out.send(to, Message::Inquire { id }));
+            }
         }
     }
 
@@ -434,7 +484,7 @@ impl Tpc {
     #[must_use]
     pub fn outcome(&self, id: TransactionId) -> Outcome {
         let ended = self.durable.ended.get(&id.coordinator).and_then(|ended| ended.get(&id.counter));
-        let is_given = id.coordinator == self.id && id.counter <= self.last_counter && !self.is_forgotten(id);
+        let is_given = id.coordinator == self.id && !self.is_forgotten(id);
         match ended {
             Some(true) => Outcome::Committed,
             _ if self.durable.committed.contains_key(&id) => Outcome::Committed,
@@ -456,6 +506,13 @@ impl Tpc {
                     Message::Prepare { .. } => {
                         "it has not voted; without its vote the transaction aborts at the deadline".to_owned()
                     }
+                    Message::Commit { .. } if !self.members.contains(waits_for) => continue,
+                    Message::Inquire { .. } if self.is_orphaned(id) => format!(
+                        "the coordinator {waits_for} has lost its state or was removed, and no member has reported the \
+                         outcome; until one does, or you call tpc.resolve on {}, these accounts are locked: {}",
+                        self.id,
+                        listed(&self.durable.prepared[&id])
+                    ),
                     Message::Commit { .. } => "it has not acknowledged the commit, which is being resent".to_owned(),
                     _ => format!(
                         "{} voted yes and cannot commit or abort on its own; only the coordinator {waits_for} knows \
@@ -484,18 +541,23 @@ impl Tpc {
     }
 }
 
-/// The counters of a memory that was begun in this incarnation are above this one.
-const fn first_counter(incarnation: u64) -> u64 {
-    (incarnation >> 32) * COUNTERS_PER_INCARNATION
-}
-
 impl Steps for Tpc {
     fn on_tick(&mut self, out: &mut Out) {
         self.tick(out);
     }
 
+    fn meet(&mut self, members: &Members, out: &mut Out) {
+        if *members != self.members {
+            let before = std::mem::replace(&mut self.members, members.clone());
+            members.iter().filter(|&node| !before.contains(node)).for_each(|node| self.on_member_added(node, out));
+        }
+    }
+
     fn set_initial_members(&mut self, initial: &Members) {
-        self.members = initial.clone();
+        if self.members == self.initial_members {
+            self.members = initial.clone();
+        }
+        self.initial_members = initial.clone();
     }
 
     fn abandon(&mut self, out: &mut Out) {
@@ -505,7 +567,7 @@ impl Steps for Tpc {
     }
 
     fn is_blank(&self) -> bool {
-        self.durable.accounts.is_empty() && self.last_counter == first_counter(self.durable.incarnation)
+        self.durable.accounts.is_empty() && self.last_counter == loss::first_counter(&self.durable)
     }
 
     fn check_invariants(&self) {
@@ -514,8 +576,20 @@ impl Steps for Tpc {
 }
 
 impl Recoverable for Tpc {
-    fn on_state_loss(&mut self, _: u64, _: &mut Out) {
-        self.is_damaged = true;
+    fn on_state_loss(&mut self, losses: u64, out: &mut Out) {
+        if self.is_damaged {
+            return;
+        }
+        let incarnation = BootId::renewed(losses.saturating_sub(1) << 32, self.rng.random(), true);
+        self.close_accounts(incarnation);
+        out.save(self.take_deferred());
+        // No Abort is sent: the lost history may have committed other transactions under the same IDs.
+        self.voting.clear();
+        self.abandon(out);
+    }
+
+    fn renewed(&mut self, node: NodeId) {
+        self.voting.values_mut().for_each(|voting| _ = voting.prepared.remove(&node));
     }
 }
 
@@ -527,19 +601,23 @@ impl Protocol for Tpc {
     type Done = Result<Done, Failure>;
     type Memory = Rows;
 
-    fn new(Start { id, founders, recovery, .. }: Start<'_>, (): (), rows: Rows, mut rng: Pcg64Mcg) -> Self {
+    fn new(Start { id, founders, members, recovery }: Start<'_>, (): (), rows: Rows, mut rng: Pcg64Mcg) -> Self {
         let incarnation = recovery.life.incarnation;
-        let known =
-            DurableState::of(&rows).filter(|known| !BootId::has_lost_all_between(known.incarnation, incarnation));
-        let is_damaged = known.is_none() && !rows.is_empty();
+        let known = DurableState::of(&rows);
+        let is_damaged = known.is_none();
         let mut durable = known
             .filter(|_| !rows.is_empty())
             .unwrap_or_else(|| DurableState { incarnation, ..DurableState::default() });
-        durable.reserved = durable.reserved.max(first_counter(durable.incarnation));
-        Self {
+        durable.reserved = durable.reserved.max(loss::first_counter(&durable));
+        let mut tpc = Self {
             id,
-            members: founders.clone(),
+            members: members.clone(),
+            initial_members: founders.clone(),
             is_damaged,
+            lost: Lost::of(&rows),
+            started_empty: rows.is_empty() && recovery.forgotten.len() == Part::ALL.len(),
+            deferred: BTreeMap::new(),
+            disowned: BTreeSet::new(),
             last_counter: durable.reserved,
             voting: BTreeMap::new(),
             clients: BTreeMap::new(),
@@ -547,7 +625,12 @@ impl Protocol for Tpc {
             // At random, so that nodes that start together do not all ask in the same tick.
             now_ticks: rng.random_range(0..AGAIN_TICKS),
             durable,
+            rng,
+        };
+        if BootId::has_lost_all_between(tpc.durable.incarnation, incarnation) {
+            tpc.close_accounts(incarnation);
         }
+        tpc
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {

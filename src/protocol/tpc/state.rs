@@ -1,7 +1,7 @@
 //! The persistent state of two-phase commit: a node's accounts, prepared transactions and decisions.
 //!
 //! Database rows are JSON values by key: `account/A` is 100, `prepared/3.8000` is `{"A":-20}`, `committed/3.8000` is
-//! `[8001]`, `ended/2.8000` is `true`.
+//! `[8001]`, `ended/2.8000` is `true`. After state loss, `lost` is `true` and `lost/A` is A's last known balance.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::registry::state::{Change, Rows};
 use crate::types::NodeId;
 
 /// A node remembers this many ended transactions per coordinator, to recognise late messages and to answer clients.
-const KEPT: usize = 1000;
+pub(super) const KEPT: usize = 1000;
 
 /// What a step makes durable, all of it or nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -89,6 +89,7 @@ impl DurableState {
                 }
                 "reserved" => durable.reserved = read(text)?,
                 "incarnation" => durable.incarnation = read(text)?,
+                "lost" => {}
                 _ => return None,
             }
         }
@@ -111,13 +112,7 @@ impl DurableState {
                 self.prepared.insert(*id, changes.clone());
             }
             Record::Ended { id, commits } => {
-                let changes = self.prepared.remove(id).filter(|_| *commits).unwrap_or_default();
-                for (account, change) in changes {
-                    let balance = self.accounts.entry(account.clone()).or_default();
-                    *balance += change;
-                    rows.put(format!("account/{account}"), balance);
-                }
-                rows.remove(format!("prepared/{id}"));
+                self.unlock(*id, *commits, &mut rows);
                 self.end(*id, *commits, &mut rows);
             }
             Record::Reserved { counter } => {
@@ -141,6 +136,22 @@ impl DurableState {
             }
         }
         Change { protocol: super::NAME, rows: rows.0 }
+    }
+
+    /// Like [`Record::Ended`], but records no outcome.
+    pub(super) fn resolve(&mut self, id: TransactionId, commits: bool) -> Change {
+        let mut rows = Writer::default();
+        self.unlock(id, commits, &mut rows);
+        Change { protocol: super::NAME, rows: rows.0 }
+    }
+
+    fn unlock(&mut self, id: TransactionId, commits: bool, rows: &mut Writer) {
+        for (account, change) in self.prepared.remove(&id).filter(|_| commits).unwrap_or_default() {
+            let balance = self.accounts.entry(account.clone()).or_default();
+            *balance += change;
+            rows.put(format!("account/{account}"), balance);
+        }
+        rows.remove(format!("prepared/{id}"));
     }
 
     fn end(&mut self, id: TransactionId, commits: bool, rows: &mut Writer) {

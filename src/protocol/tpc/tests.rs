@@ -2,6 +2,7 @@
 
 mod scripts;
 mod simulation;
+mod state_loss;
 
 use rand::SeedableRng;
 
@@ -47,7 +48,8 @@ impl Adapter for TpcAdapter {
     fn start(cluster: &mut TpcCluster, id: NodeId) {
         cluster.unsynced.remove(&id);
         let (rows, seed) = (&cluster.disks[&id].registered.tpc, cluster.starts.values().sum());
-        cluster.nodes.insert(id, start(id, &cluster.adapter.members, 0, rows, seed));
+        let incarnation = cluster.disks[&id].recovery.life.incarnation;
+        cluster.nodes.insert(id, start(id, &cluster.adapter.members, incarnation, rows, seed));
     }
 
     fn kind(message: &AnyMessage) -> &'static str {
@@ -173,12 +175,9 @@ fn only_the_loss_of_everything_puts_the_accounts_in_doubt() {
     cluster.step(id, |node, out| node.open("A", 5, out)).unwrap().unwrap();
     let start = |incarnation, rows: &Rows| start(id, &cluster.adapter.members, incarnation, rows, 1);
     let (part, all) = (BootId::renewed(0, 7, false), BootId::renewed(0, 7, true));
-    assert!(!start(part, &cluster.disks[&id].registered.tpc).is_damaged);
-    assert!(start(all, &cluster.disks[&id].registered.tpc).is_damaged);
-    let mut wiped = start(all, &Rows::new());
-    assert!(!wiped.is_damaged && wiped.last_counter > 0, "its counters must be new ones");
-    wiped.on_state_loss(1, &mut Out::default());
-    assert!(wiped.open("B", 5, &mut Out::default()).is_err());
+    assert_eq!(start(part, &cluster.disks[&id].registered.tpc).memory().accounts["A"], 5);
+    assert!(start(all, &cluster.disks[&id].registered.tpc).memory().accounts.is_empty());
+    assert!(start(all, &Rows::new()).last_counter > 0, "its counters must be new ones");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
+use synod::protocol::tpc::methods::Lost;
 use synod::protocol::tpc::{Done, Pending};
 use synod::rpc::client::CallError;
 
@@ -105,16 +106,29 @@ fn transfer(lab: &mut Lab, (amount, from, to, by): &(u64, Side, Side, Option<Por
 fn accounts(lab: &mut Lab, (): &()) -> Ended {
     let answers = lab.ask_all(|member| {
         let accounts = member.quick.call::<_, BTreeMap<String, i64>>("tpc.accounts", &())?;
-        Ok::<_, CallError>((accounts, member.quick.call::<_, Vec<Pending>>("tpc.status", &())?))
+        let lost = match member.quick.call::<_, Lost>("tpc.lost", &()) {
+            // Earlier releases lack the method.
+            Err(CallError::Fault(_)) => Lost::default(),
+            lost => lost?,
+        };
+        Ok::<_, CallError>((accounts, member.quick.call::<_, Vec<Pending>>("tpc.status", &())?, lost))
     });
-    let (mut worst, mut rows, mut waits, mut nodes) = (Status::Done, Vec::new(), Vec::new(), Vec::new());
+    let (mut worst, mut rows, mut notes, mut nodes) = (Status::Done, Vec::new(), Vec::new(), Vec::new());
     for (port, answer) in answers {
         match answer {
-            Ok((accounts, pending)) => {
-                nodes.push(json!({ "node": port.number(), "accounts": accounts, "pending": pending }));
+            Ok((accounts, pending, lost)) => {
+                let mut node = json!({ "node": port.number(), "accounts": accounts, "pending": pending });
+                if lost.state_lost {
+                    node["lost"] = json!(lost.accounts);
+                    notes.push(format!("Node {port} lost its state, including any accounts that it held then."));
+                }
+                notes.extend(lost.accounts.iter().map(|(name, balance)| {
+                    format!("Account {} on {port} was lost; its last known balance is {balance}.", one_line(name))
+                }));
+                nodes.push(node);
                 let cells = |(name, balance): (String, i64)| [port.to_string(), one_line(&name), balance.to_string()];
                 rows.extend(accounts.into_iter().map(cells));
-                waits.extend(pending.into_iter().map(|pending| format!("{} is waiting: {}.", pending.id, pending.why)));
+                notes.extend(pending.into_iter().map(|pending| format!("{} is waiting: {}.", pending.id, pending.why)));
             }
             Err(CallError::Unreachable(_)) => lab.console.say_bad(format!("Node {port} is down.")),
             Err(error) => worst = worst.max(lab.fail(&Failed::of(port, &error))),
@@ -123,6 +137,6 @@ fn accounts(lab: &mut Lab, (): &()) -> Ended {
     lab.console.put("nodes", json!(nodes));
     let none = "There are no accounts; 'accounts open A 100 on 8001' opens one.";
     lab.console.table(["node", "account", "balance"], &[0, 2], rows, none);
-    waits.into_iter().for_each(|wait| lab.console.say_bad(wait));
+    notes.into_iter().for_each(|note| lab.console.say_bad(note));
     Ok(worst)
 }

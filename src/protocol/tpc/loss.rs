@@ -1,0 +1,153 @@
+//! Continues after state loss: lost accounts, new transaction IDs and orphaned transactions. [`super`] has the rules.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use synod_base::warn;
+
+use super::state::{DurableState, KEPT};
+use super::{Message, Outcome, Tpc, TransactionId};
+use crate::Out;
+use crate::recovery::state::BootId;
+use crate::registry::Registered;
+use crate::registry::state::{Change, Rows};
+use crate::types::NodeId;
+
+/// The size of each incarnation's range of transaction counters.
+const COUNTERS_PER_INCARNATION: u64 = 1 << 40;
+
+/// The result of `tpc.lost`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Lost {
+    /// Whether the node is known to have lost its state, and with it every account that it held then.
+    pub state_lost: bool,
+    /// The last known balances of the lost accounts that were still on disk, and have not been opened again.
+    pub accounts: BTreeMap<Arc<str>, i64>,
+}
+
+impl Lost {
+    pub(super) fn of(rows: &Rows) -> Self {
+        let accounts =
+            rows.iter().filter_map(|(key, text)| Some((key.strip_prefix("lost/")?.into(), text.parse().ok()?)));
+        Self { state_lost: rows.contains_key("lost"), accounts: accounts.collect() }
+    }
+}
+
+impl Tpc {
+    /// The record that keeps intact accounts open when a forced recovery replaces incarnation `old` with `new`. `None` if
+    /// there are no rows, or if they were already stale.
+    pub(crate) fn carry_over(rows: &Rows, old: u64, new: u64) -> Option<crate::Record> {
+        let is_intact = !rows.is_empty() && !BootId::has_lost_all_between(DurableState::of(rows)?.incarnation, old);
+        let rows = [("incarnation".into(), Some(new.to_string().into()))].into();
+        is_intact.then(|| Self::to_save(Change { protocol: super::NAME, rows }))
+    }
+
+    /// Sets the stale balances aside, and begins a new range of IDs. Commit records and other coordinators' decisions
+    /// remain true, and may be the last copies, so they stay.
+    pub(super) fn close_accounts(&mut self, incarnation: u64) {
+        let DurableState { accounts, prepared, committed, ended, .. } = std::mem::take(&mut self.durable);
+        self.durable = DurableState { committed, ended, incarnation, ..DurableState::default() };
+        self.last_counter = first_counter(&self.durable);
+        self.durable.reserved = self.last_counter;
+        if !accounts.is_empty() {
+            warn!("state loss closed {} of this node's accounts; tpc.lost lists them", accounts.len());
+        }
+        for (account, balance) in accounts {
+            self.remove_row(format!("account/{account}"));
+            self.put_row(format!("lost/{account}"), &balance);
+            self.lost.accounts.insert(account, balance);
+        }
+        prepared.keys().for_each(|id| self.remove_row(format!("prepared/{id}")));
+        self.disowned.clear();
+        // Between a rollback and its detection, this node may have reused IDs.
+        self.clear_ended(self.id);
+        self.remove_row("opened");
+        self.remove_row("reserved");
+        self.mark_lost();
+    }
+
+    pub(super) fn mark_lost(&mut self) {
+        (self.lost.state_lost, self.started_empty) = (true, false);
+        let incarnation = self.durable.incarnation;
+        self.put_row("incarnation", &incarnation);
+        self.put_row("lost", &true);
+    }
+
+    pub(super) fn clear_lost(&mut self, account: &str) {
+        if self.lost.accounts.remove(account).is_some() {
+            self.remove_row(format!("lost/{account}"));
+        }
+    }
+
+    /// After a forced recovery, a node may join with lower counters than its predecessor with the same ID used. A full
+    /// window of ended transactions would make each of its Prepares look late.
+    pub(super) fn on_member_added(&mut self, node: NodeId, out: &mut Out) {
+        let full = self.durable.ended.get(&node).filter(|ended| node != self.id && ended.len() >= KEPT);
+        if full.and_then(BTreeMap::first_key_value).is_some_and(|(&oldest, _)| oldest > COUNTERS_PER_INCARNATION) {
+            self.clear_ended(node);
+            out.save(self.take_deferred());
+        }
+    }
+
+    /// Coordinator: whether the ID was issued in a lost history, so that a missing record does not imply an abort.
+    pub(super) const fn is_forgotten(&self, id: TransactionId) -> bool {
+        id.counter <= first_counter(&self.durable) || id.counter > self.last_counter
+    }
+
+    /// Participant: whether the transaction is in doubt, and its coordinator cannot be expected to end it.
+    pub(super) fn is_orphaned(&self, id: TransactionId) -> bool {
+        let is_gone = if id.coordinator == self.id {
+            self.is_forgotten(id) && !self.voting.contains_key(&id) && !self.durable.committed.contains_key(&id)
+        } else {
+            self.disowned.contains(&id) || !self.members.contains(id.coordinator)
+        };
+        is_gone && self.durable.prepared.contains_key(&id)
+    }
+
+    /// Handles an inquiry about another node's transaction. Only the coordinator may presume abort.
+    pub(super) fn on_orphan_inquiry(&mut self, from: NodeId, id: TransactionId, out: &mut Out) {
+        match self.outcome(id) {
+            Outcome::Committed => out.send(from, Message::Commit { id }),
+            Outcome::Aborted => out.send(from, Message::Abort { id }),
+            Outcome::Undecided if from == id.coordinator => _ = self.disowned.insert(id),
+            Outcome::Undecided | Outcome::Unknown => out.ignore(from, "this node does not know the outcome either"),
+        }
+    }
+
+    /// Applies or discards an orphan's changes on an operator's request, without recording an outcome.
+    pub(super) fn resolve(&mut self, id: TransactionId, commits: bool, out: &mut Out) -> Result<(), &'static str> {
+        if !self.is_orphaned(id) {
+            return Err("its coordinator is a member and may still know the outcome; start or remove the coordinator");
+        }
+        self.disowned.remove(&id);
+        self.deferred.extend(self.durable.resolve(id, commits).rows);
+        out.save(self.take_deferred());
+        Ok(())
+    }
+
+    fn clear_ended(&mut self, coordinator: NodeId) {
+        for counter in self.durable.ended.remove(&coordinator).unwrap_or_default().into_keys() {
+            self.remove_row(format!("ended/{}", TransactionId { coordinator, counter }));
+        }
+    }
+
+    fn put_row(&mut self, key: impl Into<Arc<str>>, value: &impl ToString) {
+        self.deferred.insert(key.into(), Some(value.to_string().into()));
+    }
+
+    fn remove_row(&mut self, key: impl Into<Arc<str>>) {
+        self.deferred.insert(key.into(), None);
+    }
+}
+
+/// The counters issued from this state are above the result.
+///
+/// The incarnation's count selects a range. Counts can repeat after a forced recovery, so its random bits select an offset
+/// in the lower half of that range. Release 0.2.0 used no offset, which shows in a reservation below it.
+pub(super) const fn first_counter(durable: &DurableState) -> u64 {
+    let range = (durable.incarnation >> 32) * COUNTERS_PER_INCARNATION;
+    let first = range + ((durable.incarnation & 0xff_ffff) << 15);
+    if range < durable.reserved && durable.reserved < first { range } else { first }
+}
